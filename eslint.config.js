@@ -5,7 +5,7 @@ import regexp from "eslint-plugin-regexp";
 import { defineConfig, globalIgnores } from "eslint/config";
 import tseslint from "typescript-eslint";
 
-import { ARROWS } from "./scripts/arrows.mjs";
+import { ALLOWED_IMPORTS } from "./scripts/import-rules.mjs";
 
 const SOURCE = ["proto/src/**/*.ts", "client/src/**/*.ts", "server/src/**/*.{ts,tsx}"];
 const TYPESCRIPT = ["**/*.{ts,tsx}"];
@@ -17,7 +17,7 @@ const PACKAGE_DIRS = {
   "client/**/*.ts": ["client"],
   "server/**/*.{ts,tsx}": ["server"],
   // They see everything, nothing sees them.
-  "{demo,fixtures,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
+  "{demo,test,bench,scripts}/**/*.{ts,mjs}": [".", "proto", "client", "server"],
 };
 
 const GRPC = "^@grpc/|^grpc-health-check$";
@@ -54,17 +54,17 @@ const FORBIDDEN_PACKAGES = {
   ],
   "server/src/store/**/*.ts": [
     [CLIENT, "The server never imports the client"],
-    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/codec"],
+    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/session/codec"],
     [TIMERS, "Take a Clock"],
   ],
-  "server/src/codec/**/*.ts": [
+  "server/src/session/codec/**/*.ts": [
     [CLIENT, "The server never imports the client"],
     [`${GRPC}|${REDIS}`, "codec/ converts data and opens no connections"],
     [TIMERS, "Take a Clock"],
   ],
-  "server/src/watch/**/*.ts": [
+  "server/src/revocations/**/*.ts": [
     [CLIENT, "The server never imports the client"],
-    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/codec"],
+    [`${GRPC}|${WIRE}`, "Wire types stop at server/src/rpc and server/src/session/codec"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
     [TIMERS, "Take a Clock"],
   ],
@@ -95,16 +95,16 @@ function forbidden(rules) {
   return ["error", { patterns: rules.map(([regex, message]) => ({ regex, message })) }];
 }
 
-/** One zone for each row of the table of arrows: the files of its folder, and what they may import. */
+/** One zone for each directory in the import rules: its files, and the files they may import. */
 function zones() {
-  return Object.entries(ARROWS).flatMap(([workspace, rows]) =>
+  return Object.entries(ALLOWED_IMPORTS).flatMap(([workspace, rows]) =>
     Object.entries(rows).map(([folder, allowed]) => ({
       target: filesIn(workspace, folder),
       from: `./${workspace}/src/**/*.ts`,
       except: [folder, ...allowed].map(
         (name) => `${import.meta.dirname}/${filesIn(workspace, name)}`,
       ),
-      message: `${folder} may import ${[...allowed, "its own files"].join(", ")}: scripts/arrows.mjs`,
+      message: `${folder} may import ${[...allowed, "its own files"].join(", ")}: scripts/import-rules.mjs`,
     })),
   );
 }
@@ -283,9 +283,11 @@ export default defineConfig(
     rules: { "no-console": "off" },
   },
   {
-    files: ["{bench,demo,fixtures}/**/*.ts"],
+    files: ["{bench,demo}/**/*.ts"],
     rules: {
-      "no-restricted-imports": forbidden([["^(\\.\\./)+(test|demo)/", "Move it to fixtures/"]]),
+      "no-restricted-imports": forbidden([
+        ["^(\\.\\./)+(test/(?!kit/)|demo/)", "Move it to test/kit"],
+      ]),
     },
   },
   {
@@ -299,12 +301,12 @@ export default defineConfig(
   },
   {
     // These programs were written against earlier releases.
-    files: ["test/versions/releases/*/consumer/*.ts"],
+    files: ["test/compat/releases/*/consumer/*.ts"],
     rules: { "@typescript-eslint/no-deprecated": "off" },
   },
   {
     // Vitest reads its configuration and a reporter from the default export.
-    files: ["test/vitest.config.ts", "test/mutants/red-and-green.ts"],
+    files: ["test/vitest.config.ts", "test/guarantee/mutants/red-and-green.ts"],
     rules: { "import-x/no-default-export": "off" },
   },
 );

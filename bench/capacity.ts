@@ -4,10 +4,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 import { format, resolveConfig } from "prettier";
 
-import { ROOT } from "../fixtures/child.js";
+import { ROOT } from "../test/kit/child.js";
 import { capacityTables } from "./capacity/tables.js";
-import { runCommand } from "./core/command.js";
-import { readResults } from "./report/results.js";
+import { runCommand } from "./runner/command.js";
+import { readResults } from "./runner/report/results.js";
 
 const PAGE = "docs/operations/capacity.md";
 const TABLE = /(?<=<!-- measured: ([a-z]+) -->\n)[\s\S]*?(?=<!-- \/measured -->)/g;

@@ -1,4 +1,4 @@
-import { type KeyedAuthority, startKeyedAuthority } from "../fixtures/keyed-authority.js";
+import { type KeyedAuthority, startKeyedAuthority } from "../test/kit/keyed-authority.js";
 import { attributesOf, median, printRow, withOwnRedis } from "./lib/own-redis.js";
 
 /*

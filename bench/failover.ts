@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { RedisTrio } from "../fixtures/redis-trio.js";
+import { RedisTrio } from "../test/kit/redis-trio.js";
 import { type Round, runRound } from "./failovers/round.js";
 
 /*

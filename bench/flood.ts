@@ -1,4 +1,4 @@
-import { chooseScenarios, formatFindings, type Scenario } from "../fixtures/scenario.js";
+import { chooseScenarios, formatFindings, type Scenario } from "../test/kit/scenario.js";
 import { AUDIT_READERS } from "./floods/audit-readers.js";
 import { HEAVY_CALLS } from "./floods/heavy-calls.js";
 import { UNREAD_REPLIES } from "./floods/unread-replies.js";

@@ -2,7 +2,7 @@ import { systemClock } from "#server/base/clock.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 
-import { startRedisServer, type RedisServer } from "../fixtures/redis-server.js";
+import { startRedisServer, type RedisServer } from "../test/kit/redis-server.js";
 import { countKills, withBusyDisk } from "./lib/fsync-kills.js";
 import { creationOf, makeSession, revocationOf, validationOf } from "./lib/session-load.js";
 

@@ -1,7 +1,7 @@
 // `npm run bench:import`: 100,000 foreign sessions, with a kill -9 in the middle. Fails unless each
 // is imported exactly once.
 
-import { killAndResume, startImportWorld } from "../fixtures/killed-import.js";
+import { killAndResume, startImportWorld } from "../test/kit/killed-import.js";
 
 const SESSIONS = 100_000;
 

@@ -1,4 +1,4 @@
-import { startKeyedAuthority } from "../fixtures/keyed-authority.js";
+import { startKeyedAuthority } from "../test/kit/keyed-authority.js";
 import { attributesOf, DEVICE, type OwnRedis, printRow, withOwnRedis } from "./lib/own-redis.js";
 
 /*

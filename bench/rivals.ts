@@ -1,14 +1,14 @@
 import { availableParallelism, cpus, loadavg } from "node:os";
 import { parseArgs } from "node:util";
 
-import { productOf, REDIS_PROGRAM } from "../fixtures/redis-program.js";
-import { startRedisServer } from "../fixtures/redis-server.js";
-import { freshNamespace, startReplica } from "../fixtures/replica.js";
-import { START_TIMEOUT_MS } from "./rivals/app-process.js";
-import { COATCHECK, type Contestant, RACERS, SILENCED } from "./rivals/contestants.js";
-import { installedVersions, installRivals } from "./rivals/install.js";
-import { type Races, runRaces } from "./rivals/races.js";
-import { type Silence, watchSilence } from "./rivals/silence.js";
+import { productOf, REDIS_PROGRAM } from "../test/kit/redis-program.js";
+import { startRedisServer } from "../test/kit/redis-server.js";
+import { freshNamespace, startReplica } from "../test/kit/replica.js";
+import { START_TIMEOUT_MS } from "./compare/app-process.js";
+import { COATCHECK, type Contestant, RACERS, SILENCED } from "./compare/contestants.js";
+import { installedVersions, installRivals } from "./compare/install.js";
+import { type Races, runRaces } from "./compare/races.js";
+import { type Silence, watchSilence } from "./compare/silence.js";
 
 /*
  * Puts Coatcheck and other session libraries, each set up as its documentation says, before the
@@ -44,7 +44,7 @@ async function main(): Promise<void> {
     throw new RangeError("Usage: npm run bench:rivals -- [--races <number>] [--watch <seconds>]");
   }
   if (!installRivals()) {
-    console.error("Nothing was compared: the libraries of bench/rivals cannot be installed");
+    console.error("Nothing was compared: the libraries of bench/compare cannot be installed");
     process.exitCode = NOT_INSTALLED;
     return;
   }

@@ -6,14 +6,14 @@ import { parseArgs } from "node:util";
 
 import ora from "ora";
 
-import { runCommand } from "./core/command.js";
-import { findScenarios, loadScenario } from "./core/run-scenario.js";
-import type { Order, Word } from "./core/scenario-process.js";
-import { compare } from "./report/compare.js";
-import { formatFigure, formatVerdict } from "./report/format.js";
-import { summarizeProfiles } from "./report/profile.js";
-import { circumstances, readResults, recordResult, type Result } from "./report/results.js";
-import { reportPath, writeReport } from "./report/write-report.js";
+import { runCommand } from "./runner/command.js";
+import { compare } from "./runner/report/compare.js";
+import { formatFigure, formatVerdict } from "./runner/report/format.js";
+import { summarizeProfiles } from "./runner/report/profile.js";
+import { circumstances, readResults, recordResult, type Result } from "./runner/report/results.js";
+import { reportPath, writeReport } from "./runner/report/write-report.js";
+import { findScenarios, loadScenario } from "./runner/run-scenario.js";
+import type { Order, Word } from "./runner/scenario-process.js";
 
 const USAGE = `Usage: npm run bench -- [scenario or group]... [options]
 
@@ -115,7 +115,7 @@ async function attempt(order: Order, mode: Result["mode"], title: string): Promi
   let result: Result = { question: "", mode, ...circumstances(), seconds: 0, figures: [] };
   const spinner = ora({ text: title, interval: 500, discardStdin: false }).start();
   const child = fork(
-    new URL("core/scenario-process.ts", import.meta.url),
+    new URL("runner/scenario-process.ts", import.meta.url),
     [JSON.stringify(order)],
     { serialization: "advanced" },
   );

@@ -8,7 +8,7 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 
-import { startRedisServer } from "../fixtures/redis-server.js";
+import { startRedisServer } from "../test/kit/redis-server.js";
 
 /*
  * Measures the time that Redis spends in the scripts of one call of the store, by its own

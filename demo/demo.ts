@@ -9,9 +9,9 @@ import {
   type Actor,
   type AuthorityProcess,
   type Service,
-} from "../fixtures/actors/start.js";
-import { startCutProxy, type CutProxy } from "../fixtures/cut-proxy.js";
-import { freePort } from "../fixtures/free-port.js";
+} from "../test/kit/actors/start.js";
+import { startCutProxy, type CutProxy } from "../test/kit/cut-proxy.js";
+import { freePort } from "../test/kit/free-port.js";
 import { createNarrator, type Narrator } from "./narrator.js";
 
 /*

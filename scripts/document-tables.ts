@@ -1,5 +1,5 @@
-import { LASTING } from "#client/freshness/failure-report.js";
-import { INSTRUMENTS as SDK_INSTRUMENTS } from "#client/reporting/instruments.js";
+import { LASTING } from "#client/sync/failure-report.js";
+import { INSTRUMENTS as SDK_INSTRUMENTS } from "#client/telemetry/instruments.js";
 import { formatDuration } from "#server/base/duration.js";
 import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/operator/deadlines.js";
 import { createProgram } from "#server/cli/operator/program.js";
@@ -9,19 +9,19 @@ import { VARIABLES, type VariableDefinition } from "#server/configuration/enviro
 import { fileKeyOf, formatLimit, LIMIT_NAMES, LIMITS } from "#server/configuration/limits.js";
 import { policySchema } from "#server/configuration/policy-schema.js";
 import { callerSchema, tenantSchema } from "#server/configuration/schema.js";
-import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/admission/methods.js";
+import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/auth/methods.js";
 import {
   CALLER_SHARES,
   SHEDDING_CLASSES,
   SHEDDING_SHARES,
-} from "#server/rpc/admission/shedding-order.js";
+} from "#server/rpc/auth/shedding-order.js";
 import { DENIED_NAMES } from "#server/session/denied-names.js";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
 import { WHOLE_ADDRESS } from "#server/session/rules/address.js";
 import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";
-import { RECONNECT_DELAY_MAX_MS } from "#server/store/redis/link/connection.js";
-import { CONNECT_TIMEOUT_MS } from "#server/store/redis/link/socket.js";
-import { INSPECTION_TIMEOUT_MS } from "#server/store/redis/link/with-client.js";
+import { RECONNECT_DELAY_MAX_MS } from "#server/store/redis/connection/connection.js";
+import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
+import { INSPECTION_TIMEOUT_MS } from "#server/store/redis/connection/with-client.js";
 import { COMMAND_TIMEOUT_MS } from "#server/store/redis/redis-store.js";
 import { type Instrument, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.js";
 import { CONNECTION_FAILURES, type ConnectionFailure } from "@coatcheck/proto";

@@ -5,14 +5,14 @@ const DAY_MS = 86_400_000;
 /**
  * The fixed limits that users can encounter, by the file in server/src that declares them.
  * Internal batch sizes, retry counts and poll intervals do not belong here.
- * The limits are rendered into docs/reference/limits.md, and test/constants.test.ts checks the values.
+ * The limits are rendered into docs/reference/limits.md, and test/repo/constants.test.ts checks the values.
  */
 export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
-  "rpc/rules/owner-rules.ts": [
+  "rpc/validation/owner-rules.ts": [
     ["Length of a tenant id", 128, "bytes"],
     ["Length of a subject", 256, "bytes"],
   ],
-  "rpc/rules/session-rules.ts": [
+  "rpc/validation/session-rules.ts": [
     ["Length of an attribute key", 128, "bytes"],
     ["Items in `BatchValidateSessions`", 256],
     ["Items in `TouchSessions`", 1000],
@@ -32,8 +32,8 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "rpc/admin/find-sessions.ts": [
     ["Session data after which a page of `FindSessions` ends", 2_000_000, "bytes"],
   ],
-  "rpc/rules/termination-rules.ts": [["Sessions in `BatchRevokeSessions`", 256]],
-  "rpc/rules/migration-rules.ts": [["Sessions in `ImportSessions`", 64]],
+  "rpc/validation/termination-rules.ts": [["Sessions in `BatchRevokeSessions`", 256]],
+  "rpc/validation/migration-rules.ts": [["Sessions in `ImportSessions`", 64]],
   "cli/import/record-reader.ts": [
     ["Size of a record that `coatcheck import` reads from the source store", 4_194_304, "bytes"],
   ],
@@ -43,23 +43,23 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "cli/import/java-stream.ts": [
     ["Values in one serialized Java field that `coatcheck import` reads", 1_000_000],
   ],
-  "rpc/rules/refusal-rules.ts": [["Sessions in `ReportRefusals`", 64]],
-  "rpc/rules/revocation-rules.ts": [
+  "rpc/validation/refusal-rules.ts": [["Sessions in `ReportRefusals`", 64]],
+  "rpc/validation/revocation-rules.ts": [
     ["Tenants in a `WatchRevocations` or `SyncRevocations` request", 64],
   ],
-  "rpc/rules/admin-rules.ts": [
+  "rpc/validation/admin-rules.ts": [
     ["Page size of `FindSessions`", 256],
     ["Page size of `ListAuditEvents`", 500],
     ["Page size of `ListWatchers`", 4000],
     ["Duration of incident mode", 7 * DAY_MS, "ms"],
   ],
-  "rpc/calls/item-stream.ts": [
+  "rpc/pipeline/item-stream.ts": [
     ["Outstanding items on a `StreamValidations` stream", 256],
     ["Results in one `StreamValidations` response", 262_144, "bytes"],
     ["Time without items after which a validation stream retires", 30_000, "ms"],
     ["Time for a client to half-close a retiring validation stream", 1000, "ms"],
   ],
-  "rpc/calls/revocation-waits.ts": [
+  "rpc/pipeline/revocation-waits.ts": [
     ["Time that a revocation without a deadline waits for Redis replicas", 10_000, "ms"],
   ],
   "rpc/migration/import-sessions.ts": [
@@ -114,7 +114,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Time to flush the audit and archive files at shutdown", 1000, "ms"],
     ["Time to flush traces and metrics at shutdown", 2000, "ms"],
   ],
-  "backpressure/call-queue.ts": [
+  "overload/queues/call-queue.ts": [
     ["Unary calls that wait in an instance's queue; four stream items count as one call", 4096],
   ],
   "configuration/read-file.ts": [["Size of a configuration file", 4_194_304, "bytes"]],
@@ -147,7 +147,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "edge/settings.ts": [["Size of a key or secret file of the edge", 4096, "bytes"]],
   "telemetry/metrics-server.ts": [["Connections to the metrics endpoint", 16]],
   "base/health-listener.ts": [["Connections to an HTTP health listener", 128]],
-  "rpc/probes/health.ts": [["Open `Watch` streams of the gRPC health service", 10_000]],
+  "rpc/health/health.ts": [["Open `Watch` streams of the gRPC health service", 10_000]],
   "cli/operator/probe.ts": [["SDK processes that `coatcheck probe` starts", 32]],
   "store/archive.ts": [["Retention of ended sessions that await archiving", 7 * DAY_MS, "ms"]],
   "store/statistics.ts": [

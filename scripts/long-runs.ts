@@ -61,6 +61,6 @@ function onNode(version: string): string {
     `npm install --prefix ${folder} --no-audit --no-fund --ignore-scripts ${binary}`,
     `export PATH="$PWD/${folder}/node_modules/node/bin:$PATH"`,
     "node --version",
-    "npm test -- --project unit --project protocol --project rpc",
+    "npm test -- --project unit --project protocol --project rpc --project sdk --project cli",
   ].join(" && ");
 }

@@ -6,51 +6,51 @@ import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config
 import { parseCLI } from "vitest/node";
 
 // Rejects an invalid seed before anything else is printed.
-import "../fixtures/seed.js";
-import { openShipped } from "./model/parts/open-shipped.js";
+import "./kit/seed.js";
+import { openShipped } from "./guarantee/model/parts/open-shipped.js";
 
-// Each folder of test/ is a project of the same name; the files at the top are the project "tidy".
 // The lists below hold path prefixes.
 
-/** Suites that spend their time on child processes, failovers, real timeouts or volume. */
+/** Tests that spend their time on child processes, failovers, real timeouts or volume. */
 const SLOW = [
-  "console/",
-  "fault/",
-  ...["redis/cluster", "redis/sentinel", "redis/deposed-primary", "redis/store-state"],
-  ...["redis/doctor", "redis/preflight", "redis/import", "redis/operator", "redis/otlp"],
-  ...["redis/encryption", "redis/large-index", "redis/leaks", "redis/malformed", "redis/pasted"],
-  "rpc/oversized-configuration",
-  ...["rpc/certificates", "rpc/commonjs", "rpc/demo", "rpc/heap", "rpc/main", "rpc/operator"],
-  ...["rpc/flood", "rpc/probe", "rpc/production", "rpc/server-name", "web/tabs", "readme"],
-  ...["redis/express-session", "redis/privacy"],
-  ...["redis/init", "rpc/init", "rpc/http-health"],
-  ...["redis/certificate-renewal", "rpc/certificate-renewal"],
-  ...["redis/single-node", "redis/large-subject", "rpc/otlp-start", "rpc/changed-grpc"],
+  ...within("store/redis/", "cluster sentinel deposed-primary store-state doctor preflight import"),
+  ...within("store/redis/", "operator otlp encryption large- leaks malformed pasted privacy init"),
+  ...within("store/redis/", "express-session certificate-renewal single-node"),
+  ...within("api/rpc/", "oversized-configuration certificate heap flood server-name http-health"),
+  ...within("api/rpc/", "otlp-start changed-grpc"),
+  ...["api/cli/", "api/console/", "api/sdk/commonjs", "adapters/web/tabs", "guarantee/fault/"],
+  "repo/readme",
 ];
 
-/** Suites that wait for Redis failovers and frozen processes, which is too slow for CI. */
-const TOPOLOGIES = ["redis/topologies/"];
+/** Tests that wait for Redis failovers and frozen processes, which is too slow for CI. */
+const TOPOLOGIES = ["store/redis/topologies/"];
 
-/** Suites that need more than Node and Redis: apt, Chromium, Python, Go, proxies, Helm, git. */
-const EXTERNAL = ["bare/", "deploy/", "examples/", "foreign/", "proxies/", "versions/"];
+/** Tests that need more than Node and Redis: apt, Chromium, Python, Go, proxies, Helm, git. */
+const EXTERNAL = ["compat/", "external/"];
 
-/** The files of `npm run test:<mode>`. */
+/** The files of each suite that Vitest runs. scripts/launch/suites.mjs passes its name as the mode. */
 const MODES: Readonly<Record<string, readonly string[]>> = {
-  quick: ["unit/", "protocol/", "model/", "constants", "documents", "layout", "links", "manifests"],
+  quick: [
+    ...["unit/", "guarantee/protocol/", "guarantee/model/"],
+    ...within("repo/", "constants documents layout links manifests"),
+  ],
   slow: SLOW,
-  bare: ["bare/"],
-  example: ["examples/"],
-  foreign: ["foreign/"],
-  proxies: ["proxies/"],
-  deploy: ["deploy/"],
-  versions: ["versions/"],
+  bare: ["external/bare/"],
+  example: ["external/examples/"],
+  foreign: ["external/foreign/"],
+  proxies: ["external/proxies/"],
+  deploy: ["external/deploy/"],
+  versions: ["compat/"],
   topologies: TOPOLOGIES,
-  stores: ["contract/sequences"],
-  model: ["model/"],
+  stores: ["store/contract/sequences"],
+  model: ["guarantee/model/"],
 };
 
+/** Each subdirectory of these is a Vitest project, as is every other directory of test/. */
+const GROUPS = ["adapters", "api", "external", "guarantee", "store"];
+
 /** The tests of a project with this set-up may `inject("redisUrl")`. */
-const REDIS = "support/redis-global-setup.ts";
+const REDIS = "kit/redis-global-setup.ts";
 
 const GLOBAL_SETUP: Readonly<Record<string, string>> = {
   contract: REDIS,
@@ -58,10 +58,14 @@ const GLOBAL_SETUP: Readonly<Record<string, string>> = {
   redis: REDIS,
   fault: REDIS,
   foreign: REDIS,
-  deploy: "deploy/global-setup.ts",
-  proxies: "proxies/global-setup.ts",
-  versions: "versions/support/global-setup.ts",
+  deploy: "external/deploy/global-setup.ts",
+  proxies: "external/proxies/global-setup.ts",
+  compat: "compat/support/global-setup.ts",
 };
+
+function within(directory: string, names: string): string[] {
+  return names.split(" ").map((name) => directory + name);
+}
 
 function testFiles(mode: string): string[] {
   const all = readdirSync(import.meta.dirname, { recursive: true, encoding: "utf8" }).filter(
@@ -84,7 +88,8 @@ function isIn(prefixes: readonly string[], path: string): boolean {
 }
 
 function projectOf(path: string): string {
-  return path.includes("/") ? path.slice(0, path.indexOf("/")) : "tidy";
+  const [top = "", second = ""] = path.split("/");
+  return GROUPS.includes(top) ? second : top;
 }
 
 function projects(mode: string): TestProjectInlineConfiguration[] {
@@ -101,7 +106,7 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
       name,
       include: files.filter((path) => projectOf(path) === name),
       globalSetup: GLOBAL_SETUP[name] ?? [],
-      setupFiles: ["support/property-setup.ts"],
+      setupFiles: ["kit/property-setup.ts"],
       provide: { isModelDeep: mode === "model", storeSteps: mode === "stores" ? 100_000 : 2_000 },
       // The files of a project share their modules, which saves loading them for each file. So a
       // test must leave modules and the process unchanged.
@@ -117,7 +122,7 @@ export default defineConfig(({ mode }) => ({
   // Coverage can report a file that no test loads only if it is below the root.
   root: dirname(import.meta.dirname),
   test: {
-    globalSetup: ["test/support/global-setup.ts"],
+    globalSetup: ["test/kit/global-setup.ts"],
     // The default leaves a core to Vitest itself, but most tests wait for processes of their own.
     maxWorkers: availableParallelism() + 1,
     projects: projects(mode),

@@ -1,5 +1,5 @@
-import { median } from "../core/statistics.js";
-import type { Results } from "../report/results.js";
+import type { Results } from "../runner/report/results.js";
+import { median } from "../runner/statistics.js";
 
 /** The scenarios that the capacity page is made from. */
 export const SOURCES = [

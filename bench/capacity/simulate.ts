@@ -1,7 +1,7 @@
 // A discrete-event simulation of revocation delivery from Redis through the instances to services.
 // docs/operations/capacity.md describes its assumptions.
 
-import { seededRandom } from "../../fixtures/seeded-random.js";
+import { seededRandom } from "../../test/kit/seeded-random.js";
 
 /** The measured costs that the simulation uses, in ms. */
 export interface Costs {

@@ -1,7 +1,7 @@
-import { percentile } from "../core/statistics.js";
-import { formatNumber } from "../report/format.js";
-import type { Results } from "../report/results.js";
-import { markdownTable } from "../report/tables.js";
+import { formatNumber } from "../runner/report/format.js";
+import type { Results } from "../runner/report/results.js";
+import { markdownTable } from "../runner/report/tables.js";
+import { percentile } from "../runner/statistics.js";
 import { type Constants, mediansOf, readConstants, SOURCES, SYMBOLS } from "./constants.js";
 import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
 import { type Costs, simulate, type Tree } from "./simulate.js";

@@ -1,13 +1,13 @@
 import { systemClock } from "#server/base/clock.js";
+import { RevocationHub } from "#server/revocations/log/revocation-hub.js";
+import { resolveWatchOptions } from "#server/revocations/log/watch-options.js";
 import { eventCodec } from "#server/rpc/wire/event-codec.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { RevocationLog } from "#server/store/revocation-log.js";
 import type { Store } from "#server/store/store.js";
-import { RevocationHub } from "#server/watch/tail/revocation-hub.js";
-import { resolveWatchOptions } from "#server/watch/tail/watch-options.js";
 
-import { eventually } from "../../fixtures/eventually.js";
+import { eventually } from "../../test/kit/eventually.js";
 
 const MAX_STALENESS_MS = 3_000;
 

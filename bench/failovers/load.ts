@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { eventually } from "../../fixtures/eventually.js";
+import { eventually } from "../../test/kit/eventually.js";
 import {
   createTokenDigest,
   creationOf,

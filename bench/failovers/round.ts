@@ -2,10 +2,10 @@ import { join } from "node:path";
 
 import { randomBase62 } from "#server/base/random.js";
 import { partitionOf } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/link/keys.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 
-import { eventually } from "../../fixtures/eventually.js";
-import type { RedisTrio } from "../../fixtures/redis-trio.js";
+import { eventually } from "../../test/kit/eventually.js";
+import type { RedisTrio } from "../../test/kit/redis-trio.js";
 import { type Made, validationOf } from "../lib/session-load.js";
 import { FollowingStore } from "./following-store.js";
 import { type Ended, Load } from "./load.js";

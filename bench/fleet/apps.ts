@@ -1,26 +1,26 @@
 import assert from "node:assert/strict";
 
-import type { Child } from "../../fixtures/child.js";
-import { startBuilt } from "../core/built.js";
-import type { Bench } from "../core/scenario.js";
-import { installRivals } from "../rivals/install.js";
+import type { Child } from "../../test/kit/child.js";
+import { installRivals } from "../compare/install.js";
+import { startBuilt } from "../runner/built.js";
+import type { Bench } from "../runner/scenario.js";
 
-/** One of the Express applications in `bench/rivals`. */
+/** One of the Express applications in `bench/compare`. */
 export interface App {
   readonly child: Child;
   readonly origin: string;
 }
 
-/** Installs the libraries of `bench/rivals`, unless they are there. Throws if they cannot be had. */
+/** Installs the libraries of `bench/compare`, unless they are there. Throws if they cannot be had. */
 export function needRivals(): void {
-  assert(installRivals(), "Cannot install the libraries of bench/rivals");
+  assert(installRivals(), "Cannot install the libraries of bench/compare");
 }
 
 /** Starts one with its store's address and its variant. It ends with the scenario. */
 export async function startApp(bench: Bench, name: string, args: readonly string[]): Promise<App> {
   needRivals();
   const env = { NODE_ENV: "production" };
-  const child = startBuilt(bench, `bench/rivals/${name}.mjs`, { args, env });
+  const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env });
   const [, port = ""] = await child.waitForLine(/^listens on (\d+)$/);
   return { child, origin: `http://127.0.0.1:${port}` };
 }

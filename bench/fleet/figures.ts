@@ -1,5 +1,5 @@
-import type { Figure } from "../core/scenario.js";
-import { percentile } from "../core/statistics.js";
+import type { Figure } from "../runner/scenario.js";
+import { percentile } from "../runner/statistics.js";
 
 /** A figure of which less is better. */
 export function cost(name: string, unit: string, samples: readonly number[]): Figure {

@@ -1,4 +1,4 @@
-import type { Child } from "../../fixtures/child.js";
+import type { Child } from "../../test/kit/child.js";
 
 /** The bytes of a process after garbage collection. */
 export interface Memory {

@@ -1,6 +1,6 @@
-import type { Child } from "../../fixtures/child.js";
-import { startBuilt } from "../core/built.js";
-import type { Bench } from "../core/scenario.js";
+import type { Child } from "../../test/kit/child.js";
+import { startBuilt } from "../runner/built.js";
+import type { Bench } from "../runner/scenario.js";
 import type { Answer, Calls } from "./processes/answer-calls.js";
 
 /** The longest that a call may take, in ms: a process that hangs fails the run. */

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 
 import type { SessionClient, SessionClientOptions, Validation } from "@coatcheck/client";
 
-import { createService } from "../../fixtures/services.js";
-import { type Seeded, TENANT } from "../core/seed.js";
+import { createService } from "../../test/kit/services.js";
+import { type Seeded, TENANT } from "../runner/seed.js";
 import { inLanes } from "./load.js";
 
 /**

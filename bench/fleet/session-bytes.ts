@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import type { CreateOptions } from "@coatcheck/client";
 import type { Redis } from "ioredis";
 
-import { startAuthority, startRedis } from "../core/deployment.js";
-import type { Bench } from "../core/scenario.js";
+import { startAuthority, startRedis } from "../runner/deployment.js";
+import type { Bench } from "../runner/scenario.js";
 import { inLanes } from "./load.js";
 import { LONGEST_BOUND, openSdk } from "./sdk.js";
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 
-import type { Child } from "../../fixtures/child.js";
-import { eventually } from "../../fixtures/eventually.js";
-import { SessionApi } from "../../fixtures/session-api.js";
-import type { Bench } from "../core/scenario.js";
-import { type Seeded, seedSessions } from "../core/seed.js";
+import type { Child } from "../../test/kit/child.js";
+import { eventually } from "../../test/kit/eventually.js";
+import { SessionApi } from "../../test/kit/session-api.js";
+import type { Bench } from "../runner/scenario.js";
+import { type Seeded, seedSessions } from "../runner/seed.js";
 import type { BareServer } from "./processes/bare-server.js";
 import { startRemote } from "./remote.js";
 import { openStream, revoke } from "./streams.js";

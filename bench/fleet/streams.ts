@@ -3,8 +3,8 @@ import { once } from "node:events";
 
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import type { SessionApi } from "../../fixtures/session-api.js";
-import { type Seeded, TENANT } from "../core/seed.js";
+import type { SessionApi } from "../../test/kit/session-api.js";
+import { type Seeded, TENANT } from "../runner/seed.js";
 import { asItIs, connect, PATHS } from "./bare-service.js";
 
 /** The first byte of a WatchRevocationsResponse that holds events: field 2, of a given length. */

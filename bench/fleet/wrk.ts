@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { startProcess } from "../../fixtures/child.js";
-import type { Bench } from "../core/scenario.js";
+import { startProcess } from "../../test/kit/child.js";
+import type { Bench } from "../runner/scenario.js";
 
 interface Requests {
   readonly method: "GET" | "POST";

@@ -1,15 +1,15 @@
 import { ListAuditEventsRequest, ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 
-import { startChild } from "../../fixtures/child.js";
-import { freePort } from "../../fixtures/free-port.js";
-import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
-import type { Scenario } from "../../fixtures/scenario.js";
-import { invoke, SessionApi } from "../../fixtures/session-api.js";
 import { LIMITS } from "../../server/src/configuration/limits.js";
 import { PARTITION_COUNT } from "../../server/src/session/partition.js";
-import { createKeySpace } from "../../server/src/store/redis/link/keys.js";
-import { spliceLibraries } from "../../server/src/store/redis/link/scripts.js";
+import { createKeySpace } from "../../server/src/store/redis/scripts/keys.js";
+import { spliceLibraries } from "../../server/src/store/redis/scripts/scripts.js";
+import { startChild } from "../../test/kit/child.js";
+import { freePort } from "../../test/kit/free-port.js";
+import { type RedisServer, startRedisServer } from "../../test/kit/redis-server.js";
+import type { Scenario } from "../../test/kit/scenario.js";
+import { invoke, SessionApi } from "../../test/kit/session-api.js";
 
 /*
  * Reads a half-full audit trail without a pause, filtered by a tenant that has no entry in it,

@@ -13,14 +13,14 @@ import {
 } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../fixtures/callers.js";
-import { TestCa } from "../../fixtures/certificates.js";
-import { type Child, startChild } from "../../fixtures/child.js";
-import { freePort } from "../../fixtures/free-port.js";
-import { grpcMessage } from "../../fixtures/http2-frames.js";
-import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
-import type { Finding, Scenario } from "../../fixtures/scenario.js";
-import { SessionApi } from "../../fixtures/session-api.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../test/kit/callers.js";
+import { TestCa } from "../../test/kit/certificates.js";
+import { type Child, startChild } from "../../test/kit/child.js";
+import { freePort } from "../../test/kit/free-port.js";
+import { grpcMessage } from "../../test/kit/http2-frames.js";
+import { type RedisServer, startRedisServer } from "../../test/kit/redis-server.js";
+import type { Finding, Scenario } from "../../test/kit/scenario.js";
+import { SessionApi } from "../../test/kit/session-api.js";
 
 /*
  * Floods an authority with the heaviest calls that its contract allows, from one caller that

@@ -8,13 +8,13 @@ import {
 } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { TestCa } from "../../fixtures/certificates.js";
-import { type Child, startChild } from "../../fixtures/child.js";
-import { freePort } from "../../fixtures/free-port.js";
-import { grpcMessage } from "../../fixtures/http2-frames.js";
-import type { Finding } from "../../fixtures/scenario.js";
-import { SessionApi } from "../../fixtures/session-api.js";
 import { LIMITS } from "../../server/src/configuration/limits.js";
+import { TestCa } from "../../test/kit/certificates.js";
+import { type Child, startChild } from "../../test/kit/child.js";
+import { freePort } from "../../test/kit/free-port.js";
+import { grpcMessage } from "../../test/kit/http2-frames.js";
+import type { Finding } from "../../test/kit/scenario.js";
+import { SessionApi } from "../../test/kit/session-api.js";
 
 /*
  * Floods an authority with what costs its caller nothing: replies of 2 MB that nobody reads,

@@ -1,4 +1,4 @@
-import { percentile } from "../core/statistics.js";
+import { percentile } from "../runner/statistics.js";
 import type { GhzReport } from "./program.js";
 
 type Calls = GhzReport["calls"];

@@ -4,9 +4,9 @@ import { parseArgs } from "node:util";
 import { printable } from "#server/base/printable.js";
 import { connect } from "#server/cli/operator/connection.js";
 
-import { runCommand } from "../core/command.js";
-import { TENANT } from "../core/seed.js";
-import { formatNumber } from "../report/format.js";
+import { runCommand } from "../runner/command.js";
+import { formatNumber } from "../runner/report/format.js";
+import { TENANT } from "../runner/seed.js";
 import { bySecond, latencyOf } from "./latencies.js";
 import { type GhzReport, installedGhz } from "./program.js";
 import { runLoad } from "./run-load.js";

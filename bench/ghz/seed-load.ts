@@ -4,8 +4,8 @@ import { dirname, join } from "node:path";
 import { type Connection } from "#server/cli/operator/connection.js";
 import { type ConnectionOptions, readSecurity } from "#server/cli/operator/credentials.js";
 
-import { ROOT } from "../../fixtures/child.js";
-import { createSessions, newSubjects, type Seeded } from "../core/seed.js";
+import { ROOT } from "../../test/kit/child.js";
+import { createSessions, newSubjects, type Seeded } from "../runner/seed.js";
 import { type Part, partsOf } from "./workloads.js";
 
 /** An authority under load, and the folder with the files for it. Paths are absolute. */

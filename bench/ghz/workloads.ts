@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 
 import { DEFAULT_POLICY } from "#server/session/policy.js";
 
-import { type Seeded, SESSION_FACTS } from "../core/seed.js";
+import { type Seeded, SESSION_FACTS } from "../runner/seed.js";
 import type { Counts } from "./outcomes.js";
 
 /** The tokens in one batch. */

@@ -3,14 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient, Token } from "@coatcheck/client";
 
-import { startChild } from "../../fixtures/child.js";
-import { eventually } from "../../fixtures/eventually.js";
-import { backUp } from "../../fixtures/redis-backup.js";
-import type { RedisServer } from "../../fixtures/redis-server.js";
-import { startReplica } from "../../fixtures/replica.js";
-import { SEED } from "../../fixtures/seed.js";
-import { seededRandom } from "../../fixtures/seeded-random.js";
-import { createService, say } from "../../fixtures/services.js";
+import { startChild } from "../../test/kit/child.js";
+import { eventually } from "../../test/kit/eventually.js";
+import { backUp } from "../../test/kit/redis-backup.js";
+import type { RedisServer } from "../../test/kit/redis-server.js";
+import { startReplica } from "../../test/kit/replica.js";
+import { SEED } from "../../test/kit/seed.js";
+import { seededRandom } from "../../test/kit/seeded-random.js";
+import { createService, say } from "../../test/kit/services.js";
 import { forEach, withSite } from "./site.js";
 
 const RESTORES = 20;

@@ -3,9 +3,9 @@ import { join } from "node:path";
 
 import type { Token } from "@coatcheck/client";
 
-import { eventually } from "../../fixtures/eventually.js";
-import { startReplica } from "../../fixtures/replica.js";
-import { createService } from "../../fixtures/services.js";
+import { eventually } from "../../test/kit/eventually.js";
+import { startReplica } from "../../test/kit/replica.js";
+import { createService } from "../../test/kit/services.js";
 import { median } from "../lib/own-redis.js";
 import { forEach, withSite } from "./site.js";
 

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
+import { type RedisServer, startRedisServer } from "../../test/kit/redis-server.js";
 
 /** Runs `work` with a Redis and a directory of its own. */
 export async function withSite<Result>(

@@ -12,14 +12,14 @@ import {
   SEGMENT_BYTES,
   stateLine,
 } from "#server/store/redis/journal/segment.js";
-import { createKeySpace } from "#server/store/redis/link/keys.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { credentials } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 
-import { eventually } from "../../fixtures/eventually.js";
-import { HealthClient } from "../../fixtures/health.js";
-import type { RedisServer } from "../../fixtures/redis-server.js";
-import { startReplica } from "../../fixtures/replica.js";
+import { eventually } from "../../test/kit/eventually.js";
+import { HealthClient } from "../../test/kit/health.js";
+import type { RedisServer } from "../../test/kit/redis-server.js";
+import { startReplica } from "../../test/kit/replica.js";
 import { median } from "../lib/own-redis.js";
 import { withSite } from "./site.js";
 

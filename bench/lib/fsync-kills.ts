@@ -6,14 +6,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { systemClock } from "#server/base/clock.js";
 import { randomBase62 } from "#server/base/random.js";
 import { partitionOf } from "#server/session/partition.js";
-import { createKeySpace } from "#server/store/redis/link/keys.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 
-import { startProcess } from "../../fixtures/child.js";
-import { eventually } from "../../fixtures/eventually.js";
-import { type RedisServer, startRedisServer } from "../../fixtures/redis-server.js";
+import { startProcess } from "../../test/kit/child.js";
+import { eventually } from "../../test/kit/eventually.js";
+import { type RedisServer, startRedisServer } from "../../test/kit/redis-server.js";
 import { creationOf, makeSession, revocationOf } from "./session-load.js";
 
 /*

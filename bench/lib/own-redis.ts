@@ -2,7 +2,7 @@ import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 
-import { startRedisServer } from "../../fixtures/redis-server.js";
+import { startRedisServer } from "../../test/kit/redis-server.js";
 
 /** A Redis that nobody else uses, and the maker of a store on it whose reaper is off. */
 export interface OwnRedis {

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { measure, type Throughput } from "../core/rounds.js";
 import { checkOutcomes, readCounts } from "../ghz/outcomes.js";
+import { measure, type Throughput } from "../runner/rounds.js";
 import { LeanConnection } from "./lean-connection.js";
 import type { Requests } from "./requests.js";
 import type { Stage } from "./stage.js";

@@ -1,9 +1,9 @@
 import { partitionOf } from "#server/session/partition.js";
 import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.js";
-import { createKeySpace } from "#server/store/redis/link/keys.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 
-import type { Bench } from "../core/scenario.js";
-import type { Seeded } from "../core/seed.js";
+import type { Bench } from "../runner/scenario.js";
+import type { Seeded } from "../runner/seed.js";
 import { seedHotSet, type Stage } from "./stage.js";
 
 /** KEYS: the original, then the key prefixes of records and indexes. ARGV: id, digest, … */

@@ -1,11 +1,11 @@
-import { endedChildrenUs, type Processes } from "../core/cpu.js";
-import type { BenchRedis } from "../core/deployment.js";
-import { interleave, measure, type Throughput, throughputFigures } from "../core/rounds.js";
-import type { Bench, Figure } from "../core/scenario.js";
 import { latencyOf } from "../ghz/latencies.js";
 import { findGhz, type GhzReport } from "../ghz/program.js";
 import { runLoad } from "../ghz/run-load.js";
 import { seedLoad } from "../ghz/seed-load.js";
+import { endedChildrenUs, type Processes } from "../runner/cpu.js";
+import type { BenchRedis } from "../runner/deployment.js";
+import { interleave, measure, type Throughput, throughputFigures } from "../runner/rounds.js";
+import type { Bench, Figure } from "../runner/scenario.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "./stage.js";
 
 /** One round under ghz. */

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 
-import { eventually } from "../../fixtures/eventually.js";
-import { seedSessions } from "../core/seed.js";
-import { percentile } from "../core/statistics.js";
+import { eventually } from "../../test/kit/eventually.js";
+import { seedSessions } from "../runner/seed.js";
+import { percentile } from "../runner/statistics.js";
 import { LeanConnection } from "./lean-connection.js";
 import { type Offered, openLoop } from "./open-loop.js";
 import { type Requests, revokeRequests, syncRequests } from "./requests.js";

@@ -8,8 +8,8 @@ import {
   ValidateSessionRequest,
 } from "@coatcheck/proto";
 
-import { type Seeded, TENANT } from "../core/seed.js";
 import { BATCH_ITEMS, inBatches } from "../ghz/workloads.js";
+import { type Seeded, TENANT } from "../runner/seed.js";
 
 /** Encoded requests of one method, for the lean generator. */
 export interface Requests {

@@ -1,11 +1,11 @@
 import { hash } from "node:crypto";
 
 import { call } from "#server/cli/operator/connection.js";
-import { loadScript, SCRIPT_NAMES } from "#server/store/redis/link/scripts.js";
+import { loadScript, SCRIPT_NAMES } from "#server/store/redis/scripts/scripts.js";
 import { BatchValidateSessionsRequest } from "@coatcheck/proto";
 
-import type { BenchRedis } from "../core/deployment.js";
-import type { Seeded } from "../core/seed.js";
+import type { BenchRedis } from "../runner/deployment.js";
+import type { Seeded } from "../runner/seed.js";
 import { commandsDuring, type Sent } from "./monitor.js";
 import { validationOf } from "./requests.js";
 import type { Stage } from "./stage.js";

@@ -3,16 +3,16 @@ import { join } from "node:path";
 
 import { connect } from "#server/cli/operator/connection.js";
 
-import type { Replica } from "../../fixtures/replica.js";
+import type { Replica } from "../../test/kit/replica.js";
+import type { Site } from "../ghz/seed-load.js";
 import {
   type AuthorityOptions,
   type BenchRedis,
   startAuthority,
   startRedis,
-} from "../core/deployment.js";
-import type { Bench } from "../core/scenario.js";
-import { type Seeded, seedSessions, TENANT } from "../core/seed.js";
-import type { Site } from "../ghz/seed-load.js";
+} from "../runner/deployment.js";
+import type { Bench } from "../runner/scenario.js";
+import { type Seeded, seedSessions, TENANT } from "../runner/seed.js";
 
 /** An authority instance and its Redis, ready for either load generator. */
 export interface Stage extends Site, Replica {

@@ -3,9 +3,9 @@ import { join } from "node:path";
 
 import { SessionServiceService } from "@coatcheck/proto";
 
-import { startBuilt } from "../core/built.js";
-import type { Bench } from "../core/scenario.js";
-import { type Seeded, seedSessions } from "../core/seed.js";
+import { startBuilt } from "../runner/built.js";
+import type { Bench } from "../runner/scenario.js";
+import { type Seeded, seedSessions } from "../runner/seed.js";
 import { validationOf } from "./requests.js";
 import type { Stage } from "./stage.js";
 

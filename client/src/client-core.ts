@@ -1,32 +1,32 @@
 import { instantOf } from "./base/instant.js";
 import type { Changes } from "./cache/log-follower.js";
 import { ValidationCache } from "./cache/validation-cache.js";
-import { AwaitedEnds } from "./following/awaited-ends.js";
-import type { EndedSession } from "./following/ended-session.js";
-import { Followers } from "./following/followers.js";
-import type { FollowerState } from "./following/session-check.js";
-import { RevocationWatch } from "./freshness/revocation-watch.js";
-import { Mutations } from "./mutating/mutations.js";
-import { OwnCalls } from "./mutating/own-calls.js";
-import type { LearnedWait } from "./mutating/revocations.js";
+import { AwaitedEnds } from "./follow/awaited-ends.js";
+import type { EndedSession } from "./follow/ended-session.js";
+import { Followers } from "./follow/followers.js";
+import type { FollowerState } from "./follow/session-check.js";
+import { Mutations } from "./mutations/mutations.js";
+import { OwnCalls } from "./mutations/own-calls.js";
+import type { LearnedWait } from "./mutations/revocations.js";
 import {
   INITIAL_STALENESS_MS,
   SDK_VERSION,
   type ResolvedOptions,
   STALENESS_MIN_MS,
 } from "./options/client-options.js";
-import { readStatus, type ClientStatus } from "./reporting/client-status.js";
-import { Listeners } from "./reporting/listeners.js";
-import { registerMetrics } from "./reporting/register-metrics.js";
-import { RevocationListeners } from "./reporting/revocation-listeners.js";
+import { RevocationWatch } from "./sync/revocation-watch.js";
+import { readStatus, type ClientStatus } from "./telemetry/client-status.js";
+import { Listeners } from "./telemetry/listeners.js";
+import { registerMetrics } from "./telemetry/register-metrics.js";
+import { RevocationListeners } from "./telemetry/revocation-listeners.js";
 import { createGrpcTransport } from "./transport/grpc-transport.js";
 import type { Transport } from "./transport/transport.js";
-import { TenantRefusals } from "./validating/tenant-refusals.js";
-import { TouchReporter } from "./validating/touch-reporter.js";
-import type { ValidateOptions } from "./validating/validate-options.js";
-import { createValidationCounters } from "./validating/validation-counters.js";
-import { Validator } from "./validating/validator.js";
-import { Watchers } from "./watching/watchers.js";
+import { TenantRefusals } from "./validation/tenant-refusals.js";
+import { TouchReporter } from "./validation/touch-reporter.js";
+import type { ValidateOptions } from "./validation/validate-options.js";
+import { createValidationCounters } from "./validation/validation-counters.js";
+import { Validator } from "./validation/validator.js";
+import { Watchers } from "./watch/watchers.js";
 
 /**
  * The state that all of a client's tenants share: connections, watch stream, Sync loop and cache.

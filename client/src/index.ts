@@ -6,10 +6,10 @@ export {
 } from "./base/errors.js";
 export { InvalidArgumentError } from "./base/invalid-argument.js";
 export { Token, type TokenLike } from "./base/token.js";
-export type { EndedSession } from "./following/ended-session.js";
-export type { Follow } from "./following/followers.js";
-export type { FailureCause } from "./freshness/failure-report.js";
-export type { Freshness } from "./freshness/freshness.js";
+export type { EndedSession } from "./follow/ended-session.js";
+export type { Follow } from "./follow/followers.js";
+export type { FailureCause } from "./sync/failure-report.js";
+export type { Freshness } from "./sync/freshness.js";
 export type { Logger } from "./base/logger.js";
 export type {
   Attributes,
@@ -34,7 +34,7 @@ export type {
   SessionData,
   UpdateOptions,
   WithMaps,
-} from "./mutating/mutation-options.js";
+} from "./mutations/mutation-options.js";
 export type {
   CreatedSession,
   Exchange,
@@ -47,13 +47,13 @@ export type {
   SubjectRevocation,
   TenantRevocation,
   UpdatedSession,
-} from "./mutating/mutation-results.js";
+} from "./mutations/mutation-results.js";
 export type {
   OwnerCondition,
   SessionOwner,
   SubjectLike,
   WithSubjectLike,
-} from "./mutating/owner.js";
+} from "./mutations/owner.js";
 export type { SessionClientOptions } from "./options/client-options.js";
 export type { ReadyOptions } from "./options/ready-options.js";
 export { createSessionClient, type SessionClient, type TenantSessions } from "./session-client.js";
@@ -62,21 +62,21 @@ export type {
   LastFailure,
   PartitionStatus,
   StatusCounters,
-} from "./reporting/client-status.js";
+} from "./telemetry/client-status.js";
 export type { ClientCredentials, ServiceKey, TlsCredentials } from "./transport/channel-options.js";
 export type {
   Conditions,
   PresentedBinding,
   Requirements,
   ValidateOptions,
-} from "./validating/validate-options.js";
-export type { Validation, ValidResult } from "./validating/validation.js";
-export { checkpointRevision } from "./watching/checkpoint.js";
+} from "./validation/validate-options.js";
+export type { Validation, ValidResult } from "./validation/validation.js";
+export { checkpointRevision } from "./watch/checkpoint.js";
 export {
   effectOnSession,
   type SessionEffect,
   type WatchedSession,
-} from "./watching/session-effect.js";
+} from "./watch/session-effect.js";
 export type {
   Checkpointed,
   DisconnectedEvent,
@@ -84,8 +84,8 @@ export type {
   LogEvent,
   ProgressEvent,
   WatchEvent,
-} from "./watching/watch-event.js";
-export type { OnRevokedOptions, WatchOptions } from "./watching/watch-options.js";
+} from "./watch/watch-event.js";
+export type { OnRevokedOptions, WatchOptions } from "./watch/watch-options.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";
@@ -119,5 +119,5 @@ export { sessionIdOf, tokenDigest } from "./base/token.js";
 export type { CustomTransport as Transport } from "./transport/custom-transport.js";
 
 // For the compiler, which must be able to name a result's type in an application's declarations
-export type { CompleteStatus } from "./reporting/client-status.js";
-export type { CompleteValidation } from "./validating/validation.js";
+export type { CompleteStatus } from "./telemetry/client-status.js";
+export type { CompleteValidation } from "./validation/validation.js";

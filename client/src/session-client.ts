@@ -3,8 +3,8 @@ import type { RevocationEvent } from "./base/event.js";
 import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
 import { ClientCore } from "./client-core.js";
-import type { EndedSession } from "./following/ended-session.js";
-import type { Follow } from "./following/followers.js";
+import type { EndedSession } from "./follow/ended-session.js";
+import type { Follow } from "./follow/followers.js";
 import type {
   CreateOptions,
   ExchangeOptions,
@@ -22,7 +22,7 @@ import type {
   RotateOptions,
   UpdateOptions,
   WithMaps,
-} from "./mutating/mutation-options.js";
+} from "./mutations/mutation-options.js";
 import type {
   CreatedSession,
   Exchange,
@@ -35,23 +35,23 @@ import type {
   SubjectRevocation,
   TenantRevocation,
   UpdatedSession,
-} from "./mutating/mutation-results.js";
-import { Mutations } from "./mutating/mutations.js";
-import type { OwnCalls } from "./mutating/own-calls.js";
-import type { SubjectLike, WithSubjectLike } from "./mutating/owner.js";
-import { Revocations } from "./mutating/revocations.js";
+} from "./mutations/mutation-results.js";
+import { Mutations } from "./mutations/mutations.js";
+import type { OwnCalls } from "./mutations/own-calls.js";
+import type { SubjectLike, WithSubjectLike } from "./mutations/owner.js";
+import { Revocations } from "./mutations/revocations.js";
 import { resolveOptions, type SessionClientOptions } from "./options/client-options.js";
 import { callable, name } from "./options/kinds.js";
 import { readArgument, readOptions } from "./options/read-options.js";
 import { READY, type ReadyOptions } from "./options/ready-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
-import type { ClientStatus, CompleteStatus } from "./reporting/client-status.js";
-import type { ValidateOptions } from "./validating/validate-options.js";
-import { COUNT_WITHHELD } from "./validating/validation-counters.js";
-import type { TenantScope } from "./validating/validation-input.js";
-import type { CompleteValidation, Validation } from "./validating/validation.js";
-import type { WatchEvent } from "./watching/watch-event.js";
-import { ON_REVOKED, type OnRevokedOptions, type WatchOptions } from "./watching/watch-options.js";
+import type { ClientStatus, CompleteStatus } from "./telemetry/client-status.js";
+import type { ValidateOptions } from "./validation/validate-options.js";
+import { COUNT_WITHHELD } from "./validation/validation-counters.js";
+import type { TenantScope } from "./validation/validation-input.js";
+import type { CompleteValidation, Validation } from "./validation/validation.js";
+import type { WatchEvent } from "./watch/watch-event.js";
+import { ON_REVOKED, type OnRevokedOptions, type WatchOptions } from "./watch/watch-options.js";
 
 /**
  * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and

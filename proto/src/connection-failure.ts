@@ -3,7 +3,7 @@
  *
  * grpc-js reports every connection failure as UNAVAILABLE. The cause appears only in free text from
  * grpc-js, Node or OpenSSL, which also contains addresses and paths. This module parses that text
- * for both the SDK and the command line. `test/rpc/connection-failure.test.ts` provokes each failure
+ * for both the SDK and the command line. `test/api/rpc/connection-failure.test.ts` provokes each failure
  * on a real connection.
  */
 

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 
-import { sharedMs } from "../../../fixtures/service-fleet.js";
-import { createService } from "../../../fixtures/services.js";
-import { type Seeded, TENANT } from "../../core/seed.js";
+import { sharedMs } from "../../../test/kit/service-fleet.js";
+import { createService } from "../../../test/kit/services.js";
+import { type Seeded, TENANT } from "../../runner/seed.js";
 import { accepts } from "../sdk.js";
 import { answerCalls } from "./answer-calls.js";
 

@@ -6,9 +6,9 @@ import { randomUUID } from "node:crypto";
 import type { SessionClient } from "@coatcheck/client";
 import { SessionServiceService } from "@coatcheck/proto";
 
-import { heapBytes } from "../../../fixtures/heap-bytes.js";
-import { seedSessions } from "../../core/seed.js";
+import { heapBytes } from "../../../test/kit/heap-bytes.js";
 import { validationOf } from "../../load/requests.js";
+import { seedSessions } from "../../runner/seed.js";
 import { asItIs, connect } from "../bare-service.js";
 import { inLanes, timeEach } from "../load.js";
 import { accepts, fill, openSdk } from "../sdk.js";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createHash, hash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { seedSessions, TENANT } from "../../core/seed.js";
+import { seedSessions, TENANT } from "../../runner/seed.js";
 import { inLanes } from "../load.js";
 import { accepts, fill, openSdk } from "../sdk.js";
 import { answerCalls } from "./answer-calls.js";
@@ -19,7 +19,7 @@ await fill(sdk, sessions);
 const { misses } = sdk.status().counters;
 const byDigest = new Map(sessions.map((session) => [hash("sha256", session.token), session]));
 
-const { openLookUps } = (await import(import.meta.resolve("../../rivals/look-ups.mjs"))) as {
+const { openLookUps } = (await import(import.meta.resolve("../../compare/look-ups.mjs"))) as {
   openLookUps: (url: string, records: readonly object[]) => Promise<Rivals>;
 };
 const rivals = await openLookUps(

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 
 import type { TokenLike, Validation } from "@coatcheck/client";
 
-import { eventually } from "../../../fixtures/eventually.js";
-import { seedSessions } from "../../core/seed.js";
+import { eventually } from "../../../test/kit/eventually.js";
+import { seedSessions } from "../../runner/seed.js";
 import { paced } from "../load.js";
 import { accepts, openSdk } from "../sdk.js";
 import { answerCalls } from "./answer-calls.js";

@@ -5,9 +5,9 @@ import { EventEmitter, once } from "node:events";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { eventually } from "../../../fixtures/eventually.js";
-import { sharedMs } from "../../../fixtures/service-fleet.js";
-import type { Seeded } from "../../core/seed.js";
+import { eventually } from "../../../test/kit/eventually.js";
+import { sharedMs } from "../../../test/kit/service-fleet.js";
+import type { Seeded } from "../../runner/seed.js";
 import { inLanes } from "../load.js";
 import { accepts, fill, openSdk } from "../sdk.js";
 import { openStream } from "../streams.js";

@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Replica } from "../../../fixtures/replica.js";
-import { sharedMs } from "../../../fixtures/service-fleet.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import { cpuOf, interleave, measure, type Throughput } from "../../core/rounds.js";
-import type { Bench, Figure, Scenario } from "../../core/scenario.js";
-import { type Seeded, seedSessions } from "../../core/seed.js";
-import { median, ratio } from "../../core/statistics.js";
+import type { Replica } from "../../../test/kit/replica.js";
+import { sharedMs } from "../../../test/kit/service-fleet.js";
 import { latency } from "../../fleet/figures.js";
 import type { Watchers } from "../../fleet/processes/watchers.js";
 import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { openApi, startBare } from "../../fleet/start-bare.js";
 import { revoke } from "../../fleet/streams.js";
-import { formatNumber } from "../../report/format.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { type Seeded, seedSessions } from "../../runner/seed.js";
+import { median, ratio } from "../../runner/statistics.js";
 
 interface Size {
   readonly watchers: number;

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 
-import { sharedMs } from "../../../fixtures/service-fleet.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import { cpuOf, measure } from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
-import { seedSessions } from "../../core/seed.js";
+import { sharedMs } from "../../../test/kit/service-fleet.js";
 import { cost } from "../../fleet/figures.js";
 import type { Watchers } from "../../fleet/processes/watchers.js";
 import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { openApi } from "../../fleet/start-bare.js";
 import { revoke } from "../../fleet/streams.js";
-import { formatNumber } from "../../report/format.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { cpuOf, measure } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { seedSessions } from "../../runner/seed.js";
 
 export const scenario: Scenario = {
   title: "Mass reconnection",

@@ -1,11 +1,6 @@
 import assert from "node:assert/strict";
 
-import { sharedMs } from "../../../fixtures/service-fleet.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import { cpuOf, interleave, measure, rateOf } from "../../core/rounds.js";
-import type { Bench, Scenario } from "../../core/scenario.js";
-import { seedSessions } from "../../core/seed.js";
-import { ratio } from "../../core/statistics.js";
+import { sharedMs } from "../../../test/kit/service-fleet.js";
 import { asItIs, connect, PATHS } from "../../fleet/bare-service.js";
 import { cost, latency } from "../../fleet/figures.js";
 import { paced } from "../../fleet/load.js";
@@ -14,7 +9,12 @@ import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { openApi, startBare } from "../../fleet/start-bare.js";
 import { revoke } from "../../fleet/streams.js";
-import { formatNumber } from "../../report/format.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { cpuOf, interleave, measure, rateOf } from "../../runner/rounds.js";
+import type { Bench, Scenario } from "../../runner/scenario.js";
+import { seedSessions } from "../../runner/seed.js";
+import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Staleness in normal operation",

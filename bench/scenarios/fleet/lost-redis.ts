@@ -4,14 +4,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { type CutProxy, startCutProxy } from "../../../fixtures/cut-proxy.js";
-import { eventually } from "../../../fixtures/eventually.js";
-import { startTcpBalancer } from "../../../fixtures/tcp-balancer.js";
-import { type BenchRedis, startAuthority, startRedis } from "../../core/deployment.js";
-import type { Bench, Figure, Scenario } from "../../core/scenario.js";
-import { newSubjects, type Seeded, seedSessions } from "../../core/seed.js";
+import { type CutProxy, startCutProxy } from "../../../test/kit/cut-proxy.js";
+import { eventually } from "../../../test/kit/eventually.js";
+import { startTcpBalancer } from "../../../test/kit/tcp-balancer.js";
 import { cost } from "../../fleet/figures.js";
 import { accepts, openSdk } from "../../fleet/sdk.js";
+import { type BenchRedis, startAuthority, startRedis } from "../../runner/deployment.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { newSubjects, type Seeded, seedSessions } from "../../runner/seed.js";
 
 const SDKS = 4;
 const CALL_INTERVAL_MS = 200;

@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { sharedMs } from "../../../fixtures/service-fleet.js";
-import { pinToCores } from "../../core/cores.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import type { Bench, Scenario } from "../../core/scenario.js";
-import { seedSessions } from "../../core/seed.js";
+import { sharedMs } from "../../../test/kit/service-fleet.js";
 import { cost } from "../../fleet/figures.js";
 import type { BusyFleet } from "../../fleet/processes/busy-fleet.js";
 import { startRemote } from "../../fleet/remote.js";
-import { formatNumber } from "../../report/format.js";
+import { pinToCores } from "../../runner/cores.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { formatNumber } from "../../runner/report/format.js";
+import type { Bench, Scenario } from "../../runner/scenario.js";
+import { seedSessions } from "../../runner/seed.js";
 
 const FULL = {
   rounds: 5,

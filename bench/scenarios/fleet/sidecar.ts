@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { callersSection, newServiceKey } from "../../../fixtures/callers.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import type { Bench, Scenario } from "../../core/scenario.js";
+import { callersSection, newServiceKey } from "../../../test/kit/callers.js";
 import { openSdk } from "../../fleet/sdk.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import type { Bench, Scenario } from "../../runner/scenario.js";
 
 const SDKS = 12;
 const LOW_LIMIT = 4;

@@ -1,13 +1,13 @@
 import { randomInt } from "node:crypto";
 
-import { interleave, rates } from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
 import { ghzFigures, ghzRound, lengthFlags } from "../../load/ghz-rounds.js";
 import { seedHotSet, startStage } from "../../load/stage.js";
-import { formatNumber } from "../../report/format.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { interleave, rates } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Cost of each call",

@@ -1,6 +1,3 @@
-import { pinToCores } from "../../core/cores.js";
-import { interleave } from "../../core/rounds.js";
-import type { Figure, Scenario } from "../../core/scenario.js";
 import { findGhz, runGhz } from "../../ghz/program.js";
 import { filesOf, seedLoad } from "../../ghz/seed-load.js";
 import { ghzRound } from "../../load/ghz-rounds.js";
@@ -11,6 +8,9 @@ import {
   PRIORITY_CALLS_PER_SECOND,
 } from "../../load/priority-calls.js";
 import { seedHotSet, type Stage, startStage } from "../../load/stage.js";
+import { pinToCores } from "../../runner/cores.js";
+import { interleave } from "../../runner/rounds.js";
+import type { Figure, Scenario } from "../../runner/scenario.js";
 
 const LOAD = "validate-hot";
 const CONNECTIONS = 32;

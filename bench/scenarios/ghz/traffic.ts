@@ -1,13 +1,13 @@
-import { eventually } from "../../../fixtures/eventually.js";
-import { startCpuCount } from "../../core/cpu.js";
-import type { Figure, Scenario } from "../../core/scenario.js";
+import { eventually } from "../../../test/kit/eventually.js";
 import { bySecond, latencyOf } from "../../ghz/latencies.js";
 import { readCounts } from "../../ghz/outcomes.js";
 import { runLoad } from "../../ghz/run-load.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { lengthFlags } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/stage.js";
-import { formatNumber } from "../../report/format.js";
+import { startCpuCount } from "../../runner/cpu.js";
+import { formatNumber } from "../../runner/report/format.js";
+import type { Figure, Scenario } from "../../runner/scenario.js";
 
 export const scenario: Scenario = {
   title: "Mixed and rising load",

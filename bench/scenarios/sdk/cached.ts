@@ -1,14 +1,14 @@
-import type { BuildOptions } from "../../core/built.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import { NO_SLOWER, RELEASE } from "../../core/release.js";
-import { interleave, measure, rates, throughputFigures } from "../../core/rounds.js";
-import type { Figure, Scenario, Target } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
 import { needRivals } from "../../fleet/apps.js";
 import type { LookUps } from "../../fleet/processes/look-ups.js";
 import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { formatNumber } from "../../report/format.js";
+import type { BuildOptions } from "../../runner/built.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { NO_SLOWER, RELEASE } from "../../runner/release.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
+import type { Figure, Scenario, Target } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 type Way = Parameters<LookUps["run"]>[0];
 

@@ -1,9 +1,3 @@
-import type { BuildOptions } from "../../core/built.js";
-import { pinToCores } from "../../core/cores.js";
-import { RELEASE } from "../../core/release.js";
-import { cpuOf, interleave, measure, rates, throughputFigures } from "../../core/rounds.js";
-import type { Bench, Figure, Scenario } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
 import { cost, latency } from "../../fleet/figures.js";
 import { timeEach } from "../../fleet/load.js";
 import type { ColdSdk } from "../../fleet/processes/cold-sdk.js";
@@ -11,7 +5,13 @@ import { startRemote } from "../../fleet/remote.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
 import { startStage } from "../../load/stage.js";
 import { startEcho } from "../../load/start-echo.js";
-import { formatNumber } from "../../report/format.js";
+import type { BuildOptions } from "../../runner/built.js";
+import { pinToCores } from "../../runner/cores.js";
+import { RELEASE } from "../../runner/release.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { cpuOf, interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 const CONCURRENCY = 64;
 const CLIENTS = 50;

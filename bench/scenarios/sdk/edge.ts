@@ -3,27 +3,27 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { eventually } from "../../../fixtures/eventually.js";
-import { PROXIES, startProxy } from "../../../fixtures/proxies/start-proxy.js";
-import { startBuilt } from "../../core/built.js";
-import type { Processes } from "../../core/cpu.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
+import { eventually } from "../../../test/kit/eventually.js";
+import { PROXIES, startProxy } from "../../../test/kit/proxies/start-proxy.js";
+import { logIn, startApp } from "../../fleet/apps.js";
+import { cost } from "../../fleet/figures.js";
+import { inLanes } from "../../fleet/load.js";
+import { LONGEST_BOUND } from "../../fleet/sdk.js";
+import { runWrk, type Served } from "../../fleet/wrk.js";
+import { startBuilt } from "../../runner/built.js";
+import type { Processes } from "../../runner/cpu.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { formatNumber } from "../../runner/report/format.js";
 import {
   interleave,
   measure,
   rates,
   type Throughput,
   throughputFigures,
-} from "../../core/rounds.js";
-import type { Bench, Figure, Scenario } from "../../core/scenario.js";
-import { seedSessions, TENANT } from "../../core/seed.js";
-import { ratio } from "../../core/statistics.js";
-import { logIn, startApp } from "../../fleet/apps.js";
-import { cost } from "../../fleet/figures.js";
-import { inLanes } from "../../fleet/load.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { runWrk, type Served } from "../../fleet/wrk.js";
-import { formatNumber } from "../../report/format.js";
+} from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { seedSessions, TENANT } from "../../runner/seed.js";
+import { ratio } from "../../runner/statistics.js";
 
 interface Side {
   readonly name: string;

@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 
-import { pinToCores } from "../../core/cores.js";
-import { startAuthority, startRedis } from "../../core/deployment.js";
+import { type App, logIn, startApp, visit } from "../../fleet/apps.js";
+import { inLanes } from "../../fleet/load.js";
+import { LONGEST_BOUND } from "../../fleet/sdk.js";
+import { runWrk } from "../../fleet/wrk.js";
+import { pinToCores } from "../../runner/cores.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { formatNumber } from "../../runner/report/format.js";
 import {
   interleave,
   measure,
   rates,
   type Throughput,
   throughputFigures,
-} from "../../core/rounds.js";
-import type { Bench, Figure, Scenario, Target } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
-import { type App, logIn, startApp, visit } from "../../fleet/apps.js";
-import { inLanes } from "../../fleet/load.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { runWrk } from "../../fleet/wrk.js";
-import { formatNumber } from "../../report/format.js";
+} from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario, Target } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Express pages and logins",

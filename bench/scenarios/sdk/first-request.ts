@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 
-import { startAuthority, startRedis } from "../../core/deployment.js";
-import { interleave } from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
 import { logIn, startApp, visit } from "../../fleet/apps.js";
 import { cost } from "../../fleet/figures.js";
 import { LONGEST_BOUND } from "../../fleet/sdk.js";
+import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { interleave } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
 
 export const scenario: Scenario = {
   title: "First request after a start",

@@ -1,10 +1,10 @@
-import { callersSection, newServiceKey } from "../../../fixtures/callers.js";
-import { TestCa } from "../../../fixtures/certificates.js";
-import { rates, serverTimes } from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
+import { callersSection, newServiceKey } from "../../../test/kit/callers.js";
+import { TestCa } from "../../../test/kit/certificates.js";
 import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/stage.js";
+import { rates, serverTimes } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Authentication and TLS",

@@ -1,9 +1,4 @@
-import { eventually } from "../../../fixtures/eventually.js";
-import { pinToCores } from "../../core/cores.js";
-import { startCpuCount } from "../../core/cpu.js";
-import { interleave, measure, rateOf, type Throughput } from "../../core/rounds.js";
-import type { Figure, Plot, Scenario } from "../../core/scenario.js";
-import { median, percentile, ratio } from "../../core/statistics.js";
+import { eventually } from "../../../test/kit/eventually.js";
 import { checkOutcomes, readCounts } from "../../ghz/outcomes.js";
 import { closedLoop } from "../../load/closed-loop.js";
 import { LeanConnection } from "../../load/lean-connection.js";
@@ -19,7 +14,12 @@ import {
 } from "../../load/priority-calls.js";
 import { type Requests, validateRequests } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/stage.js";
-import { formatNumber } from "../../report/format.js";
+import { pinToCores } from "../../runner/cores.js";
+import { startCpuCount } from "../../runner/cpu.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { interleave, measure, rateOf, type Throughput } from "../../runner/rounds.js";
+import type { Figure, Plot, Scenario } from "../../runner/scenario.js";
+import { median, percentile, ratio } from "../../runner/statistics.js";
 
 /** An offered load, as a multiple of the capacity, and the goodput that it must reach. */
 interface Case {

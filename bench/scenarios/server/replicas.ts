@@ -1,9 +1,9 @@
-import { interleave, rates, throughputFigures } from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
 import { leanRound } from "../../load/closed-loop.js";
 import { validateRequests } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
+import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 const CONCURRENCY = 100;
 

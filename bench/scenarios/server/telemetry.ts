@@ -1,14 +1,14 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 
-import { eventually } from "../../../fixtures/eventually.js";
-import { freePort } from "../../../fixtures/free-port.js";
-import { scrape, valueOf } from "../../../fixtures/prometheus.js";
-import { rates, serverTimes } from "../../core/rounds.js";
-import type { Bench, Scenario } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
+import { eventually } from "../../../test/kit/eventually.js";
+import { freePort } from "../../../test/kit/free-port.js";
+import { scrape, valueOf } from "../../../test/kit/prometheus.js";
 import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/stage.js";
+import { rates, serverTimes } from "../../runner/rounds.js";
+import type { Bench, Scenario } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Metrics and tracing",

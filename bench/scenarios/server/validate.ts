@@ -1,15 +1,3 @@
-import { pinToCores } from "../../core/cores.js";
-import { NO_SLOWER, RELEASE } from "../../core/release.js";
-import {
-  interleave,
-  measure,
-  rates,
-  serverTimes,
-  type Throughput,
-  throughputFigures,
-} from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
 import { checkStatuses } from "../../ghz/outcomes.js";
 import { runGhz } from "../../ghz/program.js";
 import { seedLoad } from "../../ghz/seed-load.js";
@@ -18,7 +6,19 @@ import { ghzFigures, ghzRound, lengthFlags, measureGhz } from "../../load/ghz-ro
 import { validateRequests } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 import { startEcho } from "../../load/start-echo.js";
-import { formatNumber } from "../../report/format.js";
+import { pinToCores } from "../../runner/cores.js";
+import { NO_SLOWER, RELEASE } from "../../runner/release.js";
+import { formatNumber } from "../../runner/report/format.js";
+import {
+  interleave,
+  measure,
+  rates,
+  serverTimes,
+  type Throughput,
+  throughputFigures,
+} from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Single validation",

@@ -4,12 +4,12 @@ import { call } from "#server/cli/operator/connection.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
 
-import { RELEASE } from "../../core/release.js";
-import { interleave } from "../../core/rounds.js";
-import type { Bench, Figure, Scenario } from "../../core/scenario.js";
-import { SESSION_FACTS, TENANT } from "../../core/seed.js";
-import { ratio } from "../../core/statistics.js";
 import { type Stage, startStage } from "../../load/stage.js";
+import { RELEASE } from "../../runner/release.js";
+import { interleave } from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { SESSION_FACTS, TENANT } from "../../runner/seed.js";
+import { ratio } from "../../runner/statistics.js";
 
 /** The logins of each subject, in order. The default policy allows three sessions. */
 const LOGINS = ["first login", "second login", "third login", "evicting login"] as const;

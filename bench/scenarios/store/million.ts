@@ -1,11 +1,11 @@
-import { interleave, rates, throughputFigures } from "../../core/rounds.js";
-import type { Scenario } from "../../core/scenario.js";
-import { ratio } from "../../core/statistics.js";
 import { leanRound } from "../../load/closed-loop.js";
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
 import { validateRequests } from "../../load/requests.js";
 import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
-import { formatNumber } from "../../report/format.js";
+import { formatNumber } from "../../runner/report/format.js";
+import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { ratio } from "../../runner/statistics.js";
 
 /** Prevents touches, which only the large deployment would write on nearly every call. */
 const config = { policies: { default: { touch_interval: "10m", idle_timeout: "1h" } } };

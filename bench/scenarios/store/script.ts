@@ -1,9 +1,5 @@
 import { partitionOf } from "#server/session/partition.js";
 
-import { interleave, throughputFigures } from "../../core/rounds.js";
-import type { Figure, Scenario } from "../../core/scenario.js";
-import type { Seeded } from "../../core/seed.js";
-import { ratio } from "../../core/statistics.js";
 import { leanRound } from "../../load/closed-loop.js";
 import { commandsDuring } from "../../load/monitor.js";
 import { replay } from "../../load/replay.js";
@@ -15,6 +11,10 @@ import {
   type ScriptCall,
 } from "../../load/script-calls.js";
 import { seedHotSet, type Stage, startStage } from "../../load/stage.js";
+import { interleave, throughputFigures } from "../../runner/rounds.js";
+import type { Figure, Scenario } from "../../runner/scenario.js";
+import type { Seeded } from "../../runner/seed.js";
+import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "The validation script",

@@ -19,7 +19,7 @@ import { connectivityState } from "@grpc/grpc-js";
 
 import type { Clock, Timer } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
-import { inBackground } from "../tracing/background.js";
+import { inBackground } from "../telemetry/tracing/background.js";
 import type { Dialled, RedialingChannel } from "./redialing-channel.js";
 import { type Probed, type Survey, survey } from "./store-probe.js";
 

@@ -10,7 +10,7 @@ import type { Tracer } from "@opentelemetry/api";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
-import { activeSpans, startCallSpan } from "../tracing/spans.js";
+import { activeSpans, startCallSpan } from "../telemetry/tracing/spans.js";
 import type { OpenCalls } from "./open-calls.js";
 import type { RedialingChannel } from "./redialing-channel.js";
 import { withRetries, type RetryContext } from "./retry.js";

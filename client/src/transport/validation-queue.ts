@@ -9,8 +9,8 @@ import {
 } from "../base/errors.js";
 import { isShed, retryAfterMsOf } from "../base/retry-after.js";
 import type { ValidationReply } from "../base/session.js";
-import { inBackground } from "../tracing/background.js";
-import { activeSpans } from "../tracing/spans.js";
+import { inBackground } from "../telemetry/tracing/background.js";
+import { activeSpans } from "../telemetry/tracing/spans.js";
 import { asKnown, isStoreFailure, withRetries } from "./retry.js";
 import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
 import type { CallParts } from "./unary-call.js";

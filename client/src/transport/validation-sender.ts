@@ -4,7 +4,7 @@ import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import { isShed } from "../base/retry-after.js";
 import type { ValidationReply } from "../base/session.js";
-import { activeSpans } from "../tracing/spans.js";
+import { activeSpans } from "../telemetry/tracing/spans.js";
 import type { OutgoingValidation, Transport } from "./transport.js";
 
 /** The largest batch that a custom transport receives. */

@@ -10,7 +10,7 @@ import type { Timer } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError, unusableReply } from "../base/errors.js";
 import { PARTITION_COUNT } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import { startCallSpan } from "../tracing/spans.js";
+import { startCallSpan } from "../telemetry/tracing/spans.js";
 import { connectionLost } from "./revocation-calls.js";
 import { fromItemStatus, neverConnected } from "./service-error.js";
 import { fromValidateResponse, toValidateRequest } from "./session-messages.js";

@@ -1,5 +1,5 @@
 import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
-import { COUNT_WITHHELD } from "../validating/validation-counters.js";
+import { COUNT_WITHHELD } from "../validation/validation-counters.js";
 import { isCrossOrigin, isSafeMethod } from "./csrf.js";
 import type { GateParts } from "./gate-parts.js";
 import { SessionRefusal } from "./refusal.js";

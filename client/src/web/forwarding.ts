@@ -1,5 +1,5 @@
 import { keptAddress, keptUserAgent } from "../base/device-bounds.js";
-import type { PresentedBinding } from "../validating/validate-options.js";
+import type { PresentedBinding } from "../validation/validate-options.js";
 
 /** The header in which one service passes a user's device data and session version to another. */
 export const FORWARDED_HEADER = "coatcheck-forwarded";

@@ -12,8 +12,8 @@ import {
   withMethods,
 } from "../options/kinds.js";
 import { having, nested, readOptions, type Shape } from "../options/read-options.js";
-import type { PresentedBinding, Requirements } from "../validating/validate-options.js";
-import { REQUIREMENTS, VALIDATE } from "../validating/validate-shapes.js";
+import type { PresentedBinding, Requirements } from "../validation/validate-options.js";
+import { REQUIREMENTS, VALIDATE } from "../validation/validate-shapes.js";
 import { csrfSecrets } from "./csrf.js";
 import type { ImportedCookie } from "./imported-cookie.js";
 import { COOKIE, cookieName, type CookieOptions } from "./session-cookies.js";

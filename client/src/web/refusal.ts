@@ -1,5 +1,5 @@
 import type { SessionEnd } from "../base/session.js";
-import type { Validation } from "../validating/validation.js";
+import type { Validation } from "../validation/validation.js";
 
 /**
  * The reason why an adapter refused a request. It is either the outcome of a failed validation or

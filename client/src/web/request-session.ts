@@ -1,5 +1,5 @@
 import type { Session } from "../base/session.js";
-import type { Follow } from "../following/followers.js";
+import type { Follow } from "../follow/followers.js";
 import type {
   AuthenticationFacts,
   CreateDetails,
@@ -9,9 +9,9 @@ import type {
   SessionData,
   UpdateOptions,
   WithMaps,
-} from "../mutating/mutation-options.js";
-import type { CreatedSession } from "../mutating/mutation-results.js";
-import type { Validation } from "../validating/validation.js";
+} from "../mutations/mutation-options.js";
+import type { CreatedSession } from "../mutations/mutation-results.js";
+import type { Validation } from "../validation/validation.js";
 import type { Rule } from "./gate-options.js";
 
 /**

@@ -1,7 +1,7 @@
 import type { Session } from "../base/session.js";
-import type { Follow } from "../following/followers.js";
+import type { Follow } from "../follow/followers.js";
 import type { TenantSessions } from "../session-client.js";
-import type { Validation } from "../validating/validation.js";
+import type { Validation } from "../validation/validation.js";
 import { type CookieInputs, decideCookie } from "./cookie-decision.js";
 import type { GateParts, GateRequest } from "./gate-parts.js";
 import { clearImported } from "./imported-cookie.js";

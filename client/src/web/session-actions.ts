@@ -2,20 +2,20 @@ import { SessionAuthorityError } from "../base/errors.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
 import { recoverableIdOf, sessionIdOf } from "../base/token.js";
-import type { Follow } from "../following/followers.js";
+import type { Follow } from "../follow/followers.js";
 import type {
   CreateOptions,
   DeviceOptions,
   RevocationOptions,
   UpdateOptions,
   WithMaps,
-} from "../mutating/mutation-options.js";
-import type { UpdatedSession } from "../mutating/mutation-results.js";
-import { ROTATE, SESSION_DATA } from "../mutating/mutation-shapes.js";
+} from "../mutations/mutation-options.js";
+import type { UpdatedSession } from "../mutations/mutation-results.js";
+import { ROTATE, SESSION_DATA } from "../mutations/mutation-shapes.js";
 import { name } from "../options/kinds.js";
 import { readArgument, readOptions, type Shape } from "../options/read-options.js";
-import type { Requirements } from "../validating/validate-options.js";
-import type { Validation } from "../validating/validation.js";
+import type { Requirements } from "../validation/validate-options.js";
+import type { Validation } from "../validation/validation.js";
 import { encodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
 import { readRule, type Rule } from "./gate-options.js";
 import type {

@@ -1,8 +1,8 @@
 import { Session } from "@coatcheck/proto";
 import { z } from "zod";
 
-import { keyIdOf, openFacts } from "../codec/encrypted-facts.js";
 import type { Keyring } from "../session/cipher.js";
+import { keyIdOf, openFacts } from "../session/codec/encrypted-facts.js";
 import type { SessionRecord } from "../store/commands/session-record.js";
 import { nameOf } from "./audit-line.js";
 

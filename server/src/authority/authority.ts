@@ -3,11 +3,11 @@ import type { ListenAddress } from "../base/listen-address.js";
 import type { Log } from "../base/log.js";
 import type { LimitOverrides } from "../configuration/limits.js";
 import type { PolicyOverrides } from "../configuration/policies.js";
+import type { WatchOptions } from "../revocations/log/watch-options.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
 import type { Store, StoreOptions } from "../store/store.js";
 import type { OtlpSettings } from "../telemetry/otlp-export.js";
 import type { TlsFiles } from "../transport/certificate-files.js";
-import type { WatchOptions } from "../watch/tail/watch-options.js";
 import type { ConnectionLimits } from "./grpc-options.js";
 
 /**

@@ -3,15 +3,14 @@ import { Server } from "@grpc/grpc-js";
 import { service as healthService } from "grpc-health-check";
 
 import { Turns } from "../base/turns.js";
-import { encryptingStore } from "../codec/encrypting-store.js";
+import { HEADER_LIST_BYTES_MAX } from "../overload/limits/metadata-limit.js";
+import type { ListenerGuards } from "../overload/listener-guards.js";
+import { callKinds } from "../overload/shedding/call-kinds.js";
 import { createAdminService } from "../rpc/admin/admin-service.js";
-import { callKinds } from "../rpc/admission/call-kinds.js";
-import { HEADER_LIST_BYTES_MAX } from "../rpc/admission/metadata-limit.js";
-import { readable } from "../rpc/admission/readable.js";
-import { refuseLargeMetadata, shedQueued } from "../rpc/calls/refuse-early.js";
-import { refuseUnauthenticated } from "../rpc/calls/refuse-unauthenticated.js";
+import { addReflection } from "../rpc/health/reflection.js";
 import { createMigrationHandlers } from "../rpc/migration/migration-handlers.js";
-import { addReflection } from "../rpc/probes/reflection.js";
+import { refuseLargeMetadata, shedQueued } from "../rpc/pipeline/refuse-early.js";
+import { refuseUnauthenticated } from "../rpc/pipeline/refuse-unauthenticated.js";
 import type { RevocationEnvironment } from "../rpc/revocation/revocation-environment.js";
 import {
   createRevocationService,
@@ -20,7 +19,8 @@ import {
 import type { SessionEnvironment } from "../rpc/session/session-environment.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
 import { streamValidations } from "../rpc/session/stream-validations.js";
-import type { ListenerGuards } from "../transport/listener-guards.js";
+import { readable } from "../rpc/validation/decode-errors.js";
+import { encryptingStore } from "../session/codec/encrypting-store.js";
 import type { AuthorityOptions } from "./authority.js";
 import { grpcOptions } from "./grpc-options.js";
 import type { AuthorityParts } from "./parts.js";

@@ -6,12 +6,12 @@ import type { HttpListener } from "../base/http-listener.js";
 import type { ListenAddress } from "../base/listen-address.js";
 import { sleep } from "../base/sleep.js";
 import { within } from "../base/within.js";
+import { installListenerGuards } from "../overload/listener-guards.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
 import type { MetricsServer } from "../telemetry/metrics-server.js";
 import type { OtlpExport } from "../telemetry/otlp-export.js";
 import { bind } from "../transport/bind.js";
 import { refuseExposure } from "../transport/exposure.js";
-import { installListenerGuards } from "../transport/listener-guards.js";
 import type { Authority, AuthorityOptions } from "./authority.js";
 import {
   ANSWER_GRACE_MS,

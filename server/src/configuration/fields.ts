@@ -7,7 +7,7 @@ import { formatDuration, parseDuration } from "../base/duration.js";
  * completes "it must be …" in an error. The reference tables read that phrase from its metadata.
  */
 
-// The characters that rpc/rules/field-rules.ts rejects, plus lone surrogates, which cannot occur in
+// The characters that rpc/validation/field-rules.ts rejects, plus lone surrogates, which cannot occur in
 // a request.
 const UNPRINTABLE = /[\u0000-\u001f\u007f-\u009f\ufffd\p{Cs}]/u;
 

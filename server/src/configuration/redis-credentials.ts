@@ -2,7 +2,7 @@ import { stateOf } from "../base/file-watch.js";
 import type { Log } from "../base/log.js";
 import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
 import { decodeText } from "../base/text.js";
-import type { RedisCredentials } from "../store/redis/link/login.js";
+import type { RedisCredentials } from "../store/redis/connection/login.js";
 import {
   CertificateError,
   readCertificates,

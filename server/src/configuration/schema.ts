@@ -1,8 +1,8 @@
 import { z } from "zod";
 
-import { ROLES } from "../callers/caller.js";
 import { lettersOf } from "../session/denied-names.js";
 import { SHIPPED_POLICIES } from "../session/shipped-policies.js";
+import { ROLES } from "./callers/caller.js";
 import { encryptionSchema } from "./encryption.js";
 import { name, tenantId, whole } from "./fields.js";
 import { limitsSchema } from "./limits-schema.js";

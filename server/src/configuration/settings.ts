@@ -1,7 +1,7 @@
-import { CallerDirectory, type CallerRecord } from "../callers/caller-directory.js";
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { type DeniedNames, denyNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
+import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.js";
 import { readKeyring } from "./encryption.js";
 import { type LimitOverrides, type Limits, resolveLimits } from "./limits.js";
 import { type PolicyOverrides, resolvePolicies } from "./policies.js";

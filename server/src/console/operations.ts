@@ -20,7 +20,7 @@ import {
 } from "@coatcheck/proto";
 import { z } from "zod";
 
-import { millisToDuration } from "../codec/convert.js";
+import { millisToDuration } from "../session/codec/convert.js";
 import type { SessionCounts } from "./counts.js";
 import { ConsoleError } from "./failure.js";
 import type { RevocationFeed } from "./feed.js";

@@ -11,7 +11,7 @@ import {
 import { status } from "@grpc/grpc-js";
 
 import { describeUserAgent } from "../base/user-agent.js";
-import { floorMillis } from "../codec/convert.js";
+import { floorMillis } from "../session/codec/convert.js";
 import type { AuditRow, Day, SessionRow, WatcherRow } from "./page/api.js";
 
 /*

@@ -9,7 +9,7 @@ export const EXPRESS_SESSION_POLICY_NAME = "express-session";
 
 /**
  * The built-in policies, by name. The configuration can override their individual settings.
- * `test/contract/cases/shipped-policies.ts` checks their timeouts against those that NIST SP
+ * `test/store/contract/cases/shipped-policies.ts` checks their timeouts against those that NIST SP
  * 800-63B specifies for each assurance level.
  */
 export const SHIPPED_POLICIES: ReadonlyMap<string, SessionPolicy> = new Map([

@@ -1,4 +1,4 @@
-import { bindTraces } from "../tracing/active-traces.js";
+import { bindTraces } from "../telemetry/tracing/active-traces.js";
 import { afterFirstEffect } from "./after-first-effect.js";
 import type { CreateResult, CreateStep } from "./commands/create-session.js";
 import { StoreUnavailableError } from "./store-error.js";

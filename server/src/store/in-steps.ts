@@ -1,4 +1,4 @@
-import { bindTraces } from "../tracing/active-traces.js";
+import { bindTraces } from "../telemetry/tracing/active-traces.js";
 
 /**
  * The maximum number of sessions that one script reads. With 8 KiB sessions, this blocks Redis for

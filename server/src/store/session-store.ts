@@ -32,7 +32,7 @@ import type { ValidateCommand, ValidateReply } from "./commands/validate-session
  * not ended, is not covered by a cutoff, and has reached neither deadline. Mutations require a live
  * session, except that `revoke` accepts any unrevoked record and `rewrite` any record.
  *
- * `commands/` defines the arguments and results of each operation. `test/contract/` tests this
+ * `commands/` defines the arguments and results of each operation. `test/store/contract/` tests this
  * contract against every implementation.
  */
 export interface SessionStore {

@@ -2,10 +2,10 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { findScenarios, loadScenario } from "../../../bench/core/run-scenario.js";
-import { readResults } from "../../../bench/report/results.js";
-import { rowsOf } from "../../../bench/report/tables.js";
-import { RECORDED, renderReport, reportPath } from "../../../bench/report/write-report.js";
+import { readResults } from "../../../bench/runner/report/results.js";
+import { rowsOf } from "../../../bench/runner/report/tables.js";
+import { RECORDED, renderReport, reportPath } from "../../../bench/runner/report/write-report.js";
+import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.js";
 
 const RESULTS = readResults(RECORDED);
 const CACHED = RESULTS["sdk/cached"] ?? expect.unreachable();

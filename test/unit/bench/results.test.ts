@@ -4,10 +4,10 @@ import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import type { Figure } from "../../../bench/core/scenario.js";
-import { compare } from "../../../bench/report/compare.js";
-import { formatVerdict } from "../../../bench/report/format.js";
-import { readResults, recordResult, type Result } from "../../../bench/report/results.js";
+import { compare } from "../../../bench/runner/report/compare.js";
+import { formatVerdict } from "../../../bench/runner/report/format.js";
+import { readResults, recordResult, type Result } from "../../../bench/runner/report/results.js";
+import type { Figure } from "../../../bench/runner/scenario.js";
 
 const FIGURE: Figure = { name: "f", unit: "×", better: "higher", samples: [99, 100, 101] };
 

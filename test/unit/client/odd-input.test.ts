@@ -18,11 +18,11 @@ import {
   ROTATE,
   TARGET,
   UPDATE,
-} from "#client/mutating/mutation-shapes.js";
+} from "#client/mutations/mutation-shapes.js";
 import { CLIENT } from "#client/options/client-options.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
-import { VALIDATE } from "#client/validating/validate-shapes.js";
-import { ON_REVOKED, WATCH } from "#client/watching/watch-options.js";
+import { VALIDATE } from "#client/validation/validate-shapes.js";
+import { ON_REVOKED, WATCH } from "#client/watch/watch-options.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import {

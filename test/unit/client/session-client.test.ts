@@ -5,7 +5,7 @@ import { SDK_VERSION } from "#client/options/client-options.js";
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../kit/manual-clock.js";
 import { batch, createBench, ended, SESSION_ID, TOKEN } from "./support/client-bench.js";
 import { emptySync, everywhere, failed, FakeTransport } from "./support/fake-transport.js";
 

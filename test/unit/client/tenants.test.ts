@@ -1,7 +1,7 @@
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../kit/manual-clock.js";
 import { SESSION_ID, TOKEN, yes } from "./support/client-bench.js";
 import { FakeTransport } from "./support/fake-transport.js";
 import { session } from "./support/fixtures.js";

@@ -3,11 +3,17 @@
 import type { Revision } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { CHECKS } from "../../harness/checks/checks.js";
-import { gatherEvidence } from "../../harness/checks/evidence.js";
-import type { Episode } from "../../harness/episode.js";
-import type { Fault } from "../../harness/faults/fault.js";
-import type { Recorded, Returned, Sent, Ticket, Validated } from "../../harness/history.js";
+import { CHECKS } from "../../guarantee/harness/checks/checks.js";
+import { gatherEvidence } from "../../guarantee/harness/checks/evidence.js";
+import type { Episode } from "../../guarantee/harness/episode.js";
+import type { Fault } from "../../guarantee/harness/faults/fault.js";
+import type {
+  Recorded,
+  Returned,
+  Sent,
+  Ticket,
+  Validated,
+} from "../../guarantee/harness/history.js";
 
 const SESSION_ID = "00aaaaaaaaaaaaaaaaaaaaaa";
 const OTHER_ID = "00bbbbbbbbbbbbbbbbbbbbbb";

@@ -4,7 +4,6 @@ import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { ROOT, startChild } from "../../../fixtures/child.js";
 import { auditOf } from "../../../scripts/release/dependencies.js";
 import { relink } from "../../../scripts/release/links.js";
 import { readManifest, WORKSPACES, writeJson } from "../../../scripts/release/manifests.js";
@@ -15,6 +14,7 @@ import {
   writeRecord,
 } from "../../../scripts/release/record.js";
 import { readVersion, setVersion } from "../../../scripts/release/version.js";
+import { ROOT, startChild } from "../../kit/child.js";
 
 let folder: string;
 

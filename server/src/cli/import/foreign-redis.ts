@@ -1,12 +1,12 @@
 import type { Redis } from "ioredis";
 
-import { connectOnce, UnreachablePrimaryError } from "../../store/redis/link/connect-once.js";
-import { createPlainClient } from "../../store/redis/link/connection.js";
-import { DatabaseError } from "../../store/redis/link/database.js";
-import { failureReason, meaningOf } from "../../store/redis/link/failure-reason.js";
-import type { RedisCredentials } from "../../store/redis/link/login.js";
-import type { RedisTarget } from "../../store/redis/link/redis-url.js";
-import { primariesOf, type ScriptClient } from "../../store/redis/link/scripts.js";
+import { connectOnce, UnreachablePrimaryError } from "../../store/redis/connection/connect-once.js";
+import { createPlainClient } from "../../store/redis/connection/connection.js";
+import { DatabaseError } from "../../store/redis/connection/database.js";
+import { failureReason, meaningOf } from "../../store/redis/connection/failure-reason.js";
+import type { RedisCredentials } from "../../store/redis/connection/login.js";
+import type { RedisTarget } from "../../store/redis/connection/redis-url.js";
+import { primariesOf, type ScriptClient } from "../../store/redis/scripts/scripts.js";
 import { type ForeignKeys, type ReadRecords, RecordReader } from "./record-reader.js";
 
 /**

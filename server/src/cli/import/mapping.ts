@@ -1,6 +1,6 @@
 import { ForeignSession, type Timestamp } from "@coatcheck/proto";
 
-import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
+import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
 import { Fields } from "./fields.js";
 import { type Format, FORMATS } from "./formats.js";
 import type { ForeignRecord } from "./record-reader.js";

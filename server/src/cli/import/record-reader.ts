@@ -4,7 +4,7 @@ import { once } from "node:events";
 import type { Redis } from "ioredis";
 
 import { systemClock } from "../../base/clock.js";
-import { requireDatabase } from "../../store/redis/link/database.js";
+import { requireDatabase } from "../../store/redis/connection/database.js";
 
 /** The key prefix and Redis type that identify sessions in the source store. */
 export interface ForeignKeys {

@@ -7,7 +7,7 @@ import {
 import { status } from "@grpc/grpc-js";
 import { type Command, InvalidArgumentError } from "commander";
 
-import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
+import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
 import { call } from "./connection.js";
 import { echoInstant, INSTANT_HELP, parseMoment } from "./moment.js";
 import type { Operator, Runner } from "./operator.js";

@@ -8,7 +8,7 @@ import {
 } from "@coatcheck/proto";
 import { type ServiceError, status } from "@grpc/grpc-js";
 
-import { ceilMillis } from "../../codec/convert.js";
+import { ceilMillis } from "../../session/codec/convert.js";
 import { CommandError, exitCodeOf } from "./exit.js";
 
 /** Converts a failed call to a `CommandError` with its gRPC status, reason and message. */

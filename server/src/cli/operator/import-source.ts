@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { silentLog } from "../../base/log.js";
 import { readRedisLogin } from "../../configuration/environment/redis-login.js";
 import { redisCredentials } from "../../configuration/redis-credentials.js";
-import { parseRedisUrl } from "../../store/redis/link/redis-url.js";
+import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
 import { ForeignRedis, inTermsOfFlags } from "../import/foreign-redis.js";
 import { CommandError, EXIT } from "./exit.js";
 

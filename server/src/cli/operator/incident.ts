@@ -6,7 +6,7 @@ import {
 import { type Command, InvalidArgumentError } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
-import { millisToDuration } from "../../codec/convert.js";
+import { millisToDuration } from "../../session/codec/convert.js";
 import { call } from "./connection.js";
 import { CommandError, EXIT } from "./exit.js";
 import type { Operator, Runner } from "./operator.js";

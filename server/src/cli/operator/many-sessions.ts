@@ -9,8 +9,8 @@ import {
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { systemClock } from "../../base/clock.js";
-import { millisToTimestamp } from "../../codec/convert.js";
-import { matchesFilter } from "../../codec/search-filter.js";
+import { millisToTimestamp } from "../../session/codec/convert.js";
+import { matchesFilter } from "../../session/codec/search-filter.js";
 import { parseCount } from "./audit.js";
 import { runBulk, showProgress } from "./bulk.js";
 import { call } from "./connection.js";

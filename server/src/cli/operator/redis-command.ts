@@ -10,9 +10,9 @@ import { REDIS_LOGIN_VARIABLES } from "../../configuration/environment/redis-log
 import { REDIS_SAFETY_VARIABLES } from "../../configuration/environment/redis-safety.js";
 import type { VariableName } from "../../configuration/environment/variables.js";
 import { PasswordFileError, redisCredentials } from "../../configuration/redis-credentials.js";
-import type { RedisCredentials } from "../../store/redis/link/login.js";
-import { parseRedisUrl } from "../../store/redis/link/redis-url.js";
-import { InspectionError } from "../../store/redis/link/with-client.js";
+import type { RedisCredentials } from "../../store/redis/connection/login.js";
+import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
+import { InspectionError } from "../../store/redis/connection/with-client.js";
 import { CertificateError } from "../../transport/certificate-files.js";
 import { CommandError, EXIT } from "./exit.js";
 

@@ -5,7 +5,7 @@ import { openSettings } from "../../configuration/live-settings.js";
 import { ConfigurationFileError } from "../../configuration/read-file.js";
 import { limitsOf } from "../../configuration/settings.js";
 import { MAX_STALENESS_MS } from "../../session/staleness.js";
-import { DatabaseError } from "../../store/redis/link/database.js";
+import { DatabaseError } from "../../store/redis/connection/database.js";
 import {
   applyJournals,
   RestoreError,

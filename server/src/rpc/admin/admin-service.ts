@@ -5,22 +5,22 @@ import {
   type ListAuditEventsRequest,
 } from "@coatcheck/proto";
 
+import type { Keyring } from "../../session/cipher.js";
 import {
   ceilMillis,
   millisToDuration,
   millisToTimestamp,
   toWireOutcome,
   toWireRevision,
-} from "../../codec/convert.js";
-import type { Keyring } from "../../session/cipher.js";
+} from "../../session/codec/convert.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import type { IncidentMode } from "../../store/incident.js";
 import type { Store } from "../../store/store.js";
-import type { CallEnvironment } from "../calls/call-environment.js";
-import { unary } from "../calls/unary.js";
-import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../rules/admin-rules.js";
-import { enforceRules } from "../rules/field-rules.js";
+import type { CallEnvironment } from "../pipeline/call-environment.js";
+import { unary } from "../pipeline/unary.js";
+import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../validation/admin-rules.js";
+import { enforceRules } from "../validation/field-rules.js";
 import { batchRevokeSessions } from "./batch-revoke-sessions.js";
 import { eraseSubject, type ErasingEnvironment } from "./erase-subject.js";
 import { exportSubject } from "./export-subject.js";

@@ -7,7 +7,8 @@ import {
 
 import { systemClock } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
-import { millisToTimestamp, toWireRevision } from "../../codec/convert.js";
+import type { RateLimits } from "../../overload/limits/rate-limits.js";
+import { millisToTimestamp, toWireRevision } from "../../session/codec/convert.js";
 import { subjectPartition } from "../../session/partition.js";
 import { compareRevisions, type Revision } from "../../session/revision.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
@@ -15,12 +16,11 @@ import type { RevocationCause } from "../../store/commands/revocation-cause.js";
 import type { RevokeScopeResult } from "../../store/commands/revoke-scope.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import { AGEING_MARGIN_MS } from "../../store/reaping.js";
-import type { RateLimits } from "../admission/rate-limits.js";
-import type { CallContext } from "../calls/call-context.js";
-import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
 import { indexesOfLogin } from "../provider/provider-index.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { ERASE_SUBJECT_RULES } from "../rules/privacy-rules.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { ERASE_SUBJECT_RULES } from "../validation/privacy-rules.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { anonymousPredecessors } from "./anonymous-predecessors.js";
 import type { RevokingEnvironment } from "./revoke-all-sessions.js";

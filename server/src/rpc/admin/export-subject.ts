@@ -6,16 +6,16 @@ import {
   Session,
 } from "@coatcheck/proto";
 
-import { millisToTimestamp } from "../../codec/convert.js";
-import { openFacts, privatePart } from "../../codec/encrypted-facts.js";
-import { sessionOf } from "../../codec/session-codec.js";
 import type { Keyring } from "../../session/cipher.js";
+import { millisToTimestamp } from "../../session/codec/convert.js";
+import { openFacts, privatePart } from "../../session/codec/encrypted-facts.js";
+import { sessionOf } from "../../session/codec/session-codec.js";
 import { parseSessionId } from "../../session/token.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { Store } from "../../store/store.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { EXPORT_SUBJECT_RULES } from "../rules/privacy-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { EXPORT_SUBJECT_RULES } from "../validation/privacy-rules.js";
 import { anonymousPredecessors } from "./anonymous-predecessors.js";
 import { listAuditEvents } from "./list-audit-events.js";
 

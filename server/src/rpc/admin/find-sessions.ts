@@ -5,17 +5,17 @@ import {
   SessionState,
 } from "@coatcheck/proto";
 
-import { ceilMillis } from "../../codec/convert.js";
-import { openFacts } from "../../codec/encrypted-facts.js";
-import { encodeFilter, matchesFilter } from "../../codec/search-filter.js";
-import { sessionOf } from "../../codec/session-codec.js";
 import type { Keyring } from "../../session/cipher.js";
+import { ceilMillis } from "../../session/codec/convert.js";
+import { openFacts } from "../../session/codec/encrypted-facts.js";
+import { encodeFilter, matchesFilter } from "../../session/codec/search-filter.js";
+import { sessionOf } from "../../session/codec/session-codec.js";
 import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../calls/call-context.js";
-import { FIND_RULES } from "../rules/admin-rules.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { FIND_RULES } from "../validation/admin-rules.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
 
 /*
  * FindSessions scans all sessions, one partition at a time. An index would slow every login for a

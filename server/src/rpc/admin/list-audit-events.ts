@@ -6,7 +6,7 @@ import {
   toWireEntity,
   toWireReason,
   toWireRevision,
-} from "../../codec/convert.js";
+} from "../../session/codec/convert.js";
 import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
 import {
   AUDIT_SCAN_MAX,
@@ -16,9 +16,9 @@ import {
   type AuditQuery,
   type AuditTrail,
 } from "../../store/audit-trail.js";
-import type { CallContext } from "../calls/call-context.js";
-import { LIST_AUDIT_RULES } from "../rules/admin-rules.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { LIST_AUDIT_RULES } from "../validation/admin-rules.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
 
 /*
  * ListAuditEvents merges the three audit streams of each of the 16 partitions, newest first.

@@ -1,12 +1,12 @@
 import type { ListWatchersRequest, ListWatchersResponse, Watcher } from "@coatcheck/proto";
 
-import { millisToDuration, toWireRevision } from "../../codec/convert.js";
-import type { WatcherRegistry } from "../../watch/stream/watcher-registry.js";
-import { instanceKey, type WatcherIdentity } from "../../watch/stream/watcher-state.js";
-import type { SyncedInstance, SyncedInstances } from "../../watch/sync/synced-instances.js";
-import type { RevocationHub } from "../../watch/tail/revocation-hub.js";
-import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../rules/admin-rules.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
+import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
+import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
+import { instanceKey, type WatcherIdentity } from "../../revocations/stream/watcher-state.js";
+import type { SyncedInstance, SyncedInstances } from "../../revocations/sync/synced-instances.js";
+import { millisToDuration, toWireRevision } from "../../session/codec/convert.js";
+import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../validation/admin-rules.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
 
 /** The dependencies of the ListWatchers handler. */
 export interface WatchersEnvironment {

@@ -5,7 +5,7 @@ import {
   RevocationReason,
 } from "@coatcheck/proto";
 
-import { millisToDuration, millisToTimestamp } from "../../codec/convert.js";
+import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import {
   addCounts,
@@ -17,7 +17,7 @@ import {
   type PartitionStatistics,
 } from "../../store/statistics.js";
 import type { Store } from "../../store/store.js";
-import type { CallContext } from "../calls/call-context.js";
+import type { CallContext } from "../pipeline/call-context.js";
 
 /*
  * Sums the statistics of all partitions for GetStats. Each subject belongs to one partition, so

@@ -3,9 +3,9 @@ import type { ReapSessionsRequest, ReapSessionsResponse } from "@coatcheck/proto
 import { PARTITION_COUNT } from "../../session/partition.js";
 import { reapRound } from "../../store/reaping.js";
 import type { Store } from "../../store/store.js";
-import type { CallContext } from "../calls/call-context.js";
-import { REAP_RULES } from "../rules/admin-rules.js";
-import { enforceRules } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { REAP_RULES } from "../validation/admin-rules.js";
+import { enforceRules } from "../validation/field-rules.js";
 
 /** Handles ReapSessions by running one reaper round in each partition in turn. */
 export async function reapSessions(

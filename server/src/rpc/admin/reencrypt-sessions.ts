@@ -1,13 +1,13 @@
 import type { ReencryptSessionsRequest, ReencryptSessionsResponse } from "@coatcheck/proto";
 
-import { privatePart, resealFacts } from "../../codec/encrypted-facts.js";
 import type { Keyring } from "../../session/cipher.js";
+import { privatePart, resealFacts } from "../../session/codec/encrypted-facts.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { EarlierFacts } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../calls/call-context.js";
-import { REENCRYPT_RULES } from "../rules/admin-rules.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { REENCRYPT_RULES } from "../validation/admin-rules.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { formatPageToken, parsePageToken } from "./find-sessions.js";
 
 /*

@@ -4,14 +4,14 @@ import {
   type RevokeAllSessionsResponse,
 } from "@coatcheck/proto";
 
-import { toWireRevision } from "../../codec/convert.js";
+import { toWireRevision } from "../../session/codec/convert.js";
 import type { RevocationReason } from "../../session/outcome.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../calls/call-context.js";
-import { cutEverywhere } from "../calls/every-partition.js";
-import type { RevocationWaits } from "../calls/revocation-waits.js";
-import { REVOKE_ALL_RULES } from "../rules/admin-rules.js";
-import { enforceRules } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { cutEverywhere } from "../pipeline/every-partition.js";
+import type { RevocationWaits } from "../pipeline/revocation-waits.js";
+import { REVOKE_ALL_RULES } from "../validation/admin-rules.js";
+import { enforceRules } from "../validation/field-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 
 /** The dependencies of the admin handlers that revoke sessions. */

@@ -1,14 +1,14 @@
 import type { SetIncidentModeRequest, SetIncidentModeResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { ceilMillis, millisToTimestamp } from "../../codec/convert.js";
+import { INCIDENT_HEARD_WITHIN_MS } from "../../revocations/log/incident-board.js";
+import { ceilMillis, millisToTimestamp } from "../../session/codec/convert.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../../store/incident.js";
 import type { Store } from "../../store/store.js";
-import { INCIDENT_HEARD_WITHIN_MS } from "../../watch/tail/incident-board.js";
-import type { CallContext } from "../calls/call-context.js";
-import { inEveryPartition } from "../calls/every-partition.js";
-import { incidentRules } from "../rules/admin-rules.js";
-import { enforceRules } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { inEveryPartition } from "../pipeline/every-partition.js";
+import { incidentRules } from "../validation/admin-rules.js";
+import { enforceRules } from "../validation/field-rules.js";
 import { effectiveWithinMs, toEffectiveWithin } from "../wire/effective-within.js";
 
 /** The dependencies of the SetIncidentMode handler. */

@@ -6,12 +6,12 @@ import {
 
 import { exchangeMapping, foreignDigest, foreignSecret, VOID } from "../../session/foreign-id.js";
 import { partitionOf } from "../../session/partition.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { EXCHANGE_RULES } from "../rules/migration-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
 import { refuse, type RequestedRotation } from "../session/requested-rotation.js";
 import { rotateInPlace } from "../session/rotate-in-place.js";
 import type { SessionEnvironment } from "../session/session-environment.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { EXCHANGE_RULES } from "../validation/migration-rules.js";
 
 /**
  * Exchanges an old session id for the imported session's first token. The import mapping only

@@ -12,7 +12,7 @@ import {
   type Timestamp,
 } from "@coatcheck/proto";
 
-import { floorMillis } from "../../codec/convert.js";
+import { floorMillis } from "../../session/codec/convert.js";
 import {
   creationMappingKey,
   exchangeMapping,
@@ -23,9 +23,7 @@ import {
 import type { SessionPolicy } from "../../session/policy.js";
 import { mintSessionId } from "../../session/token.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules, type RuleTable } from "../rules/field-rules.js";
-import { IMPORT_ITEM_RULES } from "../rules/migration-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
 import {
   checkAttributes,
   countCreation,
@@ -42,6 +40,8 @@ import {
   type SessionEnvironment,
 } from "../session/session-environment.js";
 import { CREATION_ALLOWANCE_MS, termsOf } from "../session/terms.js";
+import { enforceRules, type RuleTable } from "../validation/field-rules.js";
+import { IMPORT_ITEM_RULES } from "../validation/migration-rules.js";
 
 /*
  * Implements ImportSessions, which imports each old session at most once.

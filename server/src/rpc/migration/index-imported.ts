@@ -6,9 +6,9 @@ import {
   type ImportResult,
 } from "@coatcheck/proto";
 
-import { sessionOf } from "../../codec/session-codec.js";
+import { sessionOf } from "../../session/codec/session-codec.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { CallContext } from "../calls/call-context.js";
+import type { CallContext } from "../pipeline/call-context.js";
 import { admitLogin, indexSession } from "../provider/provider-login.js";
 import { refuse } from "../session/requested-rotation.js";
 import type { SessionEnvironment } from "../session/session-environment.js";

@@ -1,14 +1,14 @@
 import { ImportResult, type SessionServiceServer, SessionServiceService } from "@coatcheck/proto";
 
-import type { CallEnvironment } from "../calls/call-environment.js";
-import { explain } from "../calls/explain.js";
-import { traced } from "../calls/traced.js";
-import { unary } from "../calls/unary.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { IMPORT_RULES } from "../rules/migration-rules.js";
-import { timedRules } from "../rules/session-rules.js";
+import type { CallEnvironment } from "../pipeline/call-environment.js";
+import { explain } from "../pipeline/explain.js";
+import { traced } from "../pipeline/traced.js";
+import { unary } from "../pipeline/unary.js";
 import type { SessionEnvironment } from "../session/session-environment.js";
 import type { MigrationMethod } from "../session/session-service.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { IMPORT_RULES } from "../validation/migration-rules.js";
+import { timedRules } from "../validation/session-rules.js";
 import { toRpcStatus } from "../wire/status.js";
 import { exchangeAndIndex, importAndIndex } from "./index-imported.js";
 import { revokeImportedSession } from "./revoke-imported-session.js";

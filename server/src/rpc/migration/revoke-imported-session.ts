@@ -7,11 +7,11 @@ import {
 } from "@coatcheck/proto";
 
 import { exchangeMapping, VOID } from "../../session/foreign-id.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { REVOKE_IMPORTED_RULES } from "../rules/migration-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
 import { revokeSession } from "../session/revoke-session.js";
 import type { SessionEnvironment } from "../session/session-environment.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { REVOKE_IMPORTED_RULES } from "../validation/migration-rules.js";
 
 /**
  * How long the logout of an id that is not yet imported is remembered, to block an import that read

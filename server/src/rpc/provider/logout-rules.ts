@@ -4,9 +4,9 @@ import {
   type RevokeProviderSessionsRequest as Request,
 } from "@coatcheck/proto";
 
-import { freeText, identifier, knownEnum, plain, rulesOf } from "../rules/field-rules.js";
-import { providerLogin } from "../rules/provider-rules.js";
-import { TENANT_BYTES } from "../rules/session-rules.js";
+import { freeText, identifier, knownEnum, plain, rulesOf } from "../validation/field-rules.js";
+import { providerLogin } from "../validation/provider-rules.js";
+import { TENANT_BYTES } from "../validation/session-rules.js";
 
 const SENTENCE_BYTES = { bytesMax: 512 };
 

@@ -1,11 +1,11 @@
 import type { ProviderLogin } from "@coatcheck/proto";
 
-import { floorMillis } from "../../codec/convert.js";
+import type { RateLimits } from "../../overload/limits/rate-limits.js";
+import { floorMillis } from "../../session/codec/convert.js";
 import type { RevocationReason } from "../../session/outcome.js";
 import { hashParts, keyDigest, PARTITION_COUNT } from "../../session/partition.js";
 import type { ProviderIndex } from "../../store/commands/index-provider.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { RateLimits } from "../admission/rate-limits.js";
 
 /*
  * Maps the claims of OpenID Connect logins and logouts to provider indexes.

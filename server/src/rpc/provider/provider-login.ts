@@ -3,13 +3,13 @@ import { randomInt } from "node:crypto";
 import { type ProviderLogin, type RotateSessionRequest, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { floorMillis } from "../../codec/convert.js";
+import { floorMillis } from "../../session/codec/convert.js";
 import { parseToken } from "../../session/token.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
 import type { ProviderIndex } from "../../store/commands/index-provider.js";
 import type { RevocationCause } from "../../store/commands/revocation-cause.js";
-import type { CallContext } from "../calls/call-context.js";
-import { preconditionOf } from "../calls/precondition.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { preconditionOf } from "../pipeline/precondition.js";
 import { RpcError } from "../wire/status.js";
 import { indexesOfLogin, issuedAtMsOf, type ProviderEnvironment } from "./provider-index.js";
 

@@ -5,12 +5,12 @@ import {
 } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { toWireRevision } from "../../codec/convert.js";
+import { toWireRevision } from "../../session/codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { enforceRules } from "../validation/field-rules.js";
 import { causeOf } from "../wire/revocation-cause.js";
 import { LOGOUT_RULES } from "./logout-rules.js";
 import { indexesOfLogout, type LogoutIndex, type ProviderEnvironment } from "./provider-index.js";

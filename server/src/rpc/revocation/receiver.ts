@@ -1,12 +1,12 @@
 import type { Clock } from "../../base/clock.js";
-import type { Caller } from "../../callers/caller.js";
-import { fromWireRevision } from "../../codec/convert.js";
+import type { Caller } from "../../configuration/callers/caller.js";
+import { createTenantFilter, type TenantFilter } from "../../revocations/log/tenant-filter.js";
+import type { WatcherIdentity } from "../../revocations/stream/watcher-state.js";
+import { fromWireRevision } from "../../session/codec/convert.js";
 import type { Revision } from "../../session/revision.js";
-import type { WatcherIdentity } from "../../watch/stream/watcher-state.js";
-import { createTenantFilter, type TenantFilter } from "../../watch/tail/tenant-filter.js";
-import { tenantsToWatch } from "../admission/authorization.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { type PositionedRequest, RECEIVER_RULES } from "../rules/revocation-rules.js";
+import { tenantsToWatch } from "../auth/authorization.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { type PositionedRequest, RECEIVER_RULES } from "../validation/revocation-rules.js";
 import { RpcError } from "../wire/status.js";
 
 /*

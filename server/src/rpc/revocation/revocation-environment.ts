@@ -1,9 +1,9 @@
 import type { Clock } from "../../base/clock.js";
-import type { WatcherRegistry } from "../../watch/stream/watcher-registry.js";
-import type { SyncedInstances } from "../../watch/sync/synced-instances.js";
-import type { IncidentBoard } from "../../watch/tail/incident-board.js";
-import type { RevocationHub } from "../../watch/tail/revocation-hub.js";
-import type { HeldStreams } from "../admission/held-streams.js";
+import type { HeldStreams } from "../../overload/limits/held-streams.js";
+import type { IncidentBoard } from "../../revocations/log/incident-board.js";
+import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
+import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
+import type { SyncedInstances } from "../../revocations/sync/synced-instances.js";
 
 /** The counters of the revocation service. */
 export interface RevocationCounters {

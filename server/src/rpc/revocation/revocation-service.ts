@@ -7,9 +7,9 @@ import {
 } from "@coatcheck/proto";
 import type { handleServerStreamingCall, handleUnaryCall, UntypedHandleCall } from "@grpc/grpc-js";
 
-import type { CallEnvironment } from "../calls/call-environment.js";
-import { stream } from "../calls/stream.js";
-import { unary } from "../calls/unary.js";
+import type { CallEnvironment } from "../pipeline/call-environment.js";
+import { stream } from "../pipeline/stream.js";
+import { unary } from "../pipeline/unary.js";
 import { RefusalLog } from "./refusal-log.js";
 import type { RevocationEnvironment } from "./revocation-environment.js";
 import { syncRevocations } from "./sync-revocations.js";

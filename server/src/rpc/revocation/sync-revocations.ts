@@ -1,10 +1,10 @@
 import type { SyncRevocationsRequest } from "@coatcheck/proto";
 
-import type { Caller } from "../../callers/caller.js";
+import type { Caller } from "../../configuration/callers/caller.js";
+import { answerSync, type SyncAnswer } from "../../revocations/sync/answer-sync.js";
 import type { Revision } from "../../session/revision.js";
-import { answerSync, type SyncAnswer } from "../../watch/sync/answer-sync.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { SYNC_RULES } from "../rules/revocation-rules.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { SYNC_RULES } from "../validation/revocation-rules.js";
 import { encodeSyncAnswer } from "../wire/event-codec.js";
 import { parseReceiver } from "./receiver.js";
 import type { RevocationEnvironment } from "./revocation-environment.js";

@@ -1,9 +1,9 @@
 import type { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import { TooManyWatchersError, WatchDrainingError } from "../../watch/stream/watch-error.js";
-import type { CloseCause } from "../../watch/stream/watcher-state.js";
-import { STREAM_RETRY_MS } from "../admission/held-streams.js";
-import type { StreamContext } from "../calls/stream.js";
+import { STREAM_RETRY_MS } from "../../overload/limits/held-streams.js";
+import { TooManyWatchersError, WatchDrainingError } from "../../revocations/stream/watch-error.js";
+import type { CloseCause } from "../../revocations/stream/watcher-state.js";
+import type { StreamContext } from "../pipeline/stream.js";
 import { RpcError } from "../wire/status.js";
 import { parseReceiver } from "./receiver.js";
 import type { RevocationEnvironment } from "./revocation-environment.js";

@@ -1,6 +1,6 @@
 import { ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, DEFAULT_POLICY } from "../../session/policy.js";
-import { refuseDeniedNames } from "../rules/attribute-names.js";
-import { invalidField, utf8Bytes } from "../rules/field-rules.js";
+import { refuseDeniedNames } from "../validation/attribute-names.js";
+import { invalidField, utf8Bytes } from "../validation/field-rules.js";
 import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /*

@@ -1,13 +1,13 @@
 import { type BatchValidateSessionsRequest, type ValidateSessionRequest } from "@coatcheck/proto";
 
-import type { Caller } from "../../callers/caller.js";
+import type { Caller } from "../../configuration/callers/caller.js";
 import { partitionOf } from "../../session/partition.js";
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
 import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import { inSteps } from "../../store/in-steps.js";
-import { requireTenant } from "../admission/authorization.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { BATCH_RULES } from "../rules/session-rules.js";
+import { requireTenant } from "../auth/authorization.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { BATCH_RULES } from "../validation/session-rules.js";
 import { encodeBatchResponse, encodeFailure, type ItemResult } from "../wire/item-results.js";
 import type { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";

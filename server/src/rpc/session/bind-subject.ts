@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { type RotateSessionResponse, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { millisToDuration, toWireOutcome, toWireRevision } from "../../codec/convert.js";
-import { privateAttributesOf, sessionOf } from "../../codec/session-codec.js";
+import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
+import { privateAttributesOf, sessionOf } from "../../session/codec/session-codec.js";
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
@@ -14,8 +14,8 @@ import type { ReplaceResult } from "../../store/commands/replace-session.js";
 import type { RequestRecord } from "../../store/commands/request.js";
 import type { RevocationCause } from "../../store/commands/revocation-cause.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";
-import type { CallContext } from "../calls/call-context.js";
-import { preconditionOf } from "../calls/precondition.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { preconditionOf } from "../pipeline/precondition.js";
 import { RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import {

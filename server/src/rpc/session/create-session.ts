@@ -2,8 +2,8 @@ import { randomBytes } from "node:crypto";
 
 import { type CreateSessionResponse, CreateSessionRequest } from "@coatcheck/proto";
 
-import { toWireRevision } from "../../codec/convert.js";
-import { sessionOf, sortedAttributes } from "../../codec/session-codec.js";
+import { toWireRevision } from "../../session/codec/convert.js";
+import { sessionOf, sortedAttributes } from "../../session/codec/session-codec.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import {
   deriveRecoverySecret,
@@ -14,8 +14,8 @@ import {
   randomSecret,
   tokenDigest,
 } from "../../session/token.js";
-import type { CallContext } from "../calls/call-context.js";
-import { requestRecord, requestSuperseded } from "../calls/idempotent-call.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { requestRecord, requestSuperseded } from "../pipeline/idempotent-call.js";
 import {
   checkAttributes,
   countCreation,

@@ -5,12 +5,12 @@ import {
   Session,
 } from "@coatcheck/proto";
 
-import type { Caller } from "../../callers/caller.js";
-import { millisToTimestamp } from "../../codec/convert.js";
-import { privateAttributesOf, sessionOf, usageOf } from "../../codec/session-codec.js";
-import { preconditionOf } from "../calls/precondition.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { GET_RULES } from "../rules/session-rules.js";
+import type { Caller } from "../../configuration/callers/caller.js";
+import { millisToTimestamp } from "../../session/codec/convert.js";
+import { privateAttributesOf, sessionOf, usageOf } from "../../session/codec/session-codec.js";
+import { preconditionOf } from "../pipeline/precondition.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { GET_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";
 

@@ -1,11 +1,11 @@
 import type { ListSessionsRequest, ListSessionsResponse } from "@coatcheck/proto";
 
-import { sessionOf } from "../../codec/session-codec.js";
+import { PAGE_SIZE_DEFAULT } from "../../overload/shedding/weights.js";
+import { sessionOf } from "../../session/codec/session-codec.js";
 import { parseSessionId } from "../../session/token.js";
 import type { ListCursor, ListPage } from "../../store/commands/list-sessions.js";
-import { PAGE_SIZE_DEFAULT } from "../admission/weights.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { LIST_RULES } from "../rules/session-rules.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { LIST_RULES } from "../validation/session-rules.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 // gRPC clients accept 4 MB by default. A session adds under 300 bytes to its stored data.

@@ -1,14 +1,14 @@
 import { type LookupSessionsRequest, type LookupSessionsResponse, Session } from "@coatcheck/proto";
 
-import { sessionOf } from "../../codec/session-codec.js";
+import { sessionOf } from "../../session/codec/session-codec.js";
 import { exchangeMapping, VOID } from "../../session/foreign-id.js";
 import { labelDigest, PARTITION_COUNT } from "../../session/partition.js";
 import type { LabelQuery, ListCursor } from "../../store/commands/list-sessions.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { LOOKUP_RULES } from "../rules/session-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { LOOKUP_RULES } from "../validation/session-rules.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 /*

@@ -3,13 +3,13 @@ import { randomInt } from "node:crypto";
 import type { CreateSessionRequest } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { millisToDuration, toWireBindingPolicy } from "../../codec/convert.js";
+import { millisToDuration, toWireBindingPolicy } from "../../session/codec/convert.js";
 import {
   encodeFacts,
   encodePrivateFacts,
   type Facts,
   statedFacts,
-} from "../../codec/session-codec.js";
+} from "../../session/codec/session-codec.js";
 import {
   hashParts,
   labelDigest,
@@ -18,8 +18,8 @@ import {
 } from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
-import type { CallContext } from "../calls/call-context.js";
-import { refuseReusedId, requestSuperseded } from "../calls/idempotent-call.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { refuseReusedId, requestSuperseded } from "../pipeline/idempotent-call.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import type { SessionEnvironment } from "./session-environment.js";

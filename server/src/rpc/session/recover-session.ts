@@ -2,8 +2,13 @@ import { randomBytes } from "node:crypto";
 
 import { type RecoverSessionRequest, type RecoverSessionResponse, Session } from "@coatcheck/proto";
 
-import { floorMillis, toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
-import { privateAttributesOf, sessionOf } from "../../codec/session-codec.js";
+import {
+  floorMillis,
+  toWireEnd,
+  toWireOutcome,
+  toWireRevision,
+} from "../../session/codec/convert.js";
+import { privateAttributesOf, sessionOf } from "../../session/codec/session-codec.js";
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import {
   mintSessionId,
@@ -12,11 +17,11 @@ import {
   tokenDigest,
 } from "../../session/token.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { CallContext } from "../calls/call-context.js";
-import { requestRecord } from "../calls/idempotent-call.js";
-import { preconditionOf } from "../calls/precondition.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { RECOVER_RULES } from "../rules/session-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { requestRecord } from "../pipeline/idempotent-call.js";
+import { preconditionOf } from "../pipeline/precondition.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { RECOVER_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import {
   countCreation,

@@ -4,10 +4,10 @@ import type {
   ReportRefusalsResponse,
 } from "@coatcheck/proto";
 
-import { fromWireOutcome } from "../../codec/convert.js";
+import { fromWireOutcome } from "../../session/codec/convert.js";
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { COUNT_RULES, REFUSAL_RULES, REPORT_RULES } from "../rules/refusal-rules.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { COUNT_RULES, REFUSAL_RULES, REPORT_RULES } from "../validation/refusal-rules.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 /**

@@ -1,7 +1,7 @@
 import { RotateSessionRequest, type RotateSessionResponse, type Session } from "@coatcheck/proto";
 
-import { toWireEnd, toWireOutcome, toWireRevision } from "../../codec/convert.js";
-import { sortedAttributes } from "../../codec/session-codec.js";
+import { toWireEnd, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
+import { sortedAttributes } from "../../session/codec/session-codec.js";
 import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import {
@@ -12,7 +12,7 @@ import {
   type ParsedToken,
 } from "../../session/token.js";
 import type { RequestRecord } from "../../store/commands/request.js";
-import { requestRecord } from "../calls/idempotent-call.js";
+import { requestRecord } from "../pipeline/idempotent-call.js";
 import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /*

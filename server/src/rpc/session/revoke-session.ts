@@ -5,14 +5,14 @@ import {
 } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { toWireRevision } from "../../codec/convert.js";
+import { toWireRevision } from "../../session/codec/convert.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-session.js";
-import type { CallContext } from "../calls/call-context.js";
-import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
-import { preconditionOf } from "../calls/precondition.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { REVOKE_RULES } from "../rules/termination-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
+import { preconditionOf } from "../pipeline/precondition.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { REVOKE_RULES } from "../validation/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import type { SessionEnvironment } from "./session-environment.js";
 

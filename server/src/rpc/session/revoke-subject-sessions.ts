@@ -1,18 +1,18 @@
 import type { RevokeSubjectSessionsRequest, RevokeSubjectSessionsResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { toWireRevision } from "../../codec/convert.js";
+import { toWireRevision } from "../../session/codec/convert.js";
 import { subjectPartition } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import { afterFirstEffect } from "../../store/after-first-effect.js";
 import type { RequestRecord } from "../../store/commands/request.js";
 import type { DeviceProgress } from "../../store/commands/revoke-device.js";
 import type { RevokeScopeResult } from "../../store/commands/revoke-scope.js";
-import type { CallContext } from "../calls/call-context.js";
-import { tooManyCutoffs } from "../calls/every-partition.js";
-import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { REVOKE_SUBJECT_RULES } from "../rules/termination-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { tooManyCutoffs } from "../pipeline/every-partition.js";
+import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { REVOKE_SUBJECT_RULES } from "../validation/termination-rules.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import { internalError, RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";

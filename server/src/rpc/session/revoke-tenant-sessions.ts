@@ -4,10 +4,10 @@ import {
   type RevokeTenantSessionsResponse,
 } from "@coatcheck/proto";
 
-import { ceilMillis, toWireRevision } from "../../codec/convert.js";
-import { encodeFilter } from "../../codec/search-filter.js";
-import type { CallContext } from "../calls/call-context.js";
-import { cutEverywhere } from "../calls/every-partition.js";
+import { ceilMillis, toWireRevision } from "../../session/codec/convert.js";
+import { encodeFilter } from "../../session/codec/search-filter.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { cutEverywhere } from "../pipeline/every-partition.js";
 import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 import { estimateSessions, type SessionEstimate } from "./estimate-sessions.js";
 import type { SessionEnvironment } from "./session-environment.js";

@@ -3,14 +3,14 @@ import { randomBytes } from "node:crypto";
 import { type RotateSessionRequest, type RotateSessionResponse, Session } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { millisToDuration, toWireOutcome, toWireRevision } from "../../codec/convert.js";
-import { statedFacts, encodeFacts, sessionOf } from "../../codec/session-codec.js";
+import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
+import { statedFacts, encodeFacts, sessionOf } from "../../session/codec/session-codec.js";
 import { tokenDigest } from "../../session/token.js";
 import type { Precondition } from "../../store/commands/precondition.js";
 import type { RotateCommand, RotateResult } from "../../store/commands/rotate-session.js";
-import type { CallContext } from "../calls/call-context.js";
-import { refuseReusedId, requestSuperseded } from "../calls/idempotent-call.js";
-import { preconditionOf } from "../calls/precondition.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { refuseReusedId, requestSuperseded } from "../pipeline/idempotent-call.js";
+import { preconditionOf } from "../pipeline/precondition.js";
 import {
   allowsRecovery,
   deriveSuccessor,

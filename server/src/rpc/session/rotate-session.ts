@@ -1,9 +1,9 @@
 import type { RotateSessionRequest, RotateSessionResponse } from "@coatcheck/proto";
 
-import { fromWireTrigger } from "../../codec/convert.js";
+import { fromWireTrigger } from "../../session/codec/convert.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules, invalidField, type RuleTable } from "../rules/field-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { enforceRules, invalidField, type RuleTable } from "../validation/field-rules.js";
 import { bindSubject } from "./bind-subject.js";
 import { refuse } from "./requested-rotation.js";
 import { rotateInPlace } from "./rotate-in-place.js";

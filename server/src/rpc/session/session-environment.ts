@@ -1,6 +1,8 @@
 import type { Clock } from "../../base/clock.js";
 import type { Log } from "../../base/log.js";
 import type { Turns } from "../../base/turns.js";
+import type { RateLimits } from "../../overload/limits/rate-limits.js";
+import type { IncidentBoard } from "../../revocations/log/incident-board.js";
 import type { Keyring } from "../../session/cipher.js";
 import type { DeniedNames } from "../../session/denied-names.js";
 import type { RevocationReason, ValidationOutcome } from "../../session/outcome.js";
@@ -8,9 +10,7 @@ import { DEFAULT_POLICY_NAME, type SessionPolicy, type TenantRules } from "../..
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
 import type { ValidateCommand } from "../../store/commands/validate-session.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { IncidentBoard } from "../../watch/tail/incident-board.js";
-import type { RateLimits } from "../admission/rate-limits.js";
-import type { RevocationWaits } from "../calls/revocation-waits.js";
+import type { RevocationWaits } from "../pipeline/revocation-waits.js";
 import { RpcError } from "../wire/status.js";
 
 /** The counters of the session service. */

@@ -12,16 +12,16 @@ import {
 } from "@coatcheck/proto";
 import type { handleUnaryCall } from "@grpc/grpc-js";
 
-import type { CallContext } from "../calls/call-context.js";
-import type { CallEnvironment } from "../calls/call-environment.js";
-import { explain } from "../calls/explain.js";
-import { traced } from "../calls/traced.js";
-import { unary } from "../calls/unary.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import type { CallEnvironment } from "../pipeline/call-environment.js";
+import { explain } from "../pipeline/explain.js";
+import { traced } from "../pipeline/traced.js";
+import { unary } from "../pipeline/unary.js";
 import { tenantOfRotation, withProviderLogin } from "../provider/provider-login.js";
 import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js";
-import { enforceRules, type RuleTable } from "../rules/field-rules.js";
-import { timedRules } from "../rules/session-rules.js";
-import { revokeTenantRules } from "../rules/termination-rules.js";
+import { enforceRules, type RuleTable } from "../validation/field-rules.js";
+import { timedRules } from "../validation/session-rules.js";
+import { revokeTenantRules } from "../validation/termination-rules.js";
 import { batchValidateSessions } from "./batch-validate-sessions.js";
 import { createSession } from "./create-session.js";
 import { getSession } from "./get-session.js";

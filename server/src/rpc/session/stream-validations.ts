@@ -6,21 +6,26 @@ import {
 } from "@coatcheck/proto";
 import { status as GrpcCode, type handleBidiStreamingCall } from "@grpc/grpc-js";
 
-import type { CallQueue } from "../../backpressure/call-queue.js";
-import type { Caller } from "../../callers/caller.js";
+import type { Caller } from "../../configuration/callers/caller.js";
+import type { CallQueue } from "../../overload/queues/call-queue.js";
+import type { Overload } from "../../overload/shedding/overload.js";
 import type { AuditOrigin } from "../../store/commands/audit-origin.js";
-import { authorize } from "../admission/authorization.js";
-import { callerKey } from "../admission/caller-key.js";
-import type { Overload } from "../admission/overload.js";
-import { refuseUnreadable, sizeOf } from "../admission/readable.js";
-import type { CallEnvironment } from "../calls/call-environment.js";
-import { measureCall } from "../calls/call-meter.js";
-import type { CallTracer } from "../calls/call-tracer.js";
-import { explain } from "../calls/explain.js";
-import { endCall, type ItemCall, type ItemStream, OUTSTANDING_MAX } from "../calls/item-stream.js";
-import type { ItemStreams } from "../calls/item-streams.js";
-import { traced } from "../calls/traced.js";
-import { invalidField } from "../rules/field-rules.js";
+import { authorize } from "../auth/authorization.js";
+import { callerKey } from "../auth/caller-key.js";
+import type { CallEnvironment } from "../pipeline/call-environment.js";
+import { measureCall } from "../pipeline/call-meter.js";
+import type { CallTracer } from "../pipeline/call-tracer.js";
+import { explain } from "../pipeline/explain.js";
+import {
+  endCall,
+  type ItemCall,
+  type ItemStream,
+  OUTSTANDING_MAX,
+} from "../pipeline/item-stream.js";
+import type { ItemStreams } from "../pipeline/item-streams.js";
+import { traced } from "../pipeline/traced.js";
+import { refuseUnreadable, sizeOf } from "../validation/decode-errors.js";
+import { invalidField } from "../validation/field-rules.js";
 import { encodeFailure } from "../wire/item-results.js";
 import { NotStartedError, type RpcError } from "../wire/status.js";
 import type { SessionEnvironment } from "./session-environment.js";

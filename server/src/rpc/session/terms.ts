@@ -6,12 +6,12 @@ import type {
   SessionLifetime,
 } from "@coatcheck/proto";
 
-import { floorMillis } from "../../codec/convert.js";
-import { statedFacts } from "../../codec/session-codec.js";
+import { floorMillis } from "../../session/codec/convert.js";
+import { statedFacts } from "../../session/codec/session-codec.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import { dateFacts, evaluateRequirements } from "../../session/rules/checks.js";
 import { idleLimitMs } from "../../session/rules/liveness.js";
-import { invalidField } from "../rules/field-rules.js";
+import { invalidField } from "../validation/field-rules.js";
 import { policyFor, policyNameOf, type SessionEnvironment } from "./session-environment.js";
 
 /**

@@ -1,11 +1,11 @@
 import type { TouchSessionsRequest, TouchSessionsResponse } from "@coatcheck/proto";
 
-import { type Caller, tenantIdsOf } from "../../callers/caller.js";
-import { ceilMillis, toWireOutcome } from "../../codec/convert.js";
+import { type Caller, tenantIdsOf } from "../../configuration/callers/caller.js";
+import { ceilMillis, toWireOutcome } from "../../session/codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
 import type { SessionUse } from "../../store/commands/touch-sessions.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { TOUCH_ITEM_RULES, TOUCH_RULES } from "../rules/session-rules.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { TOUCH_ITEM_RULES, TOUCH_RULES } from "../validation/session-rules.js";
 import type { SessionEnvironment } from "./session-environment.js";
 
 interface Group {

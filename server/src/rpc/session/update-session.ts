@@ -1,22 +1,22 @@
 import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { floorMillis, millisToDuration, toWireRevision } from "../../codec/convert.js";
+import { floorMillis, millisToDuration, toWireRevision } from "../../session/codec/convert.js";
 import {
   encodeFacts,
   encodePrivateFacts,
   privateAttributesOf,
   sessionOf,
   sortedAttributes,
-} from "../../codec/session-codec.js";
+} from "../../session/codec/session-codec.js";
 import { idleLimitMs } from "../../session/rules/liveness.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
-import type { CallContext } from "../calls/call-context.js";
-import { refuseReusedId, requestRecord } from "../calls/idempotent-call.js";
-import { preconditionOf } from "../calls/precondition.js";
-import { enforceRules } from "../rules/field-rules.js";
-import { UPDATE_RULES } from "../rules/session-rules.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
+import { preconditionOf } from "../pipeline/precondition.js";
+import { enforceRules } from "../validation/field-rules.js";
+import { UPDATE_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import { sessionNotFound } from "./get-session.js";

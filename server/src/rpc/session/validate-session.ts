@@ -4,16 +4,16 @@ import {
   TouchMode,
 } from "@coatcheck/proto";
 
-import { floorMillis, fromWireRevision } from "../../codec/convert.js";
-import { opened } from "../../codec/encrypted-facts.js";
-import { sessionOf } from "../../codec/session-codec.js";
+import { floorMillis, fromWireRevision } from "../../session/codec/convert.js";
+import { opened } from "../../session/codec/encrypted-facts.js";
+import { sessionOf } from "../../session/codec/session-codec.js";
 import { partitionOf } from "../../session/partition.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
-import { tenantsToWatch } from "../admission/authorization.js";
-import type { CallContext } from "../calls/call-context.js";
-import { enforceRules, invalidField } from "../rules/field-rules.js";
-import { VALIDATE_RULES } from "../rules/session-rules.js";
+import { tenantsToWatch } from "../auth/authorization.js";
+import type { CallContext } from "../pipeline/call-context.js";
+import { enforceRules, invalidField } from "../validation/field-rules.js";
+import { VALIDATE_RULES } from "../validation/session-rules.js";
 import {
   encodeFollowedReply,
   encodeMalformedReply,

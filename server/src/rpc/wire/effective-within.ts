@@ -1,6 +1,6 @@
 import type { Duration } from "@coatcheck/proto";
 
-import { millisToDuration } from "../../codec/convert.js";
+import { millisToDuration } from "../../session/codec/convert.js";
 
 /*
  * Computes how long a cache may still accept a revoked session.

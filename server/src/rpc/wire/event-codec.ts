@@ -11,6 +11,9 @@ import {
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
+import type { Coverage } from "../../revocations/log/tenant-filter.js";
+import type { EventRange, ResetReason, WatchCodec } from "../../revocations/log/watch-codec.js";
+import type { SyncAnswer } from "../../revocations/sync/answer-sync.js";
 import {
   millisToDuration,
   millisToTimestamp,
@@ -18,11 +21,8 @@ import {
   toWireReason,
   toWireRevision,
   toWireTrigger,
-} from "../../codec/convert.js";
+} from "../../session/codec/convert.js";
 import type { EventTarget, RevocationEvent } from "../../session/event.js";
-import type { SyncAnswer } from "../../watch/sync/answer-sync.js";
-import type { Coverage } from "../../watch/tail/tenant-filter.js";
-import type { EventRange, ResetReason, WatchCodec } from "../../watch/tail/watch-codec.js";
 
 /*
  * Encodes the responses of WatchRevocations and SyncRevocations.

@@ -1,4 +1,4 @@
-import { fromWireEntity, fromWireReason, toWireReason } from "../../codec/convert.js";
+import { fromWireEntity, fromWireReason, toWireReason } from "../../session/codec/convert.js";
 import type { RevocationCause } from "../../store/commands/revocation-cause.js";
 
 /** The fields that every revoking request has for its cause. */

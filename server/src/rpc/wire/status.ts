@@ -8,7 +8,7 @@ import {
 } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
 
-import { millisToDuration } from "../../codec/convert.js";
+import { millisToDuration } from "../../session/codec/convert.js";
 import {
   StoreBehindError,
   StoreFullError,

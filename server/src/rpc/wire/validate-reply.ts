@@ -6,7 +6,7 @@ import {
   toWireEnd,
   toWireOutcome,
   toWireRevision,
-} from "../../codec/convert.js";
+} from "../../session/codec/convert.js";
 import type { Revision } from "../../session/revision.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";

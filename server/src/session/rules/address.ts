@@ -7,7 +7,7 @@
  * comparison, so sessions from older releases are treated the same way.
  *
  * The memory store uses this code, Redis uses `lua/lib/address.lua`, and the SDK uses
- * `client/src/validating/address.ts`. `test/contract/rules/address.ts` runs the same cases against
+ * `client/src/validation/address.ts`. `test/store/contract/rules/address.ts` runs the same cases against
  * all three.
  */
 

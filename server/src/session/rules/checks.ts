@@ -12,7 +12,7 @@ import { type AddressPrefixes, isSameAddress, WHOLE_ADDRESS } from "./address.js
  * values has allowed step-up authentication to be bypassed (CVE-2026-42349).
  *
  * The memory store uses these functions, and Redis uses `lua/lib/checks.lua`.
- * `test/contract/rules/checks.ts` runs the same cases against both. Both stores and the RPC layer
+ * `test/store/contract/rules/checks.ts` runs the same cases against both. Both stores and the RPC layer
  * use the types.
  */
 

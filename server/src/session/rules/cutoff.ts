@@ -17,7 +17,7 @@ import { compareRevisions, type Revision } from "../revision.js";
  * exempt it from wider cutoffs, so those are compared with the session's original revision.
  *
  * The memory store uses this code, and Redis uses `lua/lib/cutoff.lua`.
- * `test/contract/rules/cutoff.ts` runs the same cases against both.
+ * `test/store/contract/rules/cutoff.ts` runs the same cases against both.
  */
 
 /** An active cutoff, with the time and reason that its sessions report as their end. */

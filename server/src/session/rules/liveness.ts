@@ -5,7 +5,7 @@ import type { SessionPolicy } from "../policy.js";
  * Computes a session's deadlines, and decides when activity is written to extend the idle deadline.
  *
  * The memory store uses this code, and Redis uses `lua/lib/liveness.lua`.
- * `test/contract/rules/liveness.ts` runs the same cases against both.
+ * `test/store/contract/rules/liveness.ts` runs the same cases against both.
  */
 
 /** The fields of a session that determine its deadlines. */

@@ -12,7 +12,7 @@ import { compareRevisions, type Revision } from "../revision.js";
  * Only the verdict "behind" is temporary, because this instance may not have caught up yet.
  *
  * The memory store uses this code, and Redis uses `lua/lib/resume.lua`.
- * `test/contract/rules/resume.ts` runs the same cases against both.
+ * `test/store/contract/rules/resume.ts` runs the same cases against both.
  */
 
 /** The point at which a generation ended and the next one began. */

@@ -14,7 +14,7 @@ import type { RetiredToken, TokenSlots, TokenStanding } from "./token-slots.js";
  * LOGIN the token from an earlier PERIODIC rotation would allow session fixation.
  *
  * The memory store uses this code, and Redis uses `lua/lib/rotation.lua`.
- * `test/contract/rules/rotation.ts` runs the same cases against both.
+ * `test/store/contract/rules/rotation.ts` runs the same cases against both.
  */
 
 /**

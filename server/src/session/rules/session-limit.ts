@@ -4,7 +4,7 @@ import type { LimitAction } from "../policy.js";
  * Chooses which of a subject's sessions to evict so that a new one fits within the limits.
  *
  * The memory store uses this code, and Redis uses `lua/lib/session_limit.lua`.
- * `test/contract/rules/session-limit.ts` runs the same cases against both.
+ * `test/store/contract/rules/session-limit.ts` runs the same cases against both.
  */
 
 /**

@@ -5,7 +5,7 @@
  * is presented later than that, it is assumed to be stolen, and the session is revoked.
  *
  * The memory store uses this code, and Redis uses `lua/lib/token_reuse.lua`.
- * `test/contract/rules/token-reuse.ts` runs the same cases against both.
+ * `test/store/contract/rules/token-reuse.ts` runs the same cases against both.
  */
 
 /** How long a replaced token still counts as a late duplicate after it became invalid, in ms. */

@@ -8,7 +8,7 @@
  * much later.
  *
  * The memory store uses this code, and Redis uses `lua/lib/token_slots.lua`.
- * `test/contract/rules/token-slots.ts` runs the same cases against both.
+ * `test/store/contract/rules/token-slots.ts` runs the same cases against both.
  */
 
 /** A token whose validity has ended. */

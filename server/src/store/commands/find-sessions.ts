@@ -5,7 +5,7 @@ export interface SessionFilter {
   readonly tenantId: string | undefined;
   readonly state: SessionRecord["state"] | undefined;
   readonly createdBeforeMs: number | undefined;
-  /** Byte sequences that the stored session data must contain; see `codec/search-filter.ts`. */
+  /** Byte sequences that the stored session data must contain; see `session/codec/search-filter.ts`. */
   readonly factsWith: readonly Buffer[];
 }
 

@@ -50,7 +50,7 @@ import { validateSession } from "./validate-session.js";
  * An in-process store for local development and for the tests of services that use Coatcheck.
  * Nothing survives a restart.
  *
- * It implements the same contract as the Redis store. `test/contract/` runs against both, and any
+ * It implements the same contract as the Redis store. `test/store/contract/` runs against both, and any
  * difference is a bug in one of them.
  *
  * Each step completes synchronously, but its result is still returned as a promise, so that no

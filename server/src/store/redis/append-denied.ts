@@ -1,5 +1,5 @@
 import { DENIED_BATCH_MAX, type DeniedCall } from "../audit-trail.js";
-import type { RedisLink } from "./link/redis-link.js";
+import type { RedisLink } from "./connection/redis-link.js";
 
 /** Writes denied calls to the audit trail. */
 export async function appendDenied(

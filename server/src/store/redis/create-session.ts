@@ -5,10 +5,10 @@ import type { CreateCommand, CreateResult, CreateStep } from "../commands/create
 import { REQUEST_ID_REUSED } from "../commands/request.js";
 import { createInSteps } from "../create-in-steps.js";
 import { StoreUnavailableError } from "../store-error.js";
-import { encodePrecondition, mutateSession, unexpected } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeEnd, decodeRecord, parseOutcome } from "./reply/decode-session.js";
-import { decodeRevision, type ReplyList } from "./reply/reply.js";
+import { encodePrecondition, mutateSession, unexpected } from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
+import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
 /** Creates a session. */
 export async function createSession(

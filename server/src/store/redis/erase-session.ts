@@ -1,6 +1,6 @@
 import type { EraseResult } from "../commands/erase-session.js";
-import { mutateSession, unexpected } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
+import { mutateSession, unexpected } from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
 
 /** Deletes an ended session's record, and its copy in the archive's queue. */
 export async function eraseSession(link: RedisLink, sessionId: string): Promise<EraseResult> {

@@ -1,7 +1,7 @@
 import { ARCHIVE_WAIT_MS_MAX, type ArchiveBatch, type ArchiveStep } from "../archive.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRecord } from "./reply/decode-session.js";
-import { ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRecord } from "./scripts/decode-session.js";
+import { ReplyList } from "./scripts/reply.js";
 
 /** Returns the ended sessions that have waited longest to be archived. */
 export async function exportArchive(

@@ -1,9 +1,9 @@
 import { keyDigest } from "../../session/partition.js";
 import type { FindQuery, FindStep } from "../commands/find-sessions.js";
 import { STEP_SESSIONS } from "../in-steps.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRecord, encodeState } from "./reply/decode-session.js";
-import { ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRecord, encodeState } from "./scripts/decode-session.js";
+import { ReplyList } from "./scripts/reply.js";
 
 /** Runs one step of a search for matching sessions in a partition. */
 export async function findSessions(link: RedisLink, query: FindQuery): Promise<FindStep> {

@@ -1,4 +1,4 @@
-import type { RedisLink } from "./link/redis-link.js";
+import type { RedisLink } from "./connection/redis-link.js";
 
 /** Checks whether an unexpired idempotency record exists. */
 export async function hasRequest(

@@ -1,6 +1,6 @@
 import type { ProviderIndexCommand, ProviderIndexResult } from "../commands/index-provider.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { ReplyList } from "./scripts/reply.js";
 
 /** Runs one step on a provider index. */
 export async function indexProvider(

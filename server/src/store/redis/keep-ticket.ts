@@ -2,9 +2,9 @@ import { VOID } from "../../session/foreign-id.js";
 import { keyDigest } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { ImportedSession, ImportMappingCommand } from "../commands/keep-ticket.js";
-import type { WrittenMapping } from "./link/import-memory.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { encodeRevision, toBytes } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import type { WrittenMapping } from "./failover/state/import-memory.js";
+import { encodeRevision, toBytes } from "./scripts/reply.js";
 
 /**
  * Reads an import mapping. Depending on the command, it also creates a missing one or extends its

@@ -2,9 +2,9 @@ import { keyDigest, subjectPartition } from "../../session/partition.js";
 import type { LabelQuery, ListPage, ListQuery } from "../commands/list-sessions.js";
 import type { SessionRecord } from "../commands/session-record.js";
 import { STEP_SESSIONS } from "../in-steps.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRecord } from "./reply/decode-session.js";
-import { ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRecord } from "./scripts/decode-session.js";
+import { ReplyList } from "./scripts/reply.js";
 
 /** A request for one page of the index with the key `index`. */
 interface IndexQuery extends Pick<ListQuery, "limit" | "after"> {

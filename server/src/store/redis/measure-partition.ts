@@ -2,8 +2,8 @@ import { PARTITION_COUNT } from "../../session/partition.js";
 import { AUDIT_STREAMS } from "../audit-trail.js";
 import { LASTED_BUCKETS } from "../statistics.js";
 import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-measure.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { readCounts, ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { readCounts, ReplyList } from "./scripts/reply.js";
 
 /** Returns the size of every partition, omitting those that cannot be read. */
 export async function measurePartitions(link: RedisLink): Promise<readonly PartitionSize[]> {

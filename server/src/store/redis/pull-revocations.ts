@@ -2,11 +2,11 @@ import type { Revision } from "../../session/revision.js";
 import type { IncidentMode } from "../incident.js";
 import { PULL_MAX, type PullResult, type ResumeVerdict } from "../revocation-log.js";
 import { UnsupportedSchemaError } from "../store-error.js";
+import type { RedisLink } from "./connection/redis-link.js";
 import type { PullFindings } from "./failover/loss-repair.js";
-import { SCHEMA } from "./link/keys.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeEvents } from "./reply/decode-event.js";
-import { decodeRevision, ReplyList, toNumber } from "./reply/reply.js";
+import { decodeEvents } from "./scripts/decode-event.js";
+import { SCHEMA } from "./scripts/keys.js";
+import { decodeRevision, ReplyList, toNumber } from "./scripts/reply.js";
 
 /** The arguments of a pull, which is one read of a partition's revocation log. */
 export interface PullCommand {

@@ -11,9 +11,9 @@ import {
   decodeOffset,
   ORDERS_PER_MS,
 } from "../audit-trail.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { parseEntity, parseReason } from "./reply/decode-session.js";
-import { decodeRevision, readJsonFields, ReplyList, toNumber } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { parseEntity, parseReason } from "./scripts/decode-session.js";
+import { decodeRevision, readJsonFields, ReplyList, toNumber } from "./scripts/reply.js";
 
 const FIRST_OFFSET = { atMs: 0, order: 0 };
 

@@ -1,11 +1,11 @@
 import { partitionOf } from "../../session/partition.js";
 import type { Precondition } from "../commands/precondition.js";
 import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
-import { encodePrecondition } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRecord } from "./reply/decode-session.js";
-import { unpackHistory } from "./reply/packed-history.js";
-import { ReplyList, toBytes } from "./reply/reply.js";
+import { encodePrecondition } from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRecord } from "./scripts/decode-session.js";
+import { unpackHistory } from "./scripts/packed-history.js";
+import { ReplyList, toBytes } from "./scripts/reply.js";
 
 /** Reads the record of a session, live or ended. */
 export async function readSession(

@@ -3,8 +3,8 @@ import {
   STATISTICS_TENANTS_MAX,
   type StatisticsQuery,
 } from "../statistics.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { readCounts, ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { readCounts, ReplyList } from "./scripts/reply.js";
 
 /** Reads the daily statistics of one partition. */
 export async function readStatistics(

@@ -1,4 +1,4 @@
-import type { RedisLink } from "./link/redis-link.js";
+import type { RedisLink } from "./connection/redis-link.js";
 
 /** The number of entries that one catch-up step deletes from each audit trail. */
 const AUDIT_BATCH = 100;

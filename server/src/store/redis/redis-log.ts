@@ -6,10 +6,10 @@ import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import { NotificationListeners } from "../notification-listeners.js";
 import type { PullResult, RevocationLog } from "../revocation-log.js";
+import type { RedisConnections } from "./connection/redis-connections.js";
+import type { RedisLink } from "./connection/redis-link.js";
 import type { LossRepair } from "./failover/loss-repair.js";
 import { recallEvents } from "./failover/recall-events.js";
-import type { RedisConnections } from "./link/redis-connections.js";
-import type { RedisLink } from "./link/redis-link.js";
 import { PauseGate } from "./pause-gate.js";
 import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
 

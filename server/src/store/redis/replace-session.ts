@@ -1,9 +1,9 @@
 import { partitionOf } from "../../session/partition.js";
 import type { ReplaceCommand, ReplaceResult } from "../commands/replace-session.js";
-import { mutateSession, unexpected } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeEnd, parseOutcome } from "./reply/decode-session.js";
-import { decodeRevision } from "./reply/reply.js";
+import { mutateSession, unexpected } from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeEnd, parseOutcome } from "./scripts/decode-session.js";
+import { decodeRevision } from "./scripts/reply.js";
 
 /** Ends a live session because another session replaces it. */
 export async function replaceSession(

@@ -6,13 +6,13 @@ import type { Revision } from "../../session/revision.js";
 import type { Replication } from "../replication.js";
 import { StoreUnavailableError } from "../store-error.js";
 import type { Store } from "../store.js";
+import { parseRedisUrl } from "./connection/redis-url.js";
+import { INSPECTION_TIMEOUT_MS, withClient } from "./connection/with-client.js";
 import { flawsOf } from "./journal/flaws.js";
 import { codeOf, JournalDirectory, type JournalScan } from "./journal/journal-directory.js";
-import { createKeySpace } from "./link/keys.js";
-import { parseRedisUrl } from "./link/redis-url.js";
-import { INSPECTION_TIMEOUT_MS, withClient } from "./link/with-client.js";
 import { createRedisStore, type RedisStoreOptions } from "./redis-store.js";
 import { isInData, readRestoredData, type RestoredData } from "./restored-data.js";
+import { createKeySpace } from "./scripts/keys.js";
 
 /*
  * Makes a restored Redis safe to serve from, without a running authority: it applies revocation

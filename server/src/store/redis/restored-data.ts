@@ -1,8 +1,8 @@
 import { systemClock } from "../../base/clock.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import { CLOCK_ERROR_MS, type Flaw } from "./journal/flaws.js";
-import type { KeySpace } from "./link/keys.js";
-import type { ScriptClient } from "./link/scripts.js";
+import type { KeySpace } from "./scripts/keys.js";
+import type { ScriptClient } from "./scripts/scripts.js";
 
 /** A period, in Unix ms, from which a partition may lack writes. */
 interface Gap {

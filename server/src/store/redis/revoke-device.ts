@@ -5,9 +5,9 @@ import type {
   RevokeDeviceCommand,
   RevokeDeviceResult,
 } from "../commands/revoke-device.js";
-import { encodeCause, encodeRequest, mutate, unexpected } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRevision, encodeRevision, type ReplyList } from "./reply/reply.js";
+import { encodeCause, encodeRequest, mutate, unexpected } from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
 
 /** Revokes one batch of a subject's sessions on one device. */
 export async function revokeDevice(

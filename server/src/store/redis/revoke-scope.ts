@@ -1,8 +1,14 @@
 import { REQUEST_ID_REUSED } from "../commands/request.js";
 import type { RevokeScopeCommand, RevokeScopeResult } from "../commands/revoke-scope.js";
-import { encodeCause, encodeRequest, encodeScope, mutate, unexpected } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRevision } from "./reply/reply.js";
+import {
+  encodeCause,
+  encodeRequest,
+  encodeScope,
+  mutate,
+  unexpected,
+} from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRevision } from "./scripts/reply.js";
 
 /** Revokes a group of sessions with a single cutoff event. */
 export async function revokeScope(

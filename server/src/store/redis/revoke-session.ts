@@ -7,9 +7,9 @@ import {
   encodeRequest,
   mutateSession,
   unexpected,
-} from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRevision } from "./reply/reply.js";
+} from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRevision } from "./scripts/reply.js";
 
 /** Revokes one session. */
 export async function revokeSession(

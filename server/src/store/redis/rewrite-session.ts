@@ -1,9 +1,9 @@
 import { partitionOf } from "../../session/partition.js";
 import type { RewriteCommand, RewriteResult } from "../commands/rewrite-session.js";
-import { unexpected } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { packHistory } from "./reply/packed-history.js";
-import { ReplyList } from "./reply/reply.js";
+import { unexpected } from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { packHistory } from "./scripts/packed-history.js";
+import { ReplyList } from "./scripts/reply.js";
 
 /** Replaces a session's stored data and its earlier versions, for example after re-encryption. */
 export async function rewriteSession(

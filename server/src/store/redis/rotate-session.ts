@@ -7,10 +7,10 @@ import {
   encodeRequest,
   mutateSession,
   unexpected,
-} from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeEnd, decodeRecord, parseOutcome } from "./reply/decode-session.js";
-import { decodeRevision, type ReplyList } from "./reply/reply.js";
+} from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
+import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
 /** Replaces a session's token, or returns the result of the rotation that already replaced it. */
 export async function rotateSession(

@@ -1,9 +1,9 @@
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import type { SubjectScanQuery, SubjectScanStep } from "../commands/scan-subject.js";
 import { STEP_SESSIONS } from "../in-steps.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRecord } from "./reply/decode-session.js";
-import { ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRecord } from "./scripts/decode-session.js";
+import { ReplyList } from "./scripts/reply.js";
 
 /** Runs one step of a scan for a subject's stored sessions. */
 export async function scanSubject(

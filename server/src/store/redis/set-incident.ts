@@ -1,6 +1,6 @@
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { ReplyList } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { ReplyList } from "./scripts/reply.js";
 
 /** Sets the incident mode of a partition. */
 export async function setIncident(

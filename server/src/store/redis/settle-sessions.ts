@@ -1,6 +1,6 @@
 import type { SettleResult } from "../commands/settle-sessions.js";
-import { mutate } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
+import { mutate } from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
 
 /** Runs one step of the sweep that marks the sessions covered by a cutoff as revoked. */
 export async function settleSessions(

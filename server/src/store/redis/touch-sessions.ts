@@ -1,9 +1,9 @@
 import type { ValidationOutcome } from "../../session/outcome.js";
 import type { SessionUse } from "../commands/touch-sessions.js";
 import { inSteps } from "../in-steps.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeOutcome } from "./reply/decode-session.js";
-import { toBytes } from "./reply/reply.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeOutcome } from "./scripts/decode-session.js";
+import { toBytes } from "./scripts/reply.js";
 
 /** A batch of touches for sessions in one partition. */
 interface TouchCall {

@@ -1,10 +1,15 @@
 import { partitionOf } from "../../session/partition.js";
 import { REQUEST_ID_REUSED } from "../commands/request.js";
 import type { UpdateCommand, UpdateResult } from "../commands/update-session.js";
-import { encodePrecondition, encodeRequest, mutateSession, unexpected } from "./link/mutation.js";
-import type { RedisLink } from "./link/redis-link.js";
-import { decodeRecord } from "./reply/decode-session.js";
-import { decodeRevision } from "./reply/reply.js";
+import {
+  encodePrecondition,
+  encodeRequest,
+  mutateSession,
+  unexpected,
+} from "./connection/mutation.js";
+import type { RedisLink } from "./connection/redis-link.js";
+import { decodeRecord } from "./scripts/decode-session.js";
+import { decodeRevision } from "./scripts/reply.js";
 
 /** Replaces the data or idle timeout of a live session. */
 export async function updateSession(

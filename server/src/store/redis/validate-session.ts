@@ -1,14 +1,14 @@
 import { keyDigest, partitionOf } from "../../session/partition.js";
 import type { BindingField } from "../../session/rules/checks.js";
-import { activeTraces, type CallTrace, withTraces } from "../../tracing/active-traces.js";
+import { activeTraces, type CallTrace, withTraces } from "../../telemetry/tracing/active-traces.js";
 import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
 import { STEP_SESSIONS } from "../in-steps.js";
 import { StoreBehindError } from "../store-error.js";
-import { isRefusal } from "./link/redis-error.js";
-import type { LinkCall, RedisLink } from "./link/redis-link.js";
-import { decodeOutcome, readEnd, readRecord } from "./reply/decode-session.js";
-import { PackedReader } from "./reply/packed.js";
-import { encodeRevision, type Reply, ReplyList } from "./reply/reply.js";
+import { isRefusal } from "./connection/redis-error.js";
+import type { LinkCall, RedisLink } from "./connection/redis-link.js";
+import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.js";
+import { PackedReader } from "./scripts/packed.js";
+import { encodeRevision, type Reply, ReplyList } from "./scripts/reply.js";
 
 /*
  * Validates tokens in Redis. This is the hot path, so a typical request sends only the digests of

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { SEED } from "../../../../fixtures/seed.js";
-import { playBatch } from "../../../schedules/schedules.js";
+import { playBatch } from "../../../guarantee/schedules/schedules.js";
+import { SEED } from "../../../kit/seed.js";
 
 const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? 10_000);
 /** The part of the schedules in which each thing has to have happened. The rarest is in 5 %. */

@@ -4,10 +4,10 @@ import type { RevocationEvent, WatchMessage } from "#client/base/event.js";
 import type { ValidationReply } from "#client/base/session.js";
 import type { SessionClientOptions } from "#client/options/client-options.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
-import type { ValidateOptions } from "#client/validating/validate-options.js";
-import type { Validation } from "#client/validating/validation.js";
+import type { ValidateOptions } from "#client/validation/validate-options.js";
+import type { Validation } from "#client/validation/validation.js";
 
-import { ManualClock } from "../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../kit/manual-clock.js";
 import { FakeTransport } from "./fake-transport.js";
 import { reply, rev, revoked, session } from "./fixtures.js";
 

@@ -7,10 +7,10 @@ import type { LiveFiles } from "#client/transport/live-files.js";
 import { createSessionClient, type SessionClientOptions } from "@coatcheck/client";
 import { afterAll, describe, expect, it } from "vitest";
 
-import { newServiceKey } from "../../../../fixtures/callers.js";
-import { type Renewal, RenewedFiles, TestCa } from "../../../../fixtures/certificates.js";
-import { startChild } from "../../../../fixtures/child.js";
-import { ShiftedClock } from "../../../support/shifted-clock.js";
+import { newServiceKey } from "../../../kit/callers.js";
+import { type Renewal, RenewedFiles, TestCa } from "../../../kit/certificates.js";
+import { startChild } from "../../../kit/child.js";
+import { ShiftedClock } from "../../../kit/shifted-clock.js";
 
 const ca = new TestCa();
 const [first, second] = [ca.issue({ names: "DNS:a" }), ca.issue({ names: "DNS:a" })];

@@ -1,7 +1,7 @@
 import { createSessionClient, type SessionClient, type Transport } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../kit/manual-clock.js";
 import { RECOVERY_TOKEN, SESSION_ID, TOKEN, yes } from "../support/client-bench.js";
 import { failed, FakeTransport } from "../support/fake-transport.js";
 import { session } from "../support/fixtures.js";

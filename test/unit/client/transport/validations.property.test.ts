@@ -1,17 +1,17 @@
-// The schedules of `test/schedules` drive the cache alone. These drive a whole client through
+// The schedules of `test/guarantee/schedules` drive the cache alone. These drive a whole client through
 // responses that are late, reordered, lost or overtaken by revocations.
 
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";
 import type { BatchReply, ValidateCall } from "#client/transport/transport.js";
-import type { Validation } from "#client/validating/validation.js";
+import type { Validation } from "#client/validation/validation.js";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../fixtures/manual-clock.js";
-import { SEED } from "../../../../fixtures/seed.js";
-import { pick, seededRandom } from "../../../../fixtures/seeded-random.js";
+import { ManualClock } from "../../../kit/manual-clock.js";
+import { SEED } from "../../../kit/seed.js";
+import { pick, seededRandom } from "../../../kit/seeded-random.js";
 import { tokenIn, yesTo } from "../support/batching-bench.js";
 import { createBench } from "../support/client-bench.js";
 import { failed, FakeTransport } from "../support/fake-transport.js";

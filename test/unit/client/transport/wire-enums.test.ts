@@ -22,7 +22,7 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { membersOf, nameOf } from "../../../support/wire-enums.js";
+import { membersOf, nameOf } from "../../../kit/wire-enums.js";
 
 // The SDK's own tables, held against the names in the contract as the authority's are.
 

@@ -30,7 +30,7 @@ function warningsFor(environment: NodeJS.ProcessEnv, changes?: Partial<Started>)
   return warnings;
 }
 
-// test/redis/pasted.redis.test.ts and test/foreign/banner.test.ts run the commands in the banner.
+// test/store/redis/pasted.redis.test.ts and test/external/foreign/banner.test.ts run the commands in the banner.
 describe("the banner of the development default", () => {
   it("warns that the memory store loses sessions, and shows how to use Redis", () => {
     const banner = bannerFor({});

@@ -1,7 +1,7 @@
 import { StateReport, type ReportedState } from "#server/base/state-report.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../kit/manual-clock.js";
 
 describe("StateReport", () => {
   let clock: ManualClock;

@@ -1,8 +1,8 @@
 import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
-import { floorMillis } from "#server/codec/convert.js";
+import { floorMillis } from "#server/session/codec/convert.js";
 import { describe, expect, it } from "vitest";
 
-import { SPRING_RECORDS } from "../../../spring/records.js";
+import { SPRING_RECORDS } from "../../../kit/spring/records.js";
 
 type SpringRecord = (typeof SPRING_RECORDS)[number];
 

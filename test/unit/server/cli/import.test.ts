@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import { Importer } from "#server/cli/import/importer.js";
 import { type Mapping, mapRecord } from "#server/cli/import/mapping.js";
 import { findUnusedMarkers } from "#server/cli/import/marker-paths.js";
-import { millisToTimestamp } from "#server/codec/convert.js";
+import { millisToTimestamp } from "#server/session/codec/convert.js";
 import { type ForeignSession, ImportOutcome, ImportResult } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";

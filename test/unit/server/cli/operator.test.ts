@@ -10,7 +10,7 @@ import { CONNECTION_FAILURES } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { TestCa } from "../../../../fixtures/certificates.js";
+import { TestCa } from "../../../kit/certificates.js";
 
 let stdout = "";
 let stderr = "";

@@ -2,7 +2,7 @@ import type { SettleResult } from "#server/store/commands/settle-sessions.js";
 import { RevocationSweeper } from "#server/store/revocation-sweeper.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../kit/manual-clock.js";
 
 const INTERVAL_MS = 1_000;
 const STEP_MS = 2;

@@ -1,4 +1,4 @@
-import { type Denials, findDenials, type PermissionQuery } from "../link/permissions.js";
+import { type Denials, findDenials, type PermissionQuery } from "../connection/permissions.js";
 import { type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 

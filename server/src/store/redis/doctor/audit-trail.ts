@@ -2,7 +2,7 @@ import type { Cluster, Redis } from "ioredis";
 
 import type { Clock } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { KeySpace } from "../link/keys.js";
+import type { KeySpace } from "../scripts/keys.js";
 import { type ChainedEntry, findChainBreak } from "./audit-chain.js";
 import { type Finding, ok, refuse } from "./finding.js";
 import { inspectLegacyChain } from "./legacy-audit-chain.js";

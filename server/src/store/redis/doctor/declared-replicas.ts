@@ -1,5 +1,5 @@
-import type { ReplicaDeclaration } from "../link/replica-declaration.js";
-import { declaredDemand } from "../link/replica-proofs.js";
+import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
+import { declaredDemand } from "../connection/replica-proofs.js";
 import { type Finding, ok, refuse, tooFewReplicas, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 import { replicasNeeded, wasPromoted } from "./replaced-window.js";

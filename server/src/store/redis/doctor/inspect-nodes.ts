@@ -1,7 +1,7 @@
 import type { Clock } from "../../../base/clock.js";
-import type { RedisTarget } from "../link/redis-url.js";
-import type { ReplicaDeclaration } from "../link/replica-declaration.js";
-import { primariesOf, type ScriptClient } from "../link/scripts.js";
+import type { RedisTarget } from "../connection/redis-url.js";
+import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
+import { primariesOf, type ScriptClient } from "../scripts/scripts.js";
 import { judgeDebugCommand, judgeUser } from "./access.js";
 import { judgeClock } from "./clock.js";
 import { judgeDeclaration } from "./declared-replicas.js";

@@ -1,8 +1,8 @@
 import type { Redis } from "ioredis";
 
 import type { Clock } from "../../../base/clock.js";
-import { replyCode } from "../link/redis-error.js";
-import { countReplicas } from "../link/replica-declaration.js";
+import { replyCode } from "../connection/redis-error.js";
+import { countReplicas } from "../connection/replica-declaration.js";
 
 /** INFO fields or CONFIG settings, by name. */
 type Settings = ReadonlyMap<string, string>;

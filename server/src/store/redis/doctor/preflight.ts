@@ -1,6 +1,6 @@
 import type { Log } from "../../../base/log.js";
 import { StateReport } from "../../../base/state-report.js";
-import { failureReason, meaningOf } from "../link/failure-reason.js";
+import { failureReason, meaningOf } from "../connection/failure-reason.js";
 import { CONFIG_UNREADABLE, type Finding, OVERRIDDEN, unreadable } from "./finding.js";
 import { type InspectedNodes, inspectNodes } from "./inspect-nodes.js";
 

@@ -1,4 +1,4 @@
-import { readDemand } from "../link/replica-proofs.js";
+import { readDemand } from "../connection/replica-proofs.js";
 import type { NodeState } from "./node-state.js";
 
 /**

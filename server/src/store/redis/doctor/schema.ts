@@ -1,7 +1,7 @@
 import type { Cluster, Redis } from "ioredis";
 
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import { type KeySpace, SCHEMA } from "../link/keys.js";
+import { type KeySpace, SCHEMA } from "../scripts/keys.js";
 import { type Finding, ok, refuse } from "./finding.js";
 
 /** Checks that no partition was written with a newer schema version than this release supports. */

@@ -1,8 +1,8 @@
 import type { Redis } from "ioredis";
 
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { KeySpace } from "../link/keys.js";
-import { primariesOf, type ScriptClient } from "../link/scripts.js";
+import type { KeySpace } from "../scripts/keys.js";
+import { primariesOf, type ScriptClient } from "../scripts/scripts.js";
 import { type Finding, ok, warn } from "./finding.js";
 
 /** Smaller differences can come from the delay between the doctor's own requests. */

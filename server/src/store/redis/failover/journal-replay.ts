@@ -1,6 +1,7 @@
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import type { Revision } from "../../../session/revision.js";
+import type { RedisLink } from "../connection/redis-link.js";
 import {
   codeOf,
   type JournalDirectory,
@@ -8,7 +9,6 @@ import {
   type Segment,
 } from "../journal/journal-directory.js";
 import { importLane, type JournalEvent } from "../journal/segment.js";
-import type { RedisLink } from "../link/redis-link.js";
 import { reassertSome, STEP } from "./reassert-events.js";
 import { reassertImports } from "./reassert-imports.js";
 import { findLost, type ReplayTarget, track } from "./track-journal.js";

@@ -4,18 +4,18 @@ import type { Revision } from "../../../session/revision.js";
 import type { PullResult } from "../../revocation-log.js";
 import type { StoreCondition } from "../../store-measure.js";
 import type { StoreOptions } from "../../store.js";
+import type { RedisLink } from "../connection/redis-link.js";
 import { JournalDirectory } from "../journal/journal-directory.js";
 import { Journal } from "../journal/journal.js";
 import { importLane } from "../journal/segment.js";
-import { EventMemory } from "../link/event-memory.js";
-import { HistoryReport } from "../link/history-report.js";
-import { ImportMemory } from "../link/import-memory.js";
-import { IncidentMemory } from "../link/incident-memory.js";
-import { PartitionKnowledge } from "../link/partition-knowledge.js";
-import type { RedisLink } from "../link/redis-link.js";
 import { JournalReplay } from "./journal-replay.js";
 import { effectOf, reassertEvents } from "./reassert-events.js";
 import { reassertRememberedImports } from "./reassert-imports.js";
+import { EventMemory } from "./state/event-memory.js";
+import { HistoryReport } from "./state/history-report.js";
+import { ImportMemory } from "./state/import-memory.js";
+import { IncidentMemory } from "./state/incident-memory.js";
+import { PartitionKnowledge } from "./state/partition-knowledge.js";
 
 /** The default of `rememberForMs`. Five minutes is meant to outlast a failover. */
 const REMEMBER_FOR_MS = 300_000;

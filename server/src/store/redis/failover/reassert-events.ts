@@ -1,11 +1,11 @@
 import type { RevocationEvent } from "../../../session/event.js";
 import type { Revision } from "../../../session/revision.js";
 import type { RevocationScope } from "../../commands/revoke-scope.js";
-import type { RememberedEvent } from "../link/event-memory.js";
-import type { Reassertion } from "../link/history-report.js";
-import { encodeCause, encodeScope } from "../link/mutation.js";
-import type { RedisLink } from "../link/redis-link.js";
-import { encodeRevision, ReplyList } from "../reply/reply.js";
+import { encodeCause, encodeScope } from "../connection/mutation.js";
+import type { RedisLink } from "../connection/redis-link.js";
+import { encodeRevision, ReplyList } from "../scripts/reply.js";
+import type { RememberedEvent } from "./state/event-memory.js";
+import type { Reassertion } from "./state/history-report.js";
 
 /**
  * The number of events per script call. It is small because each event may end up to 25 sessions,

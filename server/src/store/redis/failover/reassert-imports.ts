@@ -1,5 +1,5 @@
 import { randomBase62 } from "../../../base/random.js";
-import { toBytes } from "../reply/reply.js";
+import { toBytes } from "../scripts/reply.js";
 import { effectOf, ORIGIN } from "./reassert-events.js";
 import { findLost, type ReplayTarget } from "./track-journal.js";
 

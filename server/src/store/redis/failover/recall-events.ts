@@ -1,6 +1,6 @@
-import type { RedisLink } from "../link/redis-link.js";
-import { decodeEvents } from "../reply/decode-event.js";
-import { encodeRevision, ReplyList } from "../reply/reply.js";
+import type { RedisLink } from "../connection/redis-link.js";
+import { decodeEvents } from "../scripts/decode-event.js";
+import { encodeRevision, ReplyList } from "../scripts/reply.js";
 
 /** The number of events that one script call reads. */
 const STEP = 200;

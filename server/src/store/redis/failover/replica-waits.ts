@@ -2,13 +2,13 @@ import { systemClock } from "../../../base/clock.js";
 import { sleep } from "../../../base/sleep.js";
 import { compareRevisions, type Revision } from "../../../session/revision.js";
 import type { Replication } from "../../replication.js";
-import type { KeySpace } from "../link/keys.js";
 import {
   countOnline,
   countReplicas,
   type ReplicaDeclaration,
-} from "../link/replica-declaration.js";
-import type { ScriptClient } from "../link/scripts.js";
+} from "../connection/replica-declaration.js";
+import type { KeySpace } from "../scripts/keys.js";
+import type { ScriptClient } from "../scripts/scripts.js";
 
 /*
  * Waits until the Redis replicas have received a revocation.

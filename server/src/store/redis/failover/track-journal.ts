@@ -1,6 +1,6 @@
 import type { Revision } from "../../../session/revision.js";
-import type { RedisLink } from "../link/redis-link.js";
-import { ReplyList } from "../reply/reply.js";
+import type { RedisLink } from "../connection/redis-link.js";
+import { ReplyList } from "../scripts/reply.js";
 
 /** The partition and generation in which a replay runs, and the connection that it uses. */
 export interface ReplayTarget {

@@ -1,10 +1,10 @@
-import { LOCAL_CALLER } from "#server/callers/caller.js";
+import { LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import { parseReceiver } from "#server/rpc/revocation/receiver.js";
-import type { PositionedRequest } from "#server/rpc/rules/revocation-rules.js";
+import type { PositionedRequest } from "#server/rpc/validation/revocation-rules.js";
 import { RpcError } from "#server/rpc/wire/status.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../../kit/manual-clock.js";
 
 const NOW_MS = 1_763_000_000_000;
 const HOUR_US = 3_600_000_000n;

@@ -2,7 +2,7 @@ import { estimateSessions } from "#server/rpc/session/estimate-sessions.js";
 import type { FindQuery, FindStep } from "#server/store/commands/find-sessions.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../../kit/manual-clock.js";
 
 const FILTER = { tenantId: "acme", createdBeforeMs: undefined, factsWith: [] };
 

@@ -1,10 +1,10 @@
-import { millisToDuration, toWireRevision } from "#server/codec/convert.js";
-import { encodeFacts, sessionOf } from "#server/codec/session-codec.js";
 import {
   encodeMalformedReply,
   encodeValidateReply,
   validForMs,
 } from "#server/rpc/wire/validate-reply.js";
+import { millisToDuration, toWireRevision } from "#server/session/codec/convert.js";
+import { encodeFacts, sessionOf } from "#server/session/codec/session-codec.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import type { ValidateReply } from "#server/store/commands/validate-session.js";
 import {

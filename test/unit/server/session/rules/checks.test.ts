@@ -1,7 +1,7 @@
 import { evaluateBinding, evaluateRequirements } from "#server/session/rules/checks.js";
 import { describe, expect, it } from "vitest";
 
-// The comparisons are rows of test/contract/rules. These two cases TypeScript has alone: in Lua
+// The comparisons are rows of test/store/contract/rules. These two cases TypeScript has alone: in Lua
 // the script that answers a token calls neither function where nothing is asked.
 
 const device = { id: "laptop", ipAddress: "192.0.2.7", userAgent: "Firefox" };

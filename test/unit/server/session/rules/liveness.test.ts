@@ -1,7 +1,7 @@
 import { findExpiry, idleDeadlineMs } from "#server/session/rules/liveness.js";
 import { describe, expect, it } from "vitest";
 
-// Deadlines and touches are rows of test/contract/rules.
+// Deadlines and touches are rows of test/store/contract/rules.
 
 const lifetime = { lastSeenAtMs: 1_000, idleTimeoutMs: 60_000, absoluteDeadlineMs: 100_000 };
 

@@ -3,7 +3,7 @@ import { findToken, type TokenSlots } from "#server/session/rules/token-slots.js
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-// The single steps are rows of test/contract/rules; these are rotations one after the other.
+// The single steps are rows of test/store/contract/rules; these are rotations one after the other.
 
 const RETIRED_TOKENS_MAX = 4;
 const fresh: TokenSlots = { current: "t0", previous: undefined, retired: [] };

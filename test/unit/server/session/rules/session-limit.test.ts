@@ -2,7 +2,7 @@ import { applySessionLimit } from "#server/session/rules/session-limit.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-// The sessions that go are rows of test/contract/rules.
+// The sessions that go are rows of test/store/contract/rules.
 
 const live = ["a", "b", "c"].map((sessionId) => ({ sessionId, lastSeenAtMs: 40 }));
 

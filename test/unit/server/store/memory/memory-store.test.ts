@@ -10,7 +10,7 @@ import {
 import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../../kit/manual-clock.js";
 
 const PARTITION = 5;
 const stores: MemoryStore[] = [];

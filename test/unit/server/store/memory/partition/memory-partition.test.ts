@@ -8,7 +8,7 @@ import { revokeScope } from "#server/store/memory/revoke-scope.js";
 import { revokeSession } from "#server/store/memory/revoke-session.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../../../kit/manual-clock.js";
 
 const cause = {
   reason: "admin",

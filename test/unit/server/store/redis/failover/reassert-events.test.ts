@@ -1,10 +1,10 @@
 import { reassertEvents } from "#server/store/redis/failover/reassert-events.js";
-import { EventMemory } from "#server/store/redis/link/event-memory.js";
-import { createKeySpace } from "#server/store/redis/link/keys.js";
-import { PartitionKnowledge } from "#server/store/redis/link/partition-knowledge.js";
+import { EventMemory } from "#server/store/redis/failover/state/event-memory.js";
+import { PartitionKnowledge } from "#server/store/redis/failover/state/partition-knowledge.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
+import { ManualClock } from "../../../../../kit/manual-clock.js";
 
 const PARTITION = 3;
 const START_MS = 1_800_000_000_000;

@@ -9,9 +9,9 @@ import { Journal } from "#server/store/redis/journal/journal.js";
 import { eventsOf, SEGMENT_BYTES, summarize } from "#server/store/redis/journal/segment.js";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { eventually } from "../../../../../../fixtures/eventually.js";
-import { ManualClock } from "../../../../../../fixtures/manual-clock.js";
-import { CollectedLog } from "../../../../../support/collected-log.js";
+import { CollectedLog } from "../../../../../kit/collected-log.js";
+import { eventually } from "../../../../../kit/eventually.js";
+import { ManualClock } from "../../../../../kit/manual-clock.js";
 
 const HOUR_MS = 3_600_000;
 const LIFETIME_MS = 12 * HOUR_MS;

@@ -1,0 +1,29 @@
+import type { Figure } from "../scenario.js";
+import { median } from "../statistics.js";
+
+/** Writes a number with three significant digits. */
+export function formatNumber(value: number): string {
+  return Number.isFinite(value)
+    ? value.toLocaleString("en-US", { maximumSignificantDigits: 3 })
+    : "–";
+}
+
+/** Writes a figure's median with its unit, and its least and greatest value if it has several. */
+export function formatFigure({ samples, unit }: Figure): string {
+  const middle = `${formatNumber(median(samples))} ${unit}`.trim();
+  if (samples.length < 2) return middle;
+  return `${middle} (${formatNumber(Math.min(...samples))} to ${formatNumber(Math.max(...samples))})`;
+}
+
+/** Formats a figure's target and whether its median reaches it. Empty if there is no target. */
+export function formatVerdict({ target, samples }: Figure): string {
+  const { atLeast, atMost } = target ?? {};
+  const bounds = [
+    ...(atLeast === undefined ? [] : [`≥ ${atLeast}`]),
+    ...(atMost === undefined ? [] : [`≤ ${atMost}`]),
+  ];
+  if (bounds.length === 0) return "";
+  const value = median(samples);
+  const isReached = value >= (atLeast ?? -Infinity) && value <= (atMost ?? Infinity);
+  return `${bounds.join(", ")}: ${isReached ? "reached" : "NOT REACHED"}`;
+}

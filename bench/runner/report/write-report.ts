@@ -1,0 +1,139 @@
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join, relative, resolve } from "node:path";
+
+import { format, resolveConfig } from "prettier";
+
+import { ROOT } from "../../../test/kit/child.js";
+import { findScenarios, loadScenario } from "../run-scenario.js";
+import type { Figure, Scenario, Table } from "../scenario.js";
+import { median } from "../statistics.js";
+import { chartsOf, draw } from "./charts.js";
+import { formatFigure, formatNumber, formatVerdict } from "./format.js";
+import type { Result, Results } from "./results.js";
+import { markdownTable, rowsOf } from "./tables.js";
+
+/** The directory of the published results. Their report is a page of the manual. */
+export const RECORDED = join(ROOT, "bench/results/recorded");
+
+/** The order of the scenario groups in the report. Any other group comes last. */
+const GROUPS = ["sdk", "ghz", "server", "store", "fleet", "long"];
+
+interface Section {
+  readonly name: string;
+  readonly scenario: Scenario;
+  readonly result: Result;
+}
+
+/** Returns the path of the report for a directory of results. */
+export function reportPath(folder: string): string {
+  return resolve(folder) === RECORDED
+    ? relative(".", join(ROOT, "docs/reference/benchmark-results.md"))
+    : join(folder, "README.md");
+}
+
+/** Writes the report for a directory of results, and replaces the plots in that directory. */
+export async function writeReport(folder: string, results: Results): Promise<void> {
+  rmSync(join(folder, "plots"), { recursive: true, force: true });
+  mkdirSync(join(folder, "plots"));
+  for (const section of await sectionsOf(results)) {
+    for (const { path, chart } of plotsOf(section)) {
+      writeFileSync(join(folder, path), await draw(chart));
+    }
+  }
+  writeFileSync(reportPath(folder), await renderReport(folder, results));
+}
+
+/** Returns the Markdown text of the report for a directory of results. */
+export async function renderReport(folder: string, results: Results): Promise<string> {
+  const page = dirname(reportPath(folder));
+  const sections = await sectionsOf(results);
+  const settings = new Set(sections.map(({ result }) => settingOf(result)));
+  const manual = relative(page, join(ROOT, "docs"));
+  const blocks = [
+    "# Benchmark results",
+    `\`npm run bench\` generates this page from [the raw results](${relative(page, join(folder, "results.json"))}), which also contain the secondary figures and the commit of each run. [Performance](${manual}/performance.md) explains what the results mean.`,
+    ...(settings.size === 1 ? [`All scenarios ran ${[...settings].join()}.`] : []),
+    "The authority, Redis and the load generator share one machine. Unless a scenario says otherwise, there is no TLS, Redis persistence or Redis replica.",
+    `Each figure is the median of the scenario's rounds, and parentheses give the lowest and highest round. A ratio (×) is computed within each round, so it can differ from the ratio of two medians. Targets are the project's own goals, and L is the [staleness bound](${manual}/concepts.md#how-a-cache-stays-correct). [Benchmarking](${manual}/internals/benchmarking.md#method) describes the setup and the two load generators: ghz, and a lean generator that sends prepared bytes and decodes nothing.`,
+    ...sections
+      .filter(({ result }) => result.failure !== undefined)
+      .map(({ name }) => `**The latest run of \`${name}\` failed.**`),
+    ...sections.flatMap((section) => [
+      `## ${section.scenario.title}`,
+      ...describe(section, settings.size > 1),
+      ...section.scenario.tables.flatMap((table) => figureTable(table, section.result.figures)),
+      ...targetTable(section.result),
+      ...plotsOf(section).map(
+        ({ path, chart }) => `![${chart.title.text}](${relative(page, join(folder, path))})`,
+      ),
+    ]),
+  ];
+  const style = { ...(await resolveConfig(join(ROOT, "README.md"))), parser: "markdown" };
+  return await format(blocks.join("\n\n"), style);
+}
+
+/** Pairs each result with its scenario. Results of a scenario that was deleted are left out. */
+async function sectionsOf(results: Results): Promise<Section[]> {
+  function rank(name: string): number {
+    const index = GROUPS.findIndex((group) => name.startsWith(`${group}/`));
+    return index === -1 ? GROUPS.length : index;
+  }
+  const sections: Section[] = [];
+  for (const name of findScenarios([]).sort((a, b) => rank(a) - rank(b))) {
+    const result = results[name];
+    if (result !== undefined) sections.push({ name, scenario: await loadScenario(name), result });
+  }
+  return sections;
+}
+
+function plotsOf({ name, scenario, result }: Section) {
+  return chartsOf(scenario.tables, result).map((chart, index) => ({
+    chart,
+    path: `plots/${name.replace("/", "-")}-${index + 1}.svg`,
+  }));
+}
+
+function settingOf({ date, machine }: Result): string {
+  return `on ${date.slice(0, 10)}, on ${machine}`;
+}
+
+function describe({ name, scenario, result }: Section, hasOwnSetting: boolean): string[] {
+  const { failure, mode, notes = [] } = result;
+  return [
+    `**${scenario.question}**`,
+    `Command: \`npm run bench -- ${name}\`${hasOwnSetting ? `, run ${settingOf(result)}` : ""}`,
+    ...(mode === "full" ? [] : [`This was a ${mode} run, so its figures are not representative.`]),
+    ...(failure === undefined
+      ? []
+      : [
+          "The latest run failed with this error. Any figures below are from an earlier run.",
+          failure.replaceAll(/^/gm, "    "),
+        ]),
+    ...notes,
+  ];
+}
+
+function figureTable(table: Table, figures: readonly Figure[]): string[] {
+  const rows = rowsOf(table, figures).map(({ label, cells }) => [label, ...cells.map(formatCell)]);
+  const head = [table.heading, ...Object.keys(table.columns)];
+  return rows.length === 0 ? [] : [markdownTable(head, rows)];
+}
+
+function formatCell(figure: Figure | undefined): string {
+  if (figure === undefined) return "–";
+  // The median of a success rate can hide a round in which nearly every call failed.
+  if (figure.unit === "%") return formatFigure(figure);
+  const value = formatNumber(median(figure.samples));
+  // The heading of a column of rates already says "per second".
+  return figure.unit.endsWith("/s") ? value : `${value} ${figure.unit}`;
+}
+
+function targetTable({ figures, mode }: Result): string[] {
+  const rows = figures
+    .filter(({ target }) => target !== undefined)
+    .map((figure) => {
+      const verdict = mode === "full" ? formatVerdict(figure) : "Not checked";
+      return [figure.name, formatFigure(figure), verdict === "" ? "None" : verdict];
+    });
+  return rows.length === 0 ? [] : [markdownTable(["Figure", "Result", "Target"], rows)];
+}

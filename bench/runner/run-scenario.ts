@@ -1,0 +1,63 @@
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { ROOT } from "../../test/kit/child.js";
+import type { Bench, Findings, Scenario } from "./scenario.js";
+
+const FOLDER = `${ROOT}bench/scenarios`;
+
+/** Lists the scenarios that match a group, a name or `group/name`. Without words, lists all. */
+export function findScenarios(words: readonly string[]): string[] {
+  const all = readdirSync(FOLDER, { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".ts"))
+    .map((path) => path.slice(0, -".ts".length))
+    .sort();
+  const named = words.flatMap((word) => {
+    const found = all.filter((name) => name === word || name.split("/").includes(word));
+    if (found.length === 0)
+      throw new Error(`Unknown scenario or group "${word}". Valid scenarios: ${all.join(", ")}`);
+    return found;
+  });
+  return words.length === 0 ? all : [...new Set(named)];
+}
+
+/** Loads a scenario by its `group/name`. */
+export async function loadScenario(name: string): Promise<Scenario> {
+  const { scenario } = (await import(`${FOLDER}/${name}.ts`)) as { scenario?: Scenario };
+  if (scenario === undefined)
+    throw new Error(`bench/scenarios/${name}.ts does not export "scenario"`);
+  return scenario;
+}
+
+/** Runs a scenario and cleans up after it. Throws if it fails or a figure is not a number. */
+export async function runScenario(
+  scenario: Scenario,
+  options: Omit<Bench, "folder" | "defer">,
+): Promise<Findings> {
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-bench-"));
+  function removeFolder(): void {
+    rmSync(folder, { recursive: true, force: true });
+  }
+  process.once("exit", removeFolder);
+  const cleanUps: (() => unknown)[] = [removeFolder];
+  try {
+    const findings = await scenario.run({
+      ...options,
+      folder,
+      defer: (step) => cleanUps.unshift(step),
+    });
+    // The rounds of a quick run may be shorter than a tick of CPU time.
+    const broken = findings.figures.find(
+      ({ samples }) => samples.length === 0 || !(options.quick || samples.every(Number.isFinite)),
+    );
+    if (broken)
+      throw new Error(
+        `The figure "${broken.name}" needs a finite value for each round, but has [${broken.samples.join(", ")}]`,
+      );
+    return findings;
+  } finally {
+    for (const step of cleanUps) await Promise.resolve().then(step).catch(console.error);
+    process.off("exit", removeFolder);
+  }
+}

@@ -1,0 +1,367 @@
+import { TIMER_MAX_MS, type Clock, type Timer } from "../base/clock.js";
+import type { RevocationEvent } from "../base/event.js";
+import { ageMs, instantOf, type Instant } from "../base/instant.js";
+import type { Randomness } from "../base/random.js";
+import { partitionOf, type Revision } from "../base/revision.js";
+import type { Session } from "../base/session.js";
+import { sessionIdOf, Token } from "../base/token.js";
+import type { Changes } from "../cache/log-follower.js";
+import type { PartitionState } from "../cache/partition-state.js";
+import { Backoff } from "../sync/backoff.js";
+import { callService, inBackground } from "../telemetry/tracing/background.js";
+import type { ValidationResult } from "../validation/validation-result.js";
+import type { Validation } from "../validation/validation.js";
+import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.js";
+import { UnprovenPartitions } from "./unproven-partitions.js";
+
+/** A handle for a session that is being watched on behalf of a long-lived connection. */
+export interface Follow {
+  /**
+   * Aborts when the session is revoked, expires, or cannot be confirmed for `followUnprovenMaxMs`.
+   * The signal also aborts if the token is rotated with any trigger other than `periodic`.
+   * `signal.reason` is the {@link Validation} that explains why. The signal may already be aborted
+   * when you receive it.
+   */
+  readonly signal: AbortSignal;
+  /** Stops watching the session. The signal does not abort after this call. */
+  close(): void;
+}
+
+/** The dependencies and settings of `Followers`. */
+interface FollowersOptions {
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly followersMax: number;
+  /** How long a session may stay unconfirmed before its followers are aborted, in ms. */
+  readonly unprovenMaxMs: number;
+  readonly queries: SessionQueries;
+  /** Returns the cache's log position and lease for each partition. */
+  partitions(): readonly Pick<PartitionState, "applied" | "lease">[];
+  /** Returns the current staleness bound, in ms. */
+  boundMs(): number;
+  /**
+   * True if the client receives the tenant's events. Followers of other tenants poll once per
+   * staleness bound.
+   */
+  isCovered(tenantId: string): boolean;
+}
+
+/** The delay before rereading a session whose remaining lifetime is unknown, in ms. */
+const READ_AGAIN_MS = 60_000;
+
+/** The state of one `follow` call. */
+interface Follower extends FollowerState {
+  readonly controller: AbortController;
+  readonly backoff: Backoff;
+  timer: Timer | undefined;
+  /** True while a recheck after a reset is scheduled. Further resets do not postpone it. */
+  isAfterReset: boolean;
+  session: Session | undefined;
+  /**
+   * The authority's clock reading at a local instant, derived from the last response with session
+   * data.
+   */
+  authorityTime: { readonly ms: number; readonly at: Instant } | undefined;
+  tokenFamily: Revision | undefined;
+  /**
+   * The kind of rotation seen since the token was last confirmed. After a periodic rotation, the
+   * follower continues. Any other rotation is defensive: it is meant to lock out the token's
+   * holder, and a later periodic rotation does not undo that.
+   */
+  rotation: "none" | "periodic" | "defensive";
+  /**
+   * The state of the recheck. It becomes `outdated` if something happens that the response in
+   * flight may not reflect, and the recheck is then repeated.
+   */
+  check: "none" | "running" | "outdated";
+  /** When the current run of failed rechecks began, on the monotonic clock. */
+  unansweredSinceMs: number | undefined;
+  /** The revision of the last reset. An older response may have missed the session's end. */
+  minRevision: Revision | undefined;
+}
+
+/**
+ * Implements `follow`, with one follower for each long-lived connection, such as a WebSocket or an
+ * event stream.
+ *
+ * A revocation event aborts the session's followers immediately. After a reset, an event may have
+ * been missed, so the followers revalidate at random times within the staleness bound to avoid a
+ * burst of calls.
+ */
+export class Followers {
+  readonly #options: FollowersOptions;
+  readonly #sessionCheck: SessionCheck;
+  readonly #unproven = new UnprovenPartitions();
+  readonly #bySession = new Map<string, Set<Follower>>();
+  #count = 0;
+  #isClosed = false;
+
+  constructor(options: FollowersOptions) {
+    this.#options = options;
+    this.#sessionCheck = new SessionCheck(options.queries);
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  /**
+   * Starts following a token. If the token is missing or malformed, the signal is already aborted.
+   */
+  follow(given: unknown, tenantId: string): Follow {
+    const controller = new AbortController();
+    const token = Token.charactersOf(given) ?? "";
+    const sessionId = sessionIdOf(token);
+    if (sessionId === undefined) {
+      const isNone = given === undefined || given === null || given === "";
+      controller.abort({ kind: "invalid", outcome: isNone ? "no-token" : "malformed" });
+      return { signal: controller.signal, close: () => undefined };
+    }
+    if (this.#isClosed || this.#count >= this.#options.followersMax) {
+      const reason = this.#isClosed ? "closed" : "too-many-calls";
+      controller.abort({ kind: "unavailable", reason });
+      return { signal: controller.signal, close: () => undefined };
+    }
+    const follower: Follower = {
+      tenantId,
+      token: new Token(token),
+      sessionId,
+      controller,
+      backoff: new Backoff(this.#options.randomness),
+      timer: undefined,
+      isAfterReset: false,
+      session: undefined,
+      authorityTime: undefined,
+      tokenFamily: undefined,
+      rotation: "none",
+      check: "none",
+      unansweredSinceMs: undefined,
+      minRevision: undefined,
+    };
+    this.#add(follower);
+    this.#check(follower);
+    return {
+      signal: controller.signal,
+      close: () => {
+        this.#remove(follower);
+      },
+    };
+  }
+
+  /** Rechecks the followers that log events or resets affect. */
+  onChanges(changes: Changes): void {
+    for (const event of changes.events) this.#onEvent(event);
+    const resets = new Set(changes.resets.map(({ partition }) => partition));
+    if (resets.size > 0) this.#recheckPartitions(resets);
+  }
+
+  /**
+   * Aborts the followers of partitions that have had no valid lease for too long. It is called
+   * after every Sync, including a failed one.
+   */
+  onSynced(): void {
+    const { clock, unprovenMaxMs } = this.#options;
+    const look = { now: instantOf(clock), boundMs: this.#options.boundMs(), unprovenMaxMs };
+    const proofs = this.#options.partitions().map(({ lease }) => lease);
+    const unproven = this.#unproven.find(proofs, look);
+    if (unproven.size === 0) return;
+    for (const follower of this.#all()) {
+      if (!unproven.has(partitionOf(follower.sessionId))) continue;
+      this.#end(follower, { kind: "unavailable", reason: "timeout" });
+    }
+  }
+
+  /** Removes all followers without aborting their signals. */
+  close(): void {
+    this.#isClosed = true;
+    for (const follower of this.#all()) this.#remove(follower);
+  }
+
+  #onEvent(event: RevocationEvent): void {
+    const { target } = event;
+    if (target.kind === "session") {
+      for (const follower of [...(this.#bySession.get(target.sessionId) ?? [])]) {
+        this.#onOwnEvent(follower, event);
+      }
+      return;
+    }
+    // The cache has already applied the cutoff, so rechecks of unaffected sessions are cache hits.
+    for (const follower of this.#all()) {
+      if (partitionOf(follower.sessionId) !== event.revision.partition) continue;
+      if (mayConcern(event, follower.session)) this.#check(follower);
+    }
+  }
+
+  #onOwnEvent(follower: Follower, event: RevocationEvent): void {
+    if (event.kind === "changed" && event.trigger === "periodic") {
+      if (follower.rotation === "none") follower.rotation = "periodic";
+      return;
+    }
+    if (event.kind === "changed" && event.trigger !== undefined) follower.rotation = "defensive";
+    this.#check(follower);
+  }
+
+  #recheckPartitions(partitions: ReadonlySet<number>): void {
+    const { randomness } = this.#options;
+    const boundMs = this.#options.boundMs();
+    for (const follower of this.#all()) {
+      const partition = partitionOf(follower.sessionId);
+      if (!partitions.has(partition)) continue;
+      outdate(follower);
+      follower.minRevision = this.#options.partitions()[partition]?.applied;
+      // The reset may have hidden a defensive rotation. Assume one until the token is confirmed.
+      follower.rotation = "defensive";
+      if (!follower.isAfterReset) this.#checkIn(follower, randomness.fraction() * boundMs);
+      follower.isAfterReset = true;
+    }
+  }
+
+  #checkIn(follower: Follower, delayMs: number): void {
+    follower.timer?.cancel();
+    follower.isAfterReset = false;
+    follower.timer = this.#options.clock.setTimer(Math.min(delayMs, TIMER_MAX_MS), () => {
+      follower.isAfterReset = false;
+      this.#check(follower);
+    });
+  }
+
+  #check(follower: Follower): void {
+    outdate(follower);
+    if (follower.check !== "none" || !this.#has(follower)) return;
+    follower.check = "running";
+    inBackground(() => {
+      this.#recheck(follower).catch(() => {
+        this.#onUnanswered(follower, { kind: "unavailable", reason: "internal" });
+      });
+    });
+  }
+
+  async #recheck(follower: Follower): Promise<void> {
+    const answer = await this.#sessionCheck.run(follower);
+    const isOutdated = follower.check === "outdated";
+    follower.check = "none";
+    if (!this.#has(follower)) return;
+    if (isOutdated) {
+      this.#check(follower);
+      return;
+    }
+    const { validation } = answer;
+    switch (validation.kind) {
+      case "valid":
+        this.#onValid(follower, validation, answer.grounds);
+        break;
+      case "invalid":
+        this.#end(follower, validation);
+        break;
+      case "unavailable":
+      case "stale":
+        this.#onUnanswered(follower, validation);
+        break;
+    }
+  }
+
+  #onValid(
+    follower: Follower,
+    { session, superseded }: Extract<Validation, { kind: "valid" }>,
+    grounds: ValidationResult["grounds"],
+  ): void {
+    // A response for a followed session carries no session data, so the known deadlines may be old.
+    const hasSessionData = session !== follower.session;
+    follower.session = session;
+    follower.tokenFamily = grounds?.facts.tokenFamily;
+    if (grounds !== undefined && hasSessionData && !superseded) {
+      const { sentAt: at, facts } = grounds;
+      follower.authorityTime = { ms: deadlineMs(session) - facts.validForMs, at };
+    }
+    // The token is still valid, so no defensive rotation has replaced it.
+    if (follower.rotation === "defensive") follower.rotation = "none";
+    // Only a periodic rotation gives the old token a grace period.
+    if (superseded && follower.rotation === "none") follower.rotation = "periodic";
+    follower.unansweredSinceMs = undefined;
+    follower.backoff.reset();
+    // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
+    // elsewhere may have extended the session.
+    const leftMs = this.#leftMs(session, grounds, follower.authorityTime);
+    // Syncs may be rejected because of another tenant. Without a log position no events arrive, so
+    // poll.
+    const { applied } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
+    const quietMs = applied && this.#options.isCovered(follower.tenantId) ? leftMs : 0;
+    this.#checkIn(follower, Math.max(quietMs, this.#options.boundMs()));
+  }
+
+  /**
+   * Returns how long the session stays valid, without comparing this machine's clock with the
+   * authority's. A session that was read by id has only absolute deadlines, so these are compared
+   * with the authority's time as derived from an earlier response.
+   */
+  #leftMs(
+    session: Session,
+    grounds: ValidationResult["grounds"],
+    authorityTime: Follower["authorityTime"],
+  ): number {
+    const now = instantOf(this.#options.clock);
+    if (grounds !== undefined) return grounds.facts.validForMs - ageMs(grounds.sentAt, now);
+    if (authorityTime === undefined) return READ_AGAIN_MS;
+    return deadlineMs(session) - authorityTime.ms - ageMs(authorityTime.at, now);
+  }
+
+  #onUnanswered(follower: Follower, verdict: Validation): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    follower.check = "none";
+    follower.unansweredSinceMs ??= nowMs;
+    if (nowMs - follower.unansweredSinceMs >= this.#options.unprovenMaxMs) {
+      this.#end(follower, verdict);
+    } else {
+      this.#checkIn(follower, follower.backoff.nextMs());
+    }
+  }
+
+  #end(follower: Follower, verdict: Validation): void {
+    this.#remove(follower);
+    callService(() => {
+      follower.controller.abort(verdict);
+    });
+  }
+
+  #all(): readonly Follower[] {
+    return [...this.#bySession.values()].flatMap((followers) => [...followers]);
+  }
+
+  #has(follower: Follower): boolean {
+    return this.#bySession.get(follower.sessionId)?.has(follower) === true;
+  }
+
+  #add(follower: Follower): void {
+    const followers = this.#bySession.get(follower.sessionId) ?? new Set();
+    this.#bySession.set(follower.sessionId, followers.add(follower));
+    this.#count += 1;
+  }
+
+  #remove(follower: Follower): void {
+    const followers = this.#bySession.get(follower.sessionId);
+    if (followers?.delete(follower) !== true) return;
+    if (followers.size === 0) this.#bySession.delete(follower.sessionId);
+    follower.timer?.cancel();
+    this.#count -= 1;
+  }
+}
+
+/** Returns the earlier of a session's idle and absolute deadlines, on the authority's clock. */
+function deadlineMs({ idleExpiresAtMs, absoluteExpiresAtMs }: Session): number {
+  return Math.min(idleExpiresAtMs ?? Infinity, absoluteExpiresAtMs);
+}
+
+/** Marks a recheck in flight as outdated, so that it is repeated. */
+function outdate(follower: Follower): void {
+  if (follower.check === "running") follower.check = "outdated";
+}
+
+/**
+ * True if an event for a group of sessions may affect this session, or if the session is not yet
+ * known.
+ */
+export function mayConcern(event: RevocationEvent, session: Session | undefined): boolean {
+  if (session === undefined || event.target.kind === "all") return true;
+  if (event.tenantId !== session.tenantId) return false;
+  return event.target.kind !== "subject" || event.target.subject === session.subject;
+}

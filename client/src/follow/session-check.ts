@@ -1,0 +1,118 @@
+import { SessionAuthorityError } from "../base/errors.js";
+import type { Revision } from "../base/revision.js";
+import type { Session } from "../base/session.js";
+import type { Token } from "../base/token.js";
+import type { Followed } from "../validation/validation-input.js";
+import type { ValidationResult } from "../validation/validation-result.js";
+import type { Validation } from "../validation/validation.js";
+
+/** The ways to check a followed session. None of them counts as activity. */
+export interface SessionQueries {
+  /** Validates the follower's token from the cache; undefined on a cache miss. */
+  recall(follower: FollowerState): ValidationResult | undefined;
+  /** Asks the authority about a token. */
+  ask(follower: FollowerState): Promise<ValidationResult>;
+  /** Asks the authority about a session and its token family. */
+  askFollowed(followed: Followed, minRevision: Revision | undefined): Promise<ValidationResult>;
+  /** Reads a session by its id. */
+  read(follower: FollowerState): Promise<Session>;
+}
+
+/** The follower's state that a check needs. */
+export interface FollowerState {
+  readonly tenantId: string;
+  readonly token: Token;
+  readonly sessionId: string;
+  /** The session as it was last returned; undefined before the first response. */
+  readonly session: Session | undefined;
+  /** The followed token's family; undefined if the authority did not report it. */
+  readonly tokenFamily: Revision | undefined;
+  /** The kind of rotation seen since the token was last confirmed. */
+  readonly rotation: "none" | "periodic" | "defensive";
+  /** The revision of the partition's last reset. */
+  readonly minRevision: Revision | undefined;
+}
+
+/**
+ * Checks whether a followed session is still valid. It looks up the token in the cache, and then
+ * asks the authority about the token family, which survives periodic rotations but no other
+ * rotation.
+ *
+ * An older authority reports no family, and a session that it created has none. In that case the
+ * token itself is validated, and if only a periodic rotation retired the token, the session is read
+ * by its id.
+ */
+export class SessionCheck {
+  readonly #queries: SessionQueries;
+  /**
+   * False once the authority has denied this service permission to read sessions, to avoid
+   * repeating the call.
+   */
+  #mayRead = true;
+
+  constructor(queries: SessionQueries) {
+    this.#queries = queries;
+  }
+
+  /** Runs one check. Expected failures are returned as results, so it rejects only on a bug. */
+  async run(follower: FollowerState): Promise<ValidationResult> {
+    const { session, tokenFamily, minRevision } = follower;
+    const known = this.#queries.recall(follower);
+    if (known !== undefined) return known;
+    if (session === undefined || tokenFamily === undefined) return await this.#byToken(follower);
+    const answer = await this.#queries.askFollowed({ session, tokenFamily }, minRevision);
+    if (!isFamilyUnknown(answer.validation)) return answer;
+    const byToken = await this.#byToken(follower);
+    // The session still exists, but the authority remembers only its most recent retired tokens.
+    const isForgotten = isRotated(answer.validation) && isNotFound(byToken.validation);
+    return isForgotten ? answer : byToken;
+  }
+
+  async #byToken(follower: FollowerState): Promise<ValidationResult> {
+    const answer = await this.#queries.ask(follower);
+    const { validation } = answer;
+    // If a once valid token is not found, it was retired long ago or its session was deleted.
+    const mayBeRetired =
+      isRotated(validation) || (isNotFound(validation) && follower.session !== undefined);
+    if (!mayBeRetired || follower.rotation !== "periodic") return answer;
+    return { validation: await this.#read(follower, validation) };
+  }
+
+  async #read(follower: FollowerState, answer: Validation): Promise<Validation> {
+    if (!this.#mayRead) return { kind: "unavailable", reason: "caller-not-allowed" };
+    try {
+      const session = await this.#queries.read(follower);
+      if (session.state !== "active") return answer;
+      return {
+        kind: "valid",
+        session,
+        source: "authority",
+        ageMs: 0,
+        holdsForMs: 0,
+        superseded: true,
+        bindingWarnings: [],
+      };
+    } catch (thrown) {
+      const reason = thrown instanceof SessionAuthorityError ? thrown.reason : "internal";
+      this.#mayRead &&= reason !== "caller-not-allowed";
+      return reason === "session-not-found" ? answer : { kind: "unavailable", reason };
+    }
+  }
+}
+
+/**
+ * True if a response is inconclusive about the token family. The authority also returns ROTATED
+ * without an end if the record has no family. An older authority sees a request without a token and
+ * returns MALFORMED.
+ */
+function isFamilyUnknown(answer: Validation): boolean {
+  return isRotated(answer) || (answer.kind === "invalid" && answer.outcome === "malformed");
+}
+
+function isNotFound(answer: Validation): boolean {
+  return answer.kind === "invalid" && answer.outcome === "not-found";
+}
+
+function isRotated(answer: Validation): boolean {
+  return answer.kind === "invalid" && answer.outcome === "rotated" && answer.ended === undefined;
+}

@@ -1,0 +1,95 @@
+/*
+ * Compares IP addresses regardless of their notation. One address can be written in several ways (a
+ * dual-stack socket reports `203.0.113.7` as `::ffff:203.0.113.7`), so comparing strings would log
+ * users out. The authority compares addresses in the same way, and `test/store/contract/rules/address.ts`
+ * runs the same cases against both.
+ */
+
+/** How many leading bits of an address are compared, for each IP version. 0 compares all bits. */
+interface AddressPrefixes {
+  /** The IPv4 prefix length, from 0 to 32. */
+  readonly v4: number;
+  /** The IPv6 prefix length, from 0 to 128. */
+  readonly v6: number;
+}
+
+/** The longest string that is parsed as an address. Header values can be arbitrarily long. */
+const ADDRESS_CHARS_MAX = 64;
+
+const IPV4 = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/;
+const DOTTED_TAIL = /^(.*:)([\d.]+)$/s;
+const ZONED = /^([^%]*)%[\w.~-]+$/;
+const GROUP = /^[\da-fA-F]{1,4}$/;
+
+/**
+ * True if two addresses match in the prefix length of their IP version. A string that is not an IP
+ * address matches only an identical string.
+ */
+export function isSameAddress(one: string, other: string, prefixes: AddressPrefixes): boolean {
+  if (one === other) {
+    return true;
+  }
+  const [a, b] = [readAddress(one), readAddress(other)];
+  if (a === undefined || b?.length !== a.length) {
+    return false;
+  }
+  const bits = a.length === 2 ? prefixes.v4 : prefixes.v6;
+  const compared = bits === 0 ? 16 * a.length : bits;
+  return a.every((group, position) => {
+    const unit = 2 ** Math.max(0, 16 - Math.max(0, compared - 16 * position));
+    return Math.floor(group / unit) === Math.floor((b[position] ?? 0) / unit);
+  });
+}
+
+/**
+ * Parses an address into 16-bit groups: two for IPv4 (including IPv4-mapped IPv6) and eight for
+ * IPv6. Returns undefined if it is not an address. A zone id is ignored, because it only names a
+ * local interface.
+ */
+function readAddress(text: string): readonly number[] | undefined {
+  if (text.length > ADDRESS_CHARS_MAX) {
+    return undefined;
+  }
+  const v4 = readIpv4(text);
+  if (v4 !== undefined) {
+    return v4;
+  }
+  const groups = readIpv6(ZONED.exec(text)?.[1] ?? text);
+  const isMapped =
+    groups?.slice(0, 5).every((group) => group === 0) === true && groups[5] === 0xffff;
+  return isMapped ? groups.slice(6) : groups;
+}
+
+function readIpv4(text: string): readonly number[] | undefined {
+  const parts = IPV4.exec(text)?.slice(1);
+  // Reject leading zeros, because some parsers read 010 as octal and others as decimal.
+  if (parts === undefined || parts.some((part) => Number(part) > 255 || /^0\d/.test(part))) {
+    return undefined;
+  }
+  const [a = 0, b = 0, c = 0, d = 0] = parts.map(Number);
+  return [a * 256 + b, c * 256 + d];
+}
+
+function readIpv6(text: string): readonly number[] | undefined {
+  const [, front = "", dotted = ""] = DOTTED_TAIL.exec(text) ?? [];
+  const v4 = readIpv4(dotted);
+  const plain = v4 === undefined ? text : front + v4.map((group) => group.toString(16)).join(":");
+  const gap = plain.indexOf("::");
+  if (gap < 0) {
+    const groups = readGroups(plain);
+    return groups?.length === 8 ? groups : undefined;
+  }
+  const [before, after] = [readGroups(plain.slice(0, gap)), readGroups(plain.slice(gap + 2))];
+  if (before === undefined || after === undefined || before.length + after.length > 7) {
+    return undefined;
+  }
+  const zeros = new Array<number>(8 - before.length - after.length).fill(0);
+  return [...before, ...zeros, ...after];
+}
+
+function readGroups(text: string): readonly number[] | undefined {
+  const parts = text === "" ? [] : text.split(":");
+  return parts.every((part) => GROUP.test(part))
+    ? parts.map((part) => Number.parseInt(part, 16))
+    : undefined;
+}

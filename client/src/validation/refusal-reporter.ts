@@ -1,0 +1,180 @@
+import type { Clock, Timer } from "../base/clock.js";
+import { toSessionAuthorityError, type SessionAuthorityError } from "../base/errors.js";
+import { retryAfterMsOf } from "../base/retry-after.js";
+import type { BindingField } from "../base/session.js";
+import { inBackground } from "../telemetry/tracing/background.js";
+import type {
+  FoundRefusal,
+  ReportCall,
+  RoutineRefusal,
+  Transport,
+} from "../transport/transport.js";
+import type { ValidationCounters } from "./validation-counters.js";
+
+/**
+ * The authority's limit on sessions per report. Mismatches of further sessions are only counted.
+ */
+const SESSIONS_MAX = 64;
+/** The cap on each count in a report. */
+const REFUSALS_MAX = 1_000_000;
+/**
+ * How long to pause after the authority rejects a report, in ms. The reporter then tries again,
+ * because the instance may have been an older version during an upgrade.
+ */
+const NOT_TAKEN_PAUSE_MS = 10 * 60_000;
+
+/** The reporter's dependencies and settings. */
+export interface RefusalReporterOptions {
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly counters: ValidationCounters;
+  readonly tenantId: string;
+  readonly flushMs: number;
+  readonly deadlineMs: number;
+}
+
+/** One session's binding mismatches that have not been reported yet. */
+interface Waiting {
+  readonly fields: Set<BindingField>;
+  count: number;
+}
+
+/**
+ * Reports the validations that this client rejects locally, so that the authority can audit and
+ * count them. The SDK never sends the binding with a validation, so the authority would otherwise
+ * not notice a stolen token.
+ *
+ * Binding mismatches are reported per session, because they are the only rejections that the
+ * authority audits. The others are routine and are only counted: a low assurance level or an old
+ * authentication leads to a step-up, and a token of an ended session or another audience usually
+ * comes from an old browser tab. No rejection counts as session activity.
+ */
+export class RefusalReporter {
+  readonly #options: RefusalReporterOptions;
+  #waiting = new Map<string, Waiting>();
+  #omitted = 0;
+  #counts = new Map<RoutineRefusal, number>();
+  #sending: Promise<void> | undefined;
+  #timer: Timer | undefined;
+  /** The time on the monotonic clock before which nothing is sent. */
+  #notBeforeMs = Number.NEGATIVE_INFINITY;
+  #isClosed = false;
+
+  constructor(options: RefusalReporterOptions) {
+    this.#options = options;
+  }
+
+  /** Records a binding mismatch. The session id is stored, so it must not be a slice of a token. */
+  noteMismatch(sessionId: string, fields: readonly BindingField[]): void {
+    this.#add({ sessionId, outcome: "binding-mismatch", count: 1, bindingFields: fields });
+  }
+
+  /** Records a routine rejection, which is reported only as a count. */
+  noteRoutine(outcome: RoutineRefusal): void {
+    this.#count(outcome, 1);
+    this.#schedule();
+  }
+
+  /**
+   * Waits for the report in flight, sends the pending rejections and stops. This takes at most two
+   * deadlines. Anything still unreported is counted as dropped.
+   */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    await this.#sending;
+    if (this.#options.clock.monotonicMs() >= this.#notBeforeMs) await this.#flush();
+    this.#options.counters.refusalsDropped += totalOf(this.#take());
+  }
+
+  #add({ sessionId, count, bindingFields }: FoundRefusal): void {
+    const waiting = this.#waiting.get(sessionId) ?? { count: 0, fields: new Set() };
+    if (waiting.count > 0 || this.#waiting.size < SESSIONS_MAX) {
+      waiting.count = atMost(waiting.count + count);
+      for (const field of bindingFields) waiting.fields.add(field);
+      this.#waiting.set(sessionId, waiting);
+    } else {
+      this.#omitted = atMost(this.#omitted + count);
+    }
+    this.#schedule();
+  }
+
+  #count(outcome: RoutineRefusal, count: number): void {
+    this.#counts.set(outcome, atMost((this.#counts.get(outcome) ?? 0) + count));
+  }
+
+  #schedule(): void {
+    if (this.#isClosed || this.#timer !== undefined) return;
+    const { clock, flushMs } = this.#options;
+    const delayMs = Math.max(flushMs, this.#notBeforeMs - clock.monotonicMs());
+    this.#timer = clock.setTimer(delayMs, () => {
+      this.#timer = undefined;
+      this.#flush().catch(() => {
+        // Only sending can fail, and `#send` has already requeued those rejections.
+      });
+    });
+  }
+
+  async #flush(): Promise<void> {
+    const report = this.#take();
+    if (totalOf(report) === 0) return;
+    this.#sending = inBackground(() => this.#send(report));
+    await this.#sending;
+  }
+
+  /** Removes and returns everything that is pending. */
+  #take(): ReportCall {
+    const refusals = [...this.#waiting].map(([sessionId, { count, fields }]): FoundRefusal => ({
+      sessionId,
+      outcome: "binding-mismatch",
+      count,
+      bindingFields: [...fields],
+    }));
+    const { tenantId } = this.#options;
+    const report = { tenantId, refusals, omitted: this.#omitted, counts: this.#counts };
+    this.#waiting = new Map();
+    this.#omitted = 0;
+    this.#counts = new Map();
+    return report;
+  }
+
+  async #send(report: ReportCall): Promise<void> {
+    const { transport, counters, deadlineMs } = this.#options;
+    try {
+      await transport.reportRefusals(report, { deadlineMs });
+      counters.refusalsReported += totalOf(report);
+    } catch (thrown) {
+      if (this.#isGivenUp(toSessionAuthorityError(thrown))) {
+        counters.refusalsDropped += totalOf(report);
+        return;
+      }
+      this.#omitted = atMost(this.#omitted + report.omitted);
+      for (const [outcome, count] of report.counts) this.#count(outcome, count);
+      for (const refusal of report.refusals) this.#add(refusal);
+      this.#schedule();
+    }
+  }
+
+  /**
+   * Starts the pause after a failed report. Returns true if the authority does not accept reports
+   * at all.
+   */
+  #isGivenUp(error: SessionAuthorityError): boolean {
+    const isRefused =
+      error.reason === "not-implemented" ||
+      error.reason === "caller-not-allowed" ||
+      error.reason === "invalid-field";
+    const pauseMs = isRefused ? NOT_TAKEN_PAUSE_MS : retryAfterMsOf(error);
+    this.#notBeforeMs = this.#options.clock.monotonicMs() + pauseMs;
+    return isRefused;
+  }
+}
+
+function totalOf({ refusals, omitted, counts }: ReportCall): number {
+  const numbers = [omitted, ...counts.values(), ...refusals.map(({ count }) => count)];
+  return numbers.reduce((sum, count) => sum + count, 0);
+}
+
+function atMost(count: number): number {
+  return Math.min(count, REFUSALS_MAX);
+}

@@ -1,0 +1,194 @@
+import type { Clock, Timer } from "../base/clock.js";
+import { toSessionAuthorityError } from "../base/errors.js";
+import {
+  ageMs,
+  copyInstant,
+  instantOf,
+  moveInstant,
+  type Instant,
+  type MovingInstant,
+} from "../base/instant.js";
+import type { Randomness } from "../base/random.js";
+import { retryAfterMsOf } from "../base/retry-after.js";
+import type { Session } from "../base/session.js";
+import { toHexDigest } from "../base/token.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
+import { inBackground } from "../telemetry/tracing/background.js";
+import type { SessionUse, Transport } from "../transport/transport.js";
+import type { ValidationCounters } from "./validation-counters.js";
+
+const USES_PER_CALL_MAX = 1_000;
+
+/**
+ * The fraction by which the first report may come early. Clients that start together would
+ * otherwise send all their reports at the same moments.
+ */
+const FIRST_FLUSH_JITTER = 0.9;
+
+/** The reporter's dependencies and settings. */
+interface TouchReporterOptions {
+  readonly transport: Transport;
+  readonly cache: ValidationCache;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly counters: ValidationCounters;
+  readonly flushMs: number;
+  readonly deadlineMs: number;
+  /**
+   * The number of pending touches. Beyond that the oldest is dropped, and its session may expire
+   * early.
+   */
+  readonly usesMax: number;
+}
+
+/** A session's latest activity that has not been reported yet. */
+interface Use {
+  readonly tenantId: string;
+  readonly digest: string;
+  readonly at: MovingInstant;
+}
+
+/**
+ * Reports cache hits to the authority as touches, so that they extend the idle deadline (S-17).
+ *
+ * Each session is reported at most once per interval. The report carries the time since the last
+ * activity as a duration, so it does not depend on synchronized clocks.
+ */
+export class TouchReporter {
+  readonly #options: TouchReporterOptions;
+  #waiting = new Map<string, Use>();
+  #timer: Timer | undefined;
+  #nextDelayMs: number;
+  /** The end of the retry delay that the authority requested, on the monotonic clock. */
+  #notBeforeMs = Number.NEGATIVE_INFINITY;
+  readonly #flushing = new Set<Promise<void>>();
+  #isClosed = false;
+
+  constructor(options: TouchReporterOptions) {
+    this.#options = options;
+    // As with the SDK's other jitter, a random value of 0.5 means none.
+    const deviation = Math.abs(2 * options.randomness.fraction() - 1);
+    this.#nextDelayMs = options.flushMs * (1 - FIRST_FLUSH_JITTER * deviation);
+  }
+
+  /** Records activity. The session id is stored, so it must not be a slice of a token. */
+  record({ sessionId, tenantId }: Session, digest: string, at: Instant): void {
+    if (this.#isClosed) return;
+    const known = this.#waiting.get(sessionId);
+    if (known?.digest === digest) {
+      moveInstant(known.at, at);
+      return;
+    }
+    this.#waiting.set(sessionId, { tenantId, digest, at: copyInstant(at) });
+    this.#dropOldest();
+    this.#flushLater();
+  }
+
+  /**
+   * Reports all pending touches. After the first failed call, that call's touches and all remaining
+   * ones wait for the next flush. Otherwise an unreachable authority would delay `close` by one
+   * deadline per thousand touches.
+   */
+  async flush(): Promise<void> {
+    const flushing = inBackground(() => this.#flushAll());
+    this.#flushing.add(flushing);
+    await flushing;
+    this.#flushing.delete(flushing);
+  }
+
+  async #flushAll(): Promise<void> {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    const waiting = [...this.#waiting];
+    this.#waiting = new Map();
+    for (let start = 0; start < waiting.length; start += USES_PER_CALL_MAX) {
+      const uses = waiting.slice(start, start + USES_PER_CALL_MAX);
+      if (!(await this.#report(uses))) {
+        for (const [sessionId, use] of waiting.slice(start)) this.#keep(sessionId, use);
+        return;
+      }
+    }
+  }
+
+  /** Reports the pending touches now, or after the retry delay that the authority requested. */
+  flushSoon(): void {
+    const { clock } = this.#options;
+    const leftMs = this.#notBeforeMs - clock.monotonicMs();
+    if (leftMs > 0) {
+      this.#timer?.cancel();
+      this.#timer = clock.setTimer(leftMs, () => {
+        this.flushSoon();
+      });
+      return;
+    }
+    this.flush().catch(() => {
+      // Only sending can fail, and those touches have already been requeued.
+    });
+  }
+
+  /**
+   * Waits for the reports in flight, sends the pending touches and stops. Anything still unreported
+   * is counted as dropped.
+   */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#flushing, this.flush()]);
+  }
+
+  /** Sends one report. Returns true if it arrived. */
+  async #report(uses: readonly (readonly [string, Use])[]): Promise<boolean> {
+    const { transport, clock, counters, deadlineMs } = this.#options;
+    const now = instantOf(clock);
+    const items = uses.map(([sessionId, use]): SessionUse => {
+      const { tenantId } = use;
+      const age = ageMs(use.at, now);
+      // If a clock jump made the age unknown, report 0. The error is at most one interval.
+      const idleForMs = Number.isFinite(age) ? age : 0;
+      return { tenantId, sessionId, digest: toHexDigest(use.digest), idleForMs };
+    });
+    try {
+      const outcomes = await transport.touch(items, { deadlineMs });
+      counters.touchesReported += items.length;
+      this.#dropEnded(items, outcomes);
+      return true;
+    } catch (thrown) {
+      this.#notBeforeMs = clock.monotonicMs() + retryAfterMsOf(toSessionAuthorityError(thrown));
+      return false;
+    }
+  }
+
+  /** Evicts the cache entries of sessions that the authority did not report as valid. */
+  #dropEnded(items: readonly SessionUse[], outcomes: readonly string[]): void {
+    for (const [index, { sessionId }] of items.entries()) {
+      if (outcomes[index] !== "valid") this.#options.cache.drop(sessionId);
+    }
+  }
+
+  #keep(sessionId: string, use: Use): void {
+    if (this.#waiting.has(sessionId)) return;
+    if (this.#isClosed) {
+      this.#options.counters.touchesDropped += 1;
+      return;
+    }
+    this.#waiting.set(sessionId, use);
+    this.#dropOldest();
+    this.#flushLater();
+  }
+
+  #flushLater(): void {
+    if (this.#timer !== undefined) return;
+    this.#timer = this.#options.clock.setTimer(this.#nextDelayMs, () => {
+      this.flushSoon();
+    });
+    this.#nextDelayMs = this.#options.flushMs;
+  }
+
+  #dropOldest(): void {
+    if (this.#waiting.size <= this.#options.usesMax) return;
+    for (const sessionId of this.#waiting.keys()) {
+      this.#waiting.delete(sessionId);
+      this.#options.counters.touchesDropped += 1;
+      return;
+    }
+  }
+}

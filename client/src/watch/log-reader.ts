@@ -1,0 +1,179 @@
+import { type Clock, type Timer, TIMER_MAX_MS } from "../base/clock.js";
+import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import type { WatchMessage } from "../base/event.js";
+import type { Randomness } from "../base/random.js";
+import { retryAfterMsOf } from "../base/retry-after.js";
+import { Backoff, STEADY_MS } from "../sync/backoff.js";
+import { causeOf, LASTING, LASTING_FAILURES_MIN } from "../sync/failure-report.js";
+import { isPositionRefused } from "../sync/freshness-context.js";
+import { inBackground } from "../telemetry/tracing/background.js";
+import type { Transport, WatchCall, WatchStream } from "../transport/transport.js";
+import type { LogCursor } from "./log-cursor.js";
+import type { WatchEvent } from "./watch-event.js";
+
+/** The dependencies that all watchers of a client share. */
+export interface ReaderParts {
+  readonly transport: Pick<Transport, "watch">;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly identity: Pick<WatchCall, "clientName" | "instanceId" | "sdkVersion">;
+}
+
+/** The receiver of a reader's results. */
+interface ReaderSink {
+  deliver(events: readonly WatchEvent[]): void;
+  /** Called for a failure that retrying does not fix. The reader has stopped. */
+  fail(error: SessionAuthorityError): void;
+}
+
+/** One attempt at a stream. */
+interface Attempt {
+  readonly hasPosition: boolean;
+  stream?: WatchStream;
+  openedAtMs?: number;
+  messages: number;
+}
+
+/**
+ * A stream that is silent for this long, or for L if that is longer, is replaced. A healthy stream
+ * has a message at least every L/3.
+ */
+const SILENCE_MIN_MS = 10_000;
+
+/** The number of messages for which a new watch waits for partitions that are slow to start. */
+const STARTING_MESSAGES_MAX = 4;
+
+/**
+ * Keeps one watcher's stream open. It is separate from the cache's stream, so that it can stop and
+ * resume at its own position.
+ */
+export class LogReader {
+  readonly #parts: ReaderParts;
+  readonly #cursor: LogCursor;
+  readonly #sink: ReaderSink;
+  readonly #backoff: Backoff;
+  #attempt: Attempt | undefined;
+  /** The timer that opens the next stream. */
+  #opening: Timer | undefined;
+  #silence: Timer | undefined;
+  #silenceMs = SILENCE_MIN_MS;
+  #lastingFailures = 0;
+  #reported: "connected" | "disconnected" | undefined;
+  #lastCheckpoint = "";
+
+  constructor(parts: ReaderParts, cursor: LogCursor, sink: ReaderSink) {
+    this.#parts = parts;
+    this.#cursor = cursor;
+    this.#sink = sink;
+    this.#backoff = new Backoff(parts.randomness);
+  }
+
+  /** Starts reading at the cursor, unless the reader is already running. */
+  start(): void {
+    if (this.#attempt === undefined && this.#opening === undefined) {
+      inBackground(this.#open.bind(this));
+    }
+  }
+
+  /** Closes the stream and stops reconnecting, until the next `start`. */
+  stop(): void {
+    this.#attempt?.stream?.cancel();
+    this.#opening?.cancel();
+    this.#silence?.cancel();
+    this.#attempt = undefined;
+    this.#opening = undefined;
+  }
+
+  #open(): void {
+    this.stop();
+    const call = { ...this.#parts.identity, ...this.#cursor.request() };
+    const attempt: Attempt = { hasPosition: call.position.length > 0, messages: 0 };
+    this.#attempt = attempt;
+    this.#expectMessage(attempt);
+    try {
+      attempt.stream = this.#parts.transport.watch(call, {
+        onMessage: (message) => {
+          if (this.#attempt === attempt) this.#onMessage(attempt, message);
+        },
+        onEnd: (error) => {
+          if (this.#attempt === attempt) this.#onEnd(attempt, error);
+        },
+      });
+      // The attempt may have ended before `watch` returned.
+      if (this.#attempt !== attempt) attempt.stream.cancel();
+    } catch (thrown) {
+      this.#onEnd(attempt, toSessionAuthorityError(thrown));
+    }
+  }
+
+  #openIn(delayMs: number): void {
+    this.#opening?.cancel();
+    this.#opening = this.#parts.clock.setTimer(delayMs, this.#open.bind(this), "keeps-alive");
+  }
+
+  #expectMessage(attempt: Attempt): void {
+    const onSilence = (): void => {
+      this.#onEnd(attempt, silent(this.#silenceMs));
+    };
+    this.#silence?.cancel();
+    this.#silence = this.#parts.clock.setTimer(this.#silenceMs, onSilence, "keeps-alive");
+  }
+
+  #onMessage(attempt: Attempt, message: WatchMessage): void {
+    const { clock, randomness } = this.#parts;
+    if (message.kind === "goaway") {
+      this.#openIn(randomness.fraction() * message.reconnectWithinMs);
+      return;
+    }
+    if (message.kind === "opened") {
+      attempt.openedAtMs = clock.monotonicMs();
+      this.#lastingFailures = 0;
+      this.#silenceMs = Math.min(Math.max(SILENCE_MIN_MS, message.maxStalenessMs), TIMER_MAX_MS);
+    }
+    attempt.messages += 1;
+    this.#expectMessage(attempt);
+    // A watch that is still starting has to report `connected` before its first log event.
+    const before = message.kind === "batch" ? this.#connected() : [];
+    const found = this.#cursor.apply(message);
+    if (this.#cursor.isStarting && attempt.messages < STARTING_MESSAGES_MAX) return;
+    const events = [...before, ...found, ...this.#connected()];
+    const checkpoint = this.#cursor.checkpoint();
+    const hasMoved = checkpoint !== (events.at(-1)?.checkpoint ?? this.#lastCheckpoint);
+    this.#lastCheckpoint = checkpoint;
+    this.#sink.deliver(hasMoved ? [...events, { kind: "progress", checkpoint }] : events);
+  }
+
+  #connected(): readonly WatchEvent[] {
+    if (this.#reported === "connected") return [];
+    this.#reported = "connected";
+    return [{ kind: "connected", checkpoint: this.#cursor.checkpoint() }];
+  }
+
+  #onEnd({ hasPosition, openedAtMs = Infinity }: Attempt, error: SessionAuthorityError): void {
+    this.stop();
+    const isRefused = hasPosition && isPositionRefused(error);
+    const isLasting = !isRefused && LASTING.has(causeOf(error));
+    this.#lastingFailures = isLasting ? this.#lastingFailures + 1 : 0;
+    if (this.#lastingFailures >= LASTING_FAILURES_MIN) {
+      this.#sink.fail(error);
+      return;
+    }
+    if (this.#parts.clock.monotonicMs() - openedAtMs >= STEADY_MS) this.#backoff.reset();
+    this.#openIn(retryAfterMsOf(error) + this.#backoff.nextMs());
+    if (isRefused) {
+      this.#cursor.refuse();
+    } else if (this.#reported !== "disconnected") {
+      this.#reported = "disconnected";
+      this.#sink.deliver([{ kind: "disconnected", error, checkpoint: this.#cursor.checkpoint() }]);
+    }
+  }
+}
+
+function silent(forMs: number): SessionAuthorityError {
+  return new SessionAuthorityError({
+    reason: "timeout",
+    applied: "no",
+    message: `WatchRevocations ended: the authority sent nothing for ${forMs} ms`,
+    retryable: true,
+  });
+}

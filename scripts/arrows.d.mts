@@ -1,4 +1,0 @@
-/** Folder → the folders it may import from, for each workspace. */
-export const ARROWS: Readonly<
-  Record<"server" | "client", Readonly<Record<string, readonly string[]>>>
->;

@@ -1,0 +1,112 @@
+/*
+ * The imports that are allowed between the directories of `server/src` and of `client/src`. ESLint
+ * enforces this table, and test/repo/layout.test.ts checks that it is complete and has no cycle.
+ *
+ * A key is a directory without its subdirectories, and "." is `src` itself. The value lists the
+ * directories that it may import from, all of which must appear earlier in the table.
+ */
+
+const TABLE = {
+  server: {
+    base: "",
+    session: "base",
+    "session/rules": "session",
+    "store/commands": "session session/rules",
+    "telemetry/tracing": "",
+    store: "base session store/commands telemetry/tracing",
+    "session/codec": "session session/rules store/commands telemetry/tracing store",
+    "store/memory/trail": "store/commands store",
+    "store/memory/partition": "base session session/rules store/commands store store/memory/trail",
+    "store/memory": "base session session/rules store/commands store store/memory/partition",
+    "store/redis/scripts": "session store/commands",
+    "store/redis/failover/state": "base session store store/redis/scripts",
+    "store/redis/connection": `base session session/rules store/commands telemetry/tracing store
+      store/redis/scripts store/redis/failover/state`,
+    "store/redis/doctor": "base session store/redis/scripts store/redis/connection",
+    "store/redis/journal": "base session store store/redis/failover/state",
+    "store/redis/failover": `base session store/commands store store/redis/scripts
+      store/redis/failover/state store/redis/connection store/redis/journal`,
+    "store/redis": `base session session/rules store/commands telemetry/tracing store
+      store/redis/scripts store/redis/failover/state store/redis/connection store/redis/doctor
+      store/redis/journal store/redis/failover`,
+    "revocations/log": "base session store",
+    "revocations/stream": "base session store revocations/log",
+    "revocations/sync": "base session store revocations/log revocations/stream",
+    "transport/internals": "base",
+    transport: "base transport/internals",
+    "configuration/callers": "",
+    "rpc/wire": "session store/commands store session/codec revocations/log revocations/sync",
+    "rpc/auth": `base session store/commands store transport/internals configuration/callers
+      rpc/wire`,
+    "overload/limits": "base session transport/internals configuration/callers rpc/wire rpc/auth",
+    "overload/queues": "base",
+    "rpc/validation": "session store session/codec rpc/wire",
+    "overload/shedding": "base rpc/wire rpc/auth overload/queues rpc/validation",
+    overload: "base transport/internals overload/limits overload/queues overload/shedding",
+    configuration: "base session store/redis/connection transport configuration/callers",
+    telemetry: "base session store",
+    "configuration/environment": "base session transport configuration telemetry",
+    "rpc/pipeline": `base session store/commands telemetry/tracing store revocations/stream
+      transport/internals configuration/callers rpc/wire rpc/auth overload/limits rpc/validation
+      overload/shedding`,
+    "rpc/provider": `base session store/commands store session/codec rpc/wire overload/limits
+      rpc/validation rpc/pipeline`,
+    "rpc/admin": `base session store/commands store session/codec revocations/log
+      revocations/stream revocations/sync rpc/wire overload/limits rpc/validation rpc/pipeline
+      rpc/provider`,
+    "rpc/health": "base rpc/wire overload/limits",
+    "rpc/session": `base session session/rules store/commands store session/codec revocations/log
+      configuration/callers rpc/wire rpc/auth overload/limits overload/queues rpc/validation
+      overload/shedding rpc/pipeline rpc/provider`,
+    "rpc/migration": `session store session/codec rpc/wire rpc/validation rpc/pipeline
+      rpc/provider rpc/session`,
+    "rpc/revocation": `base session session/codec revocations/log revocations/stream
+      revocations/sync configuration/callers rpc/wire rpc/auth overload/limits rpc/validation
+      rpc/pipeline`,
+    audit: "base session store/commands store session/codec",
+    authority: `base session store session/codec store/memory revocations/log revocations/stream
+      revocations/sync transport rpc/wire rpc/auth overload/limits rpc/validation
+      overload/shedding overload configuration telemetry configuration/environment rpc/pipeline
+      rpc/admin rpc/health rpc/session rpc/migration rpc/revocation audit`,
+    ".": `base store/redis/doctor store/redis transport configuration telemetry
+      configuration/environment authority`,
+    "cli/import": "base session/codec store/redis/scripts store/redis/connection",
+    "cli/init": "base",
+    "cli/probe": "base session telemetry",
+    "console/page": "",
+    console: "base session/codec authority console/page",
+    edge: "base transport configuration telemetry",
+    "cli/operator": `base session store session/codec store/redis/connection store/redis/doctor
+      store/redis transport configuration telemetry configuration/environment audit . cli/import
+      cli/init cli/probe console edge`,
+    cli: "base transport configuration/environment cli/operator",
+  },
+  client: {
+    base: "",
+    "telemetry/tracing": "base",
+    transport: "base telemetry/tracing",
+    cache: "base",
+    options: "base telemetry/tracing transport cache",
+    sync: "base telemetry/tracing transport cache",
+    validation: "base telemetry/tracing transport cache options sync",
+    follow: "base telemetry/tracing cache sync validation",
+    mutations: "base transport cache options sync",
+    telemetry: "base telemetry/tracing cache sync validation",
+    watch: "base telemetry/tracing transport cache options sync",
+    ".": "base transport cache options sync validation follow mutations telemetry watch",
+    web: "base options validation follow mutations .",
+    "express-session": "base options . web",
+    oidc: "base options .",
+    adapters: "base options . web express-session oidc",
+  },
+};
+
+/** @type {Readonly<Record<"server" | "client", Readonly<Record<string, readonly string[]>>>>} */
+export const ALLOWED_IMPORTS = { server: toLists(TABLE.server), client: toLists(TABLE.client) };
+
+/** @param {Readonly<Record<string, string>>} rows */
+function toLists(rows) {
+  return Object.fromEntries(
+    Object.entries(rows).map(([directory, names]) => [directory, names.match(/\S+/g) ?? []]),
+  );
+}

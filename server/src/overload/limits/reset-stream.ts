@@ -1,0 +1,36 @@
+import { constants } from "node:http2";
+
+import type { Clock } from "../../base/clock.js";
+import { cutConnection } from "./connections.js";
+
+/** The members of an HTTP/2 stream that a reset needs. */
+interface ResettableStream {
+  readonly closed: boolean;
+  readonly destroyed: boolean;
+  readonly session?: object | undefined;
+  close(code: number): void;
+  once(event: "close", listener: () => void): unknown;
+}
+
+/** The time allowed for sending a reset, in ms. Only a blocked connection can delay it. */
+const RESET_MS = 1000;
+
+/**
+ * Resets a stream with the HTTP/2 code that gRPC maps to RESOURCE_EXHAUSTED. If even the reset
+ * cannot be sent, the peer is not reading at all, and the connection is destroyed. Otherwise Node
+ * would hold the memory until its pending socket writes completed.
+ */
+export function resetStream(stream: ResettableStream, clock: Clock): void {
+  const { session } = stream;
+  if (stream.destroyed || session === undefined) return;
+  const timer = clock.setTimer(RESET_MS, () => {
+    // After a stall of the event loop, timers run before Node has tried to send the reset.
+    setImmediate(() => {
+      if (!stream.destroyed) cutConnection(session);
+    });
+  });
+  stream.once("close", () => {
+    timer.cancel();
+  });
+  if (!stream.closed) stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+}

@@ -1,0 +1,115 @@
+import type {
+  Http2Server,
+  IncomingHttpHeaders,
+  ServerHttp2Session,
+  ServerHttp2Stream,
+} from "node:http2";
+import type { Socket } from "node:net";
+
+import type { Server as GrpcServer } from "@grpc/grpc-js";
+
+import type { Clock } from "../base/clock.js";
+import { listenersOf } from "../transport/internals/grpc-internals.js";
+import type { Connections } from "./limits/connections.js";
+import type { HeldBytes } from "./limits/held-bytes.js";
+import { Transfer } from "./limits/transfers.js";
+import type { Backpressure } from "./queues/backpressure.js";
+import type { CallKind } from "./queues/stream-limit.js";
+
+/*
+ * Hooks into the listeners of grpc-js, to see each connection before the TLS handshake and each
+ * call before grpc-js does.
+ */
+
+/** The default of 64 KiB would limit all validation streams of a connection together. */
+const CONNECTION_WINDOW_BYTES = 1024 * 1024;
+
+/** The headers of a new request, as Node provides them. */
+interface RequestHead {
+  readonly path: string;
+  /** Alternating header names and values, as received. */
+  readonly rawHeaders: readonly string[];
+}
+
+/** The limiters that decide which connections and calls reach grpc-js. */
+export interface ListenerGuards {
+  readonly connections: Connections;
+  readonly held: HeldBytes;
+  readonly backpressure: Backpressure;
+  readonly clock: Clock;
+  readonly connectionsMax: number;
+  /** The HTTP/2 header list size limit that is advertised to peers, in bytes. */
+  readonly headBytesMax: number;
+  /** True for a watch stream, which has its own handling of slow readers. */
+  readonly isWatch: (path: string) => boolean;
+  /** Rejects a call based on its headers and returns true, or returns false to let it continue. */
+  readonly refuse: (stream: ServerHttp2Stream, head: RequestHead) => boolean;
+  /** Rejects a call that cannot be started in time. */
+  readonly shed: (stream: ServerHttp2Stream, path: string) => void;
+  readonly kindOf: (path: string) => CallKind;
+}
+
+/** The arguments of the event "stream". */
+type StreamEvent = [
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+  flags: number,
+  rawHeaders: readonly string[],
+];
+
+/** Installs the guards on every listener that a server has. Call it after each bind. */
+export function installListenerGuards(server: GrpcServer, parts: ListenerGuards): void {
+  for (const listener of listenersOf(server)) {
+    guardConnections(listener, parts);
+    guardCalls(listener, parts);
+  }
+}
+
+function guardConnections(listener: Http2Server, parts: ListenerGuards): void {
+  const { connections, connectionsMax } = parts;
+  // Accept one connection above the limit, so that `makeRoom` can choose which one to close.
+  listener.maxConnections = connectionsMax + 1;
+  listener.on("drop", () => {
+    connections.closed.connections_max += 1;
+  });
+  listener.prependListener("connection", (socket: Socket) => {
+    connections.accept(socket);
+  });
+  listener.on("connection", () => {
+    connections.makeRoom();
+  });
+  listener.prependListener("session", (session: ServerHttp2Session) => {
+    connections.begin(session);
+    parts.backpressure.open(session);
+    session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
+  });
+  listener.updateSettings({ maxHeaderListSize: parts.headBytesMax });
+}
+
+function guardCalls(listener: Http2Server, parts: ListenerGuards): void {
+  const handlers = listener.listeners("stream") as ((...event: StreamEvent) => void)[];
+  listener.removeAllListeners("stream");
+  listener.on("stream", (...event: StreamEvent) => {
+    const [stream, headers, , rawHeaders] = event;
+    const connection = parts.connections.of(stream.session);
+    const path = headers[":path"] ?? "";
+    if (connection !== undefined) {
+      const transfer = new Transfer(parts, { connection, caller: connection.owner }, stream);
+      transfer.countRequest();
+      if (!parts.isWatch(path)) transfer.countReply();
+    }
+    if (parts.refuse(stream, { path, rawHeaders })) return;
+    parts.backpressure.admit({
+      stream,
+      headers,
+      kind: parts.kindOf(path),
+      callerKey: connection?.owner ?? "",
+      start: () => {
+        for (const handler of handlers) handler(...event);
+      },
+      refuse: () => {
+        parts.shed(stream, path);
+      },
+    });
+  });
+}

@@ -1,0 +1,255 @@
+import {
+  constants,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from "node:http2";
+
+import type { Clock } from "../../base/clock.js";
+import { CallQueue } from "./call-queue.js";
+import { type BudgetLimits, ConcurrencyBudget } from "./concurrency-budget.js";
+import { type CallKind, StreamLimit } from "./stream-limit.js";
+
+/** The limits that backpressure depends on. */
+export interface BackpressureLimits extends BudgetLimits {
+  readonly streamsPerConnectionMax: number;
+  readonly storeWaitMaxMs: number;
+}
+
+/** A call whose headers have arrived, before grpc-js has seen it. */
+interface ArrivingCall {
+  readonly stream: ServerHttp2Stream;
+  readonly headers: IncomingHttpHeaders;
+  readonly kind: CallKind;
+  /** The key under which the call's connection is counted. */
+  readonly callerKey: string;
+  /** Passes the call to grpc-js. */
+  start(): void;
+  /** Fails the call as overloaded. */
+  refuse(): void;
+}
+
+/** The delays of one sampling interval, in ms. */
+interface DelaySample {
+  readonly eventLoopMs: number;
+  /** The store's lowest response time. */
+  readonly storeMs: number;
+}
+
+/**
+ * The number of budgeted calls in progress from which limits are lowered without waiting for the
+ * client to use them up. Many connections with their full limits would exhaust the memory first.
+ */
+const FLOOD_CALLS = 1024;
+
+/** The store's target response time as a fraction of `store_wait_max`. Shedding starts at 0.5. */
+const STORE_FRACTION = 0.25;
+
+/**
+ * How long the surplus calls of a connection are refused instead of held back, after its client has
+ * cancelled a call while the connection was full. gRPC libraries send their oldest waiting call
+ * first, so once their queue is as long as the deadline, every call expires just after it is sent.
+ * Refusals empty that queue. They are not continued, because they cost capacity.
+ */
+const REFUSING_MS = 1000;
+
+/**
+ * With fewer slots, there are too many connections to refuse their surplus. Clients that retry at
+ * once would fill every turn of the event loop with refusals.
+ */
+const REFUSING_SLOTS_MIN = 4;
+
+const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
+  H: 3_600_000,
+  M: 60_000,
+  S: 1000,
+  m: 1,
+  u: 1e-3,
+  n: 1e-6,
+};
+
+/** Keeps the calls that exceed the instance's capacity in the clients (P-121). */
+export class Backpressure {
+  readonly budget: ConcurrencyBudget;
+  readonly queue: CallQueue;
+  readonly #limits: BackpressureLimits;
+  readonly #clock: Clock;
+  readonly #streamLimits = new Map<ServerHttp2Session, StreamLimit>();
+  /** The limits that each sample checks for a raise. */
+  readonly #tight = new Set<StreamLimit>();
+  #outstanding = 0;
+  /** The number of samples since the last one that saw a flood. */
+  #calmSamples = Infinity;
+
+  constructor(limits: BackpressureLimits, clock: Clock) {
+    this.#limits = limits;
+    this.#clock = clock;
+    this.budget = new ConcurrencyBudget(limits);
+    this.queue = new CallQueue(clock);
+  }
+
+  /** Starts tracking a connection, before its first call. */
+  open(session: ServerHttp2Session): StreamLimit {
+    const { streamsPerConnectionMax, queueDelayTargetMs } = this.#limits;
+    const batching = { queue: this.queue, queueDelayTargetMs };
+    const limit = new StreamLimit(session, streamsPerConnectionMax, batching);
+    this.#streamLimits.set(session, limit);
+    session.once("close", () => this.#streamLimits.delete(session));
+    return limit;
+  }
+
+  /** Counts a call towards its connection's limit, and starts it now or queues it. */
+  admit(call: ArrivingCall): void {
+    const { stream, kind } = call;
+    // grpc-js has not added its listener yet, and an unhandled error would end the process.
+    stream.on("error", ignore);
+    if (isOver(stream)) return;
+    const session = stream.session as ServerHttp2Session;
+    const limit = this.#streamLimits.get(session) ?? this.open(session);
+    limit.callerKey = call.callerKey;
+    if (kind === "budgeted" && this.#isRefusing(limit) && this.#isOverShare(limit)) {
+      call.refuse();
+      return;
+    }
+    this.#count(call, limit);
+    if (kind !== "budgeted") {
+      call.start();
+      return;
+    }
+    const { reads } = limit;
+    const timeoutMs = timeoutOf(call);
+    reads.timeoutMs = timeoutMs;
+    if (reads.takePrepaid()) {
+      this.queue.addPrepaid(() => {
+        if (!isOver(stream)) call.start();
+      });
+      return;
+    }
+    if (this.queue.tryStart(1)) {
+      reads.waitedMs = 0;
+      call.start();
+      return;
+    }
+    this.queue.add(limit.queueKey, {
+      cost: 1,
+      start: (waitedMs) => {
+        reads.waitedMs = waitedMs;
+        return !isOver(stream) && startLate(call, waitedMs, timeoutMs);
+      },
+      refuse: () => {
+        if (!isOver(stream)) call.refuse();
+      },
+    });
+  }
+
+  /** Adapts the budget to the latest delays, and raises the limits that it now allows. */
+  sample({ eventLoopMs, storeMs }: DelaySample): void {
+    const { queueDelayTargetMs, storeWaitMaxMs } = this.#limits;
+    const ownRatio = Math.max(this.queue.delayMs, eventLoopMs) / queueDelayTargetMs;
+    this.budget.adapt(Math.max(ownRatio, storeMs / (storeWaitMaxMs * STORE_FRACTION)));
+    this.#calmSamples += 1;
+    for (const limit of this.#tight) {
+      this.#advertise(limit, false);
+      if (!limit.isTight) this.#tight.delete(limit);
+    }
+  }
+
+  #count({ stream, kind }: ArrivingCall, limit: StreamLimit): void {
+    const slots = kind === "budgeted" ? 1 : 0;
+    limit.open[kind] += 1;
+    this.#outstanding += slots;
+    stream.on("close", () => {
+      if (kind === "budgeted" && stream.rstCode === constants.NGHTTP2_CANCEL && limit.isFull) {
+        limit.cancelledAtMs = this.#clock.monotonicMs();
+      }
+      limit.open[kind] -= 1;
+      this.#outstanding -= slots;
+      if (kind === "budgeted") this.#pause(limit);
+      // A stream that has waited is in V8's old generation. Its listeners would keep the rest of
+      // the call alive until a full garbage collection.
+      stream.removeAllListeners().on("error", ignore);
+    });
+    const { carried } = limit;
+    // The connection may have been limited as an idle one.
+    if (kind !== "budgeted" && !carried.budgeted && !carried.others) limit.restore();
+    carried[kind === "budgeted" ? kind : "others"] = true;
+    if (kind === "budgeted") this.budget.use(limit);
+    const isFlood = this.#outstanding >= FLOOD_CALLS;
+    if (isFlood && this.#calmSamples > 0) this.#onFlood();
+    this.#advertise(limit, kind === "budgeted" && (isFlood || limit.isFull));
+    if (limit.isTight) this.#tight.add(limit);
+  }
+
+  /**
+   * A flood can delay the next sample by a second, so this does not wait for it. When a flood begins,
+   * the connections that seem idle may have any number of unread calls. Once their limits are
+   * lowered, HTTP/2 refuses the surplus without creating a stream for it.
+   */
+  #onFlood(): void {
+    this.budget.divide();
+    if (this.#calmSamples > 1 && this.#limits.queueDelayTargetMs > 0) {
+      const slots = Math.floor(FLOOD_CALLS / this.#streamLimits.size);
+      for (const limit of this.#streamLimits.values()) {
+        if (limit.open.budgeted === 0 && !limit.carried.others) limit.lower(slots);
+      }
+    }
+    this.#calmSamples = 0;
+  }
+
+  /** A client that cancels calls is not paused, because that would delay its calls further. */
+  #pause(limit: StreamLimit): void {
+    const isExempt = limit.carried.others || this.#isCancelling(limit);
+    limit.reads.pause(limit.queueKey, isExempt ? Infinity : this.budget.slotsOf(limit.callerKey));
+    if (limit.reads.size > 0) this.#advertise(limit, false);
+  }
+
+  #advertise(limit: StreamLimit, mayLower: boolean): void {
+    const slots = Math.max(this.budget.slotsOf(limit.callerKey), limit.reads.size);
+    limit.advertise(this.#isRefusing(limit) ? 2 * slots : slots, mayLower);
+  }
+
+  #isCancelling({ cancelledAtMs }: StreamLimit): boolean {
+    return this.#clock.monotonicMs() - cancelledAtMs < REFUSING_MS;
+  }
+
+  #isRefusing(limit: StreamLimit): boolean {
+    return this.#isCancelling(limit) && this.budget.slotsOf(limit.callerKey) >= REFUSING_SLOTS_MIN;
+  }
+
+  /** Half of the connection's streams stay free, so that the client can send the surplus. */
+  #isOverShare({ open, callerKey }: StreamLimit): boolean {
+    const { streamsPerConnectionMax } = this.#limits;
+    return open.budgeted >= Math.min(this.budget.slotsOf(callerKey), streamsPerConnectionMax / 2);
+  }
+}
+
+/**
+ * Starts a call that has waited, with the wait deducted from its deadline. A call that has used up
+ * half of its time is refused instead. Otherwise a long queue would answer every call too late.
+ */
+function startLate(call: ArrivingCall, waitedMs: number, timeoutMs: number): boolean {
+  if (waitedMs > timeoutMs / 2) {
+    call.refuse();
+    return false;
+  }
+  // The header has at most eight digits, and a wait is negligible beside a longer deadline.
+  if (timeoutMs < 1e8) call.headers["grpc-timeout"] = `${Math.floor(timeoutMs - waitedMs)}m`;
+  call.start();
+  return true;
+}
+
+/** Returns a call's timeout in ms, or Infinity if it has no valid one. */
+function timeoutOf({ headers }: ArrivingCall): number {
+  const [, amount, unit = ""] = /^(\d{1,8})(\w)$/.exec(String(headers["grpc-timeout"])) ?? [];
+  const unitMs = TIMEOUT_UNITS_MS[unit];
+  return unitMs === undefined ? Infinity : Number(amount) * unitMs;
+}
+
+/** True if the client has cancelled the call, or the call was reset. */
+function isOver(stream: ServerHttp2Stream): boolean {
+  return stream.closed || stream.destroyed;
+}
+
+function ignore(): void {
+  // The stream closes after an error, which is all that matters here.
+}

@@ -1,0 +1,312 @@
+import { PARTITION_COUNT } from "../../session/partition.js";
+import type { Revision } from "../../session/revision.js";
+import type { EventRing } from "../log/event-ring.js";
+import type { TenantFilter } from "../log/tenant-filter.js";
+import type { ResetReason } from "../log/watch-codec.js";
+import type { StreamMessage } from "./stream-message.js";
+import type { CloseCause } from "./watcher-state.js";
+
+/*
+ * The server-side state of one stream, and its transitions.
+ *
+ * The state is plain data without timers, promises or sockets, and the current time is always
+ * passed in. These functions mutate it in place, because thousands of streams process every event,
+ * and copying each state would cost more than the message. `next-message.ts` and
+ * `stream-deadlines.ts` only read it.
+ *
+ * `Watcher` drives all three modules and adds the clock, the transport and the store. A test that
+ * simulates a stream calls the same functions in the same order.
+ */
+
+/**
+ * A stream's cursor in one partition.
+ *
+ * - `absent`: the stream does not follow the partition yet. It joins at the client's revision,
+ *   `named`, once the tail has reached it. Without one, it joins at the tail's head once that is
+ *   known. `aheadSinceMs` is when the client was first found to be ahead of the tail.
+ * - `following`: the client has been sent everything up to `announced`, and the log has been
+ *   scanned up to `scanned`. They differ if events were filtered out, and the range of the next
+ *   batch or Progress covers the difference. After a failed log read, `readAfterMs` is the earliest
+ *   time for a retry.
+ * - `reading`: like `following`, but the events after `scanned` are no longer in the ring buffer
+ *   and are being read from the store.
+ * - `reset`: the cursor cannot be resumed and continues at `at` once the client has been notified.
+ */
+export type PartitionCursor = AbsentCursor | FollowingCursor | ReadingCursor | ResetCursor;
+
+/** The cursor of a partition that the stream has not joined yet. */
+interface AbsentCursor {
+  readonly kind: "absent";
+  readonly named: Revision | undefined;
+  readonly aheadSinceMs: number | undefined;
+}
+
+/** The cursor of a partition that the stream follows. */
+export interface FollowingCursor {
+  readonly kind: "following";
+  readonly announced: Revision;
+  readonly scanned: Revision;
+  readonly readAfterMs: number | undefined;
+}
+
+/** The cursor of a followed partition that is waiting for a log read. */
+interface ReadingCursor {
+  readonly kind: "reading";
+  readonly announced: Revision;
+  readonly scanned: Revision;
+}
+
+/** The cursor of a partition for which a Reset still has to be sent. */
+interface ResetCursor {
+  readonly kind: "reset";
+  readonly at: Revision;
+  readonly reason: ResetReason;
+}
+
+/**
+ * The phase of a stream. At most one message is in flight.
+ *
+ * - `opening`: Opened has not been sent yet.
+ * - `ready`: the transport has accepted all messages so far.
+ * - `writing`: `message` has been waiting for the transport since `sinceMs`.
+ * - `closed`: nothing more will be sent.
+ */
+type StreamPhase =
+  | { readonly kind: "opening" }
+  | { readonly kind: "ready" }
+  | { readonly kind: "writing"; readonly sinceMs: number; readonly message: StreamMessage }
+  | { readonly kind: "closed"; readonly cause: CloseCause };
+
+/**
+ * A stream's progress towards a graceful close.
+ *
+ * - `staying`: no close is planned. The client will be asked to reconnect at `ageAtMs`.
+ * - `asking`: a GoAway with `withinMs` still has to be sent. The stream closes at `endsAtMs`.
+ * - `leaving`: the GoAway has been sent. The stream closes at `endsAtMs`.
+ */
+type Departure =
+  | { readonly kind: "staying"; readonly ageAtMs: number }
+  | { readonly kind: "asking"; readonly withinMs: number; readonly endsAtMs: number }
+  | { readonly kind: "leaving"; readonly endsAtMs: number };
+
+/** The state of one stream. Times are in ms on the monotonic clock. */
+export interface StreamState {
+  readonly filter: TenantFilter;
+  /** The staleness bound L in ms. */
+  readonly maxStalenessMs: number;
+  /** The cursors, indexed by partition. */
+  readonly cursors: PartitionCursor[];
+  phase: StreamPhase;
+  departure: Departure;
+  /** The time at which the next Progress message is due. */
+  progressAtMs: number;
+  /** The partition to scan first for new events. */
+  turn: number;
+}
+
+/** A partition whose cursor has to be replaced. */
+export interface CursorChange {
+  readonly partition: number;
+  readonly cursor: PartitionCursor;
+}
+
+/** A partition's ring buffer of recent events, or undefined before the first pull. */
+export type RingView = Pick<EventRing, "head" | "locate"> | undefined;
+
+// The retry delay after a failed log read. It equals the default pull interval.
+const READ_RETRY_MS = 100;
+
+/** Creates the state of a stream that follows no partition yet. */
+export function createStreamState(start: {
+  readonly filter: TenantFilter;
+  readonly position: ReadonlyMap<number, Revision>;
+  readonly maxStalenessMs: number;
+  /** The time at which the client will be asked to reconnect. */
+  readonly ageAtMs: number;
+}): StreamState {
+  return {
+    filter: start.filter,
+    maxStalenessMs: start.maxStalenessMs,
+    cursors: Array.from({ length: PARTITION_COUNT }, (_, partition) => ({
+      kind: "absent",
+      named: start.position.get(partition),
+      aheadSinceMs: undefined,
+    })),
+    phase: { kind: "opening" },
+    departure: { kind: "staying", ageAtMs: start.ageAtMs },
+    progressAtMs: Infinity,
+    turn: 0,
+  };
+}
+
+/** Returns the client's position: the last revision announced in each followed partition. */
+export function announcedPosition(cursors: readonly PartitionCursor[]): readonly Revision[] {
+  return cursors.flatMap((cursor) => {
+    switch (cursor.kind) {
+      case "absent":
+        return [];
+      case "reset":
+        return [cursor.at];
+      case "following":
+      case "reading":
+        return [cursor.announced];
+    }
+  });
+}
+
+/** Starts following a partition if its tail has reached the client's revision. */
+export function joinTail(
+  cursor: AbsentCursor,
+  ring: RingView,
+  nowMs: number,
+): AbsentCursor | FollowingCursor {
+  if (ring === undefined) {
+    return cursor;
+  }
+  const at = cursor.named ?? ring.head;
+  if (ring.locate(at) === "after") {
+    return cursor.aheadSinceMs === undefined ? { ...cursor, aheadSinceMs: nowMs } : cursor;
+  }
+  return { kind: "following", announced: at, scanned: at, readAfterMs: undefined };
+}
+
+/** Applies cursor changes. Joining a partition makes a Progress message due immediately. */
+export function changeCursors(
+  state: StreamState,
+  changes: readonly CursorChange[],
+  nowMs: number,
+): void {
+  if (hasJoined(state.cursors, changes)) {
+    state.progressAtMs = Math.min(state.progressAtMs, nowMs);
+  }
+  for (const { partition, cursor } of changes) {
+    state.cursors[partition] = cursor;
+  }
+}
+
+/** True if any of the changes joins a new partition. */
+export function hasJoined(
+  cursors: readonly PartitionCursor[],
+  changes: readonly CursorChange[],
+): boolean {
+  return changes.some(
+    ({ partition, cursor }) => cursors[partition]?.kind === "absent" && cursor.kind !== "absent",
+  );
+}
+
+/** Joins the partitions whose heads were read in time for Opened. The others join later. */
+export function joinAtStart(
+  state: StreamState,
+  rings: ReadonlyMap<number, RingView>,
+  nowMs: number,
+): void {
+  for (const [partition, ring] of rings) {
+    const cursor = state.cursors[partition];
+    if (cursor?.kind === "absent") {
+      state.cursors[partition] = joinTail(cursor, ring, nowMs);
+    }
+  }
+  putOffProgress(state, nowMs);
+}
+
+/** Records that a message has been passed to the transport. */
+export function startWriting(state: StreamState, message: StreamMessage, nowMs: number): void {
+  state.phase = { kind: "writing", sinceMs: nowMs, message };
+}
+
+/** Records that the transport has accepted the pending message, and advances the cursors. */
+export function finishWriting(state: StreamState, nowMs: number): void {
+  const { phase } = state;
+  if (phase.kind !== "writing") {
+    return;
+  }
+  state.phase = READY;
+  const { message } = phase;
+  switch (message.kind) {
+    case "opened":
+      return;
+    case "batch":
+      for (const { through } of message.parts) {
+        markAnnounced(state, through);
+        state.turn = (through.partition + 1) % PARTITION_COUNT;
+      }
+      return;
+    case "progress":
+      for (const { through } of message.ranges) {
+        markAnnounced(state, through);
+      }
+      putOffProgress(state, nowMs);
+      return;
+    case "reset":
+      for (const at of message.at) {
+        markAnnounced(state, at);
+      }
+      return;
+    case "goaway":
+      if (state.departure.kind === "asking") {
+        state.departure = { kind: "leaving", endsAtMs: state.departure.endsAtMs };
+      }
+  }
+}
+
+/** Records that a log read has ended. If it failed, the next read is delayed. */
+export function finishReading(
+  state: StreamState,
+  partition: number,
+  failedAtMs: number | undefined,
+): void {
+  const cursor = state.cursors[partition];
+  if (cursor?.kind === "reading") {
+    const { announced, scanned } = cursor;
+    const readAfterMs = failedAtMs === undefined ? undefined : failedAtMs + READ_RETRY_MS;
+    state.cursors[partition] = { kind: "following", announced, scanned, readAfterMs };
+  }
+}
+
+/**
+ * Schedules a GoAway and the close of the stream in `withinMs`. Returns false if the stream is
+ * already closed or will close sooner.
+ */
+export function askToReconnect(state: StreamState, withinMs: number, nowMs: number): boolean {
+  const endsAtMs = nowMs + withinMs;
+  if (state.phase.kind === "closed" || endsAtMs >= plannedEndMs(state.departure)) {
+    return false;
+  }
+  state.departure = { kind: "asking", withinMs, endsAtMs };
+  return true;
+}
+
+/** Closes the stream. Returns false if it was already closed, and keeps the first cause. */
+export function closeStream(state: StreamState, cause: CloseCause): boolean {
+  if (state.phase.kind === "closed") {
+    return false;
+  }
+  state.phase = { kind: "closed", cause };
+  return true;
+}
+
+/** Returns the time of the stream's planned close, or Infinity if none is planned. */
+export function plannedEndMs(departure: Departure): number {
+  return departure.kind === "staying" ? Infinity : departure.endsAtMs;
+}
+
+const READY: StreamPhase = { kind: "ready" };
+
+// Use L/4, to leave a margin for late timers within the promised Progress interval of L/3.
+function putOffProgress(state: StreamState, nowMs: number): void {
+  state.progressAtMs = nowMs + state.maxStalenessMs / 4;
+}
+
+/** Moves both `announced` and `scanned` of a partition's cursor to `through`. */
+function markAnnounced(state: StreamState, through: Revision): void {
+  const cursor = state.cursors[through.partition];
+  state.cursors[through.partition] =
+    cursor?.kind === "reading"
+      ? { kind: "reading", announced: through, scanned: through }
+      : {
+          kind: "following",
+          announced: through,
+          scanned: through,
+          readAfterMs: cursor?.kind === "following" ? cursor.readAfterMs : undefined,
+        };
+}

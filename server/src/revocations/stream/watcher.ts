@@ -1,0 +1,285 @@
+import { Alarm } from "../../base/alarm.js";
+import type { Clock } from "../../base/clock.js";
+import type { Revision } from "../../session/revision.js";
+import { StoreUnavailableError } from "../../store/store-error.js";
+import type { RevocationHub } from "../log/revocation-hub.js";
+import type { Coverage } from "../log/tenant-filter.js";
+import type { WatchCodec } from "../log/watch-codec.js";
+import type { WatchOptions } from "../log/watch-options.js";
+import { nextMessage, type NextStep } from "./next-message.js";
+import { nextDeadlineMs, passedDeadline } from "./stream-deadlines.js";
+import type { StreamMessage } from "./stream-message.js";
+import type { StreamPacer } from "./stream-pacer.js";
+import {
+  askToReconnect,
+  changeCursors,
+  closeStream,
+  createStreamState,
+  type CursorChange,
+  finishReading,
+  finishWriting,
+  joinAtStart,
+  startWriting,
+  type StreamState,
+  announcedPosition,
+} from "./stream-state.js";
+import type { WatchSink } from "./watch-sink.js";
+import type { CloseCause, WatcherIdentity, WatcherState, WatchStart } from "./watcher-state.js";
+
+/*
+ * Serves one subscriber of the revocation log.
+ *
+ * A queue per watcher would have to be bounded, so it would have to drop events or end the stream
+ * when full, and a thousand stalled clients would hold a thousand queues. Instead, a watcher is
+ * only a cursor per partition. It takes its next message from data that all watchers share, and
+ * advances its cursors once the transport has accepted the message. At most one message is in
+ * flight, so a client that stops reading costs only its cursors and one message (I16). It is
+ * disconnected after L without progress.
+ *
+ * If a cursor is older than the ring buffer, its events are read from the store, which also decides
+ * whether the cursor can resume or must be reset. These reads never block other partitions, so a
+ * frozen partition affects only its own lease (F-17).
+ *
+ * The decisions are in `next-message.ts` and `stream-deadlines.ts`, and the state is in
+ * `stream-state.ts`. This class adds the clock, the transport and the store.
+ */
+
+/** The dependencies that all watchers of an authority instance share. */
+export interface WatcherEnvironment {
+  readonly hub: RevocationHub;
+  readonly clock: Clock;
+  readonly codec: WatchCodec;
+  readonly options: WatchOptions;
+}
+
+/** The server's side of one stream. */
+export class Watcher {
+  readonly identity: WatcherIdentity;
+  readonly #environment: WatcherEnvironment;
+  readonly #pacer: StreamPacer;
+  readonly #deploymentId: string;
+  readonly #coverage: Coverage;
+  readonly #sink: WatchSink;
+  readonly #state: StreamState;
+  readonly #alarm: Alarm;
+  #resume: (() => void) | undefined;
+  #mustReportStoreLost = false;
+
+  /** `start.ageShare`, from 0 to 1, is jitter that shortens the maximum age by up to 10 %. */
+  constructor(
+    environment: WatcherEnvironment & { readonly pacer: StreamPacer },
+    start: WatchStart & { readonly ageShare: number },
+    sink: WatchSink,
+  ) {
+    const { clock, options } = environment;
+    this.identity = start.identity;
+    this.#environment = environment;
+    this.#pacer = environment.pacer;
+    this.#coverage = start.filter.coverage;
+    this.#deploymentId = start.deploymentId;
+    this.#sink = sink;
+    this.#alarm = new Alarm(clock, () => {
+      this.#onAlarm();
+    });
+    this.#state = createStreamState({
+      filter: start.filter,
+      position: start.position,
+      maxStalenessMs: options.maxStalenessMs,
+      ageAtMs: clock.monotonicMs() + options.watchAgeMaxMs * (1 - start.ageShare / 10),
+    });
+  }
+
+  /** The state that operators are shown. */
+  get state(): WatcherState {
+    const { phase, cursors } = this.#state;
+    switch (phase.kind) {
+      case "closed":
+        return { state: "closed", cause: phase.cause };
+      case "writing":
+        return { state: "lagging", sinceMs: phase.sinceMs };
+      case "opening":
+      case "ready":
+        return {
+          state: cursors.some(({ kind }) => kind === "reading") ? "catching-up" : "live",
+        };
+    }
+  }
+
+  /** The last revision sent to the client in each partition that it follows. */
+  get position(): readonly Revision[] {
+    return announcedPosition(this.#state.cursors);
+  }
+
+  /**
+   * Serves the stream until it ends, and returns the cause. Rejects with `StoreUnavailableError` if
+   * no partition can be read at the start.
+   */
+  async run(): Promise<CloseCause> {
+    const { hub, options } = this.#environment;
+    const unsubscribe = hub.onPublish(() => {
+      this.#wake();
+    });
+    try {
+      const heads = await hub.headsAfterNow(options.maxStalenessMs / 6);
+      if (heads.size === 0) {
+        throw new StoreUnavailableError(
+          "Cannot open a watch stream: no partition could be read in time",
+          "no",
+        );
+      }
+      const rings = [...heads.keys()].map(
+        (partition) => [partition, hub.tails[partition]?.ring] as const,
+      );
+      joinAtStart(this.#state, new Map(rings), this.#nowMs());
+      return await this.#follow();
+    } finally {
+      this.close("ended");
+      unsubscribe();
+    }
+  }
+
+  /** Tells the client to reconnect within `withinMs`, and ends the stream after that. */
+  goaway(withinMs: number): void {
+    if (askToReconnect(this.#state, withinMs, this.#nowMs())) {
+      this.#alarm.set(nextDeadlineMs(this.#state));
+      this.#wake();
+    }
+  }
+
+  /** Sends a Progress message without ranges, which prompts the client to probe this instance. */
+  reportStoreLost(): void {
+    this.#mustReportStoreLost = true;
+    this.#wake();
+  }
+
+  /** Ends the stream. Only the first cause counts. */
+  close(cause: CloseCause): void {
+    if (closeStream(this.#state, cause)) {
+      this.#alarm.cancel();
+      this.#sink.release();
+      this.#wake();
+    }
+  }
+
+  #nowMs(): number {
+    return this.#environment.clock.monotonicMs();
+  }
+
+  /** The write loop. */
+  async #follow(): Promise<CloseCause> {
+    let keepsTurn = false;
+    for (;;) {
+      const turn = keepsTurn ? undefined : this.#pacer.admit();
+      if (turn !== undefined) await turn;
+      const { phase } = this.#state;
+      if (phase.kind === "closed") {
+        return phase.cause;
+      }
+      const step = this.#nextStep();
+      // Skip the queue after a Progress. Otherwise a long wait would make the next Progress due,
+      // and events would never be sent.
+      keepsTurn = step.kind === "say" && step.message.kind === "progress";
+      if (step.kind === "say") {
+        await this.#write(step.message);
+      } else {
+        this.#alarm.set(Math.min(step.untilMs, nextDeadlineMs(this.#state)));
+        await new Promise<void>((resolve) => {
+          this.#resume = resolve;
+        });
+      }
+    }
+  }
+
+  #nextStep(): NextStep {
+    const { hub, options } = this.#environment;
+    // A young stream may be on an old connection, so check the connection's age too. This runs
+    // before every message, and therefore at least once per Progress interval.
+    if (this.#sink.isRetiring) {
+      this.goaway(options.reconnectWithinMs);
+    }
+    if (this.#mustReportStoreLost && this.#state.phase.kind === "ready") {
+      this.#mustReportStoreLost = false;
+      return { kind: "say", message: { kind: "progress", ranges: [] }, changes: [] };
+    }
+    const step = nextMessage(this.#state, hub.tails, this.#nowMs());
+    changeCursors(this.#state, step.changes, this.#nowMs());
+    for (const change of step.changes) {
+      this.#followUp(change);
+    }
+    return step;
+  }
+
+  #followUp({ partition, cursor }: CursorChange): void {
+    if (cursor.kind === "reading") {
+      this.#read(partition, cursor.scanned);
+    } else if (cursor.kind === "reset") {
+      this.#environment.hub.counters.resets[cursor.reason] += 1;
+    }
+  }
+
+  #read(partition: number, from: Revision): void {
+    this.#environment.hub.tails[partition]?.readLog(from, this.identity.caller).then(
+      () => {
+        this.#onRead(partition, undefined);
+      },
+      () => {
+        // The store is unreachable or behind. That is not the client's fault, so retry the read.
+        this.#onRead(partition, this.#nowMs());
+      },
+    );
+  }
+
+  #onRead(partition: number, failedAtMs: number | undefined): void {
+    finishReading(this.#state, partition, failedAtMs);
+    this.#wake();
+  }
+
+  async #write(message: StreamMessage): Promise<void> {
+    startWriting(this.#state, message, this.#nowMs());
+    this.#alarm.set(nextDeadlineMs(this.#state));
+    if (await this.#sink.write(this.#encode(message))) {
+      finishWriting(this.#state, this.#nowMs());
+    } else {
+      this.close("ended");
+    }
+  }
+
+  #encode(message: StreamMessage): Uint8Array {
+    const { codec, options } = this.#environment;
+    switch (message.kind) {
+      case "opened":
+        return codec.opened({
+          position: message.position,
+          deploymentId: this.#deploymentId,
+          maxStalenessMs: options.maxStalenessMs,
+          coverage: this.#coverage,
+        });
+      case "batch":
+        return codec.join(message.parts.map(({ bytes }) => bytes));
+      case "progress":
+        return codec.progress(message.ranges);
+      case "reset":
+        return codec.reset(message);
+      case "goaway":
+        return codec.goaway(message.withinMs);
+    }
+  }
+
+  #wake(): void {
+    this.#resume?.();
+    this.#resume = undefined;
+  }
+
+  #onAlarm(): void {
+    const passed = passedDeadline(this.#state, this.#nowMs());
+    if (passed === "aged") {
+      this.goaway(this.#environment.options.reconnectWithinMs);
+    } else if (passed !== undefined) {
+      this.close(passed);
+    }
+    if (this.#state.phase.kind !== "closed") {
+      this.#alarm.set(nextDeadlineMs(this.#state));
+    }
+    this.#wake();
+  }
+}

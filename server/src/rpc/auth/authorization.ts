@@ -1,0 +1,85 @@
+import { type Caller, mayTouch } from "../../configuration/callers/caller.js";
+import { RpcError } from "../wire/status.js";
+import { methodAt, type TenantScope } from "./methods.js";
+
+/** Throws `CALLER_NOT_ALLOWED` if the caller's roles or tenants do not allow this call. */
+export function authorize(caller: Caller, path: string, request: unknown): void {
+  const row = methodAt(path);
+  if (row?.roles.some((role) => caller.roles.has(role)) !== true) {
+    throw notAllowed(
+      row === undefined
+        ? "No role may call this method; do not retry"
+        : `This method needs the role ${row.roles.join(" or ")}, which the caller ${caller.name} lacks; ` +
+            "grant it in the authority's configuration before retrying",
+    );
+  }
+  if (caller.tenants !== undefined) {
+    const anyTenant = tenantIdIn(request) === "" ? fieldOf(request, "anyTenant") : undefined;
+    if (anyTenant === undefined) requireTenants(caller, row.tenants, request);
+    else requireTenants(caller, "filter", anyTenant);
+  }
+}
+
+/** Throws `CALLER_NOT_ALLOWED` if the caller may not access the tenant. */
+export function requireTenant(caller: Caller, tenantId: string): void {
+  if (!mayTouch(caller, tenantId)) {
+    throw notAllowed(
+      "The request must name a tenant that the caller may access; correct the tenant or the " +
+        "caller's configuration before retrying",
+    );
+  }
+}
+
+/**
+ * Returns the tenants whose events a caller receives, or undefined for all tenants. `asked` lists
+ * the requested tenants. If it is empty, the caller gets all tenants that it may access.
+ */
+export function tenantsToWatch(
+  { tenants }: Caller,
+  asked: readonly string[],
+): readonly string[] | undefined {
+  return asked.length > 0 ? asked : tenants && [...tenants].sort();
+}
+
+/** True if the stream covers the same tenants under the caller's old and new permissions. */
+export function seesTheSame(request: unknown, before: Caller, now: Caller): boolean {
+  const asked = tenantIdsIn(request);
+  const [then, today] = [before, now].map((caller) => tenantsToWatch(caller, asked));
+  return JSON.stringify(then) === JSON.stringify(today);
+}
+
+function requireTenants(caller: Caller, scope: TenantScope, request: unknown): void {
+  switch (scope) {
+    case "field":
+    case "optional":
+      // An empty id matches no tenant, so a caller that is limited to some tenants must name one.
+      requireTenant(caller, tenantIdIn(request));
+      return;
+    case "filter":
+      for (const tenantId of tenantIdsIn(request)) requireTenant(caller, tenantId);
+      return;
+    case "deployment":
+      throw notAllowed("This method needs a caller with access to all tenants; do not retry");
+    case "items":
+    case "record":
+  }
+}
+
+function tenantIdIn(request: unknown): string {
+  const value = fieldOf(request, "tenantId");
+  return typeof value === "string" ? value : "";
+}
+
+function tenantIdsIn(request: unknown): readonly string[] {
+  const value = fieldOf(request, "tenantIds");
+  // Map a malformed value to the empty id, which no restricted caller may access.
+  return Array.isArray(value) ? value.map((id) => (typeof id === "string" ? id : "")) : [""];
+}
+
+function fieldOf(request: unknown, name: string): unknown {
+  return typeof request === "object" && request !== null ? Reflect.get(request, name) : undefined;
+}
+
+function notAllowed(message: string): RpcError {
+  return new RpcError("CALLER_NOT_ALLOWED", message);
+}

@@ -1,0 +1,93 @@
+import type { Caller } from "../../configuration/callers/caller.js";
+import type { ConnectionClaims } from "../../overload/limits/connection-claims.js";
+import type { Overload } from "../../overload/shedding/overload.js";
+import { weigh } from "../../overload/shedding/weights.js";
+import type { Authentication, IncomingCall } from "../auth/authentication.js";
+import { authorize } from "../auth/authorization.js";
+import { refuseUnreadable } from "../validation/decode-errors.js";
+
+/*
+ * The checks that a call passes before its handler runs, in order. Each one either lets the call
+ * continue or throws the error that the caller receives.
+ *
+ * 1. Metadata size: oversized metadata is rejected as soon as it arrives, for every method
+ *    (metadata-limit.ts, calls/refuse-early.ts). From then on the call's bytes are counted
+ *    (transport/transfers.ts).
+ * 2. Decoding: a request that cannot be decoded is rejected (readable.ts).
+ * 3. Authentication: the certificate or service key identifies the caller (authentication.ts), and
+ *    the connection counts towards that caller from then on (transport/connections.ts).
+ * 4. Authorization: the caller's roles and tenants must allow the call (authorization.ts).
+ * 5. Load: there must be capacity for the call, given its shedding class, its caller and its weight
+ *    (overload.ts, weights.ts).
+ * 6. Deadline: the call must not be cancelled or expired (`CallContext.check`).
+ *
+ * Rate limits are not in this list. A handler applies them once it knows the tenant, subject or
+ * session to count (rate-limits.ts).
+ *
+ * The steps depend on the kind of call:
+ *
+ * - A unary call passes all six (calls/unary.ts).
+ * - A stream passes 1 to 4 (calls/stream.ts), and 3 and 4 again whenever the configuration changes.
+ *   Its handler counts the streams of each caller (held-streams.ts).
+ * - Health and reflection pass only 1, because they need no authentication.
+ * - Without client certificates, step 3 also runs before the message is read, so that
+ *   unauthenticated peers cannot fill memory with incomplete messages. A unary call for which there
+ *   is no capacity is rejected at that point too (calls/refuse-unauthenticated.ts).
+ */
+
+/** The dependencies of admission control. */
+interface AdmissionParts {
+  readonly authentication: Authentication;
+  readonly connections: Pick<ConnectionClaims, "claim">;
+  readonly overload: Overload;
+}
+
+/** Runs the admission checks in a fixed order and throws if a call must be rejected. */
+export class AdmissionControl {
+  readonly #authentication: Authentication;
+  readonly #connections: AdmissionParts["connections"];
+  readonly #overload: Overload;
+
+  constructor({ authentication, connections, overload }: AdmissionParts) {
+    this.#authentication = authentication;
+    this.#connections = connections;
+    this.#overload = overload;
+  }
+
+  /** Rejects an undecodable request, then authenticates, authorizes and returns the caller. */
+  admit(call: IncomingCall, request: unknown): Caller {
+    refuseUnreadable(request);
+    return this.readmit(call, request);
+  }
+
+  /** Authenticates the caller and attributes the connection to it. */
+  identify(call: IncomingCall): Caller {
+    const caller = this.#authentication.identify(call);
+    this.#connections.claim(call, caller);
+    return caller;
+  }
+
+  /** Authenticates and authorizes a call. Open streams repeat this after a configuration change. */
+  readmit(call: IncomingCall, request: unknown): Caller {
+    const caller = this.identify(call);
+    authorize(caller, call.getPath(), request);
+    return caller;
+  }
+
+  /** Checks the load and returns the call's weight. The call is in flight until `leave`. */
+  enter(path: string, request: unknown, callerKey: string): number {
+    const weight = weigh(path, request);
+    this.#overload.enter(path, callerKey, weight);
+    return weight;
+  }
+
+  /** Checks the load before the call's weight is known, without counting the call as in flight. */
+  requireCapacity(path: string, callerKey: string): void {
+    this.#overload.requireCapacity(path, callerKey);
+  }
+
+  /** Stops counting a call that `enter` admitted. */
+  leave(callerKey: string, weight: number): void {
+    this.#overload.leave(callerKey, weight);
+  }
+}

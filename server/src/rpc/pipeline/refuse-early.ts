@@ -1,0 +1,78 @@
+import { constants, type ServerHttp2Stream } from "node:http2";
+
+import type { MetadataLimit } from "../../overload/limits/metadata-limit.js";
+import type { Overload } from "../../overload/shedding/overload.js";
+import { methodAt } from "../auth/methods.js";
+import { type RpcError, toRpcError, toServiceError } from "../wire/status.js";
+import type { CallMeter } from "./call-meter.js";
+
+/*
+ * Rejects calls before grpc-js has seen them.
+ *
+ * Too much metadata is rejected here for every method, including health, reflection and unknown
+ * ones. This cannot wait for the handler, which grpc-js calls only after a complete message has
+ * arrived. A client that never finishes its messages could otherwise keep the metadata of 256 calls
+ * in memory per connection.
+ */
+
+/** The request headers that the check needs. */
+interface RequestHead {
+  readonly path: string;
+  /** Alternating header names and values. */
+  readonly rawHeaders: readonly string[];
+}
+
+/** Returns a function that rejects a call with oversized metadata and reports whether it did. */
+export function refuseLargeMetadata(
+  limit: MetadataLimit,
+  meter: CallMeter,
+): (stream: ServerHttp2Stream, head: RequestHead) => boolean {
+  return (stream, { path, rawHeaders }) => {
+    try {
+      limit.check(rawHeaders);
+      return false;
+    } catch (error) {
+      refuse(stream, { path, rpcError: toRpcError(error) }, meter);
+      return true;
+    }
+  };
+}
+
+/** Returns a function that rejects a call for which the call queue has no capacity. */
+export function shedQueued(
+  overload: Pick<Overload, "shed">,
+  meter: CallMeter,
+): (stream: ServerHttp2Stream, path: string) => void {
+  return (stream, path) => {
+    refuse(stream, { path, rpcError: overload.shed(path) }, meter);
+  };
+}
+
+/** Counts the call, sends a trailers-only response and discards the rest of the request. */
+function refuse(
+  stream: ServerHttp2Stream,
+  { path, rpcError }: { readonly path: string; readonly rpcError: RpcError },
+  meter: CallMeter,
+): void {
+  const { code, details, metadata } = toServiceError(rpcError);
+  // Record metrics only for known methods, because the caller controls the path.
+  if (methodAt(path) !== undefined) {
+    meter.finished({ method: path.slice(1), durationMs: 0, code, reason: rpcError.reason });
+  }
+  stream.on("error", () => undefined);
+  stream.respond(
+    {
+      [constants.HTTP2_HEADER_STATUS]: constants.HTTP_STATUS_OK,
+      [constants.HTTP2_HEADER_CONTENT_TYPE]: "application/grpc+proto",
+      "grpc-status": code,
+      "grpc-message": encodeURI(details),
+      ...metadata.toHttp2Headers(),
+    },
+    { endStream: true },
+  );
+  stream.resume();
+  // Node 22 drops the response if the stream is closed in the same turn of the event loop.
+  setImmediate(() => {
+    stream.close(constants.NGHTTP2_NO_ERROR);
+  });
+}

@@ -1,0 +1,71 @@
+import { type ServerInterceptor, ServerInterceptingCall } from "@grpc/grpc-js";
+
+import { resetIfStuck } from "../../overload/limits/stuck-stream.js";
+import type { IncomingCall } from "../auth/authentication.js";
+import { callerKey } from "../auth/caller-key.js";
+import { methodAt, SHEDDING_CLASS_OF } from "../auth/methods.js";
+import { toRpcError, toServiceError } from "../wire/status.js";
+import type { CallEnvironment } from "./call-environment.js";
+import { measureCall } from "./call-meter.js";
+
+/*
+ * Rejects callers without a valid service key as soon as their metadata arrives, before any of the
+ * message is read.
+ *
+ * Without client certificates, anyone can open a connection, and grpc-js calls a handler only after
+ * a complete message has arrived. An unauthenticated peer that starts 256 calls and finishes none
+ * could make one connection hold 64 MiB.
+ *
+ * A known caller that exceeds the load limits is also rejected here, because reading a message
+ * costs more than rejecting it.
+ *
+ * Passing this check does not admit a call. The caller is identified again once the message has
+ * arrived (admission/admission-control.ts). If TLS verifies client certificates, the early check is
+ * unnecessary and is skipped.
+ */
+
+/**
+ * Creates an interceptor that rejects a call before its message is read if the caller is unknown or
+ * there is no capacity for the call.
+ */
+export function refuseUnauthenticated(environment: CallEnvironment): ServerInterceptor {
+  return (method, call) => {
+    // Health and reflection are not in the method table and need no authentication.
+    if (methodAt(method.path) === undefined) {
+      return new ServerInterceptingCall(call);
+    }
+    return new ServerInterceptingCall(call, {
+      start: (next) => {
+        next({
+          onReceiveMetadata: (metadata, proceed) => {
+            const incoming: IncomingCall & { call: object; cancelled: boolean } = {
+              call,
+              cancelled: false,
+              metadata,
+              getPath: () => method.path,
+              getAuthContext: () => call.getAuthContext(),
+            };
+            try {
+              const caller = environment.admission.identify(incoming);
+              if (SHEDDING_CLASS_OF[method.path] !== undefined) {
+                environment.admission.requireCapacity(
+                  method.path,
+                  callerKey(caller, call.getPeer()),
+                );
+              }
+            } catch (error) {
+              const rpcError = toRpcError(error);
+              measureCall(environment, incoming)(rpcError);
+              environment.denied.note(incoming, undefined, rpcError);
+              const { code, details, metadata: trailers } = toServiceError(rpcError);
+              call.sendStatus({ code, details, metadata: trailers });
+              resetIfStuck(incoming, environment.clock);
+              return;
+            }
+            proceed(metadata);
+          },
+        });
+      },
+    });
+  };
+}

@@ -1,0 +1,69 @@
+import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
+
+import { transferOf } from "../../overload/limits/transfers.js";
+import { transportOf } from "../../transport/internals/http2-stream.js";
+import { toServiceError } from "../wire/status.js";
+import { type CallContext, UnaryContext } from "./call-context.js";
+import type { CallEnvironment } from "./call-environment.js";
+import { measureCall } from "./call-meter.js";
+import { explain } from "./explain.js";
+
+/*
+ * Wraps the handler of every unary method. A plain grpc-js handler has three pitfalls: a rejected
+ * promise crashes the process, a second callback makes the client wait until its deadline, and a
+ * cancelled or expired call is still processed. Here a handler is a function from a request to a
+ * promise, and none of the three can happen.
+ *
+ * Cancellation and the deadline are checked before the handler starts. A handler with several steps
+ * checks them again with `context.check()` (R7, S-41). The checks that run before the handler are
+ * listed in admission/admission-control.ts.
+ */
+
+/** The handler of one method. It may reject with any value; `status.ts` maps that to a status. */
+type UnaryWork<Request, Response> = (request: Request, context: CallContext) => Promise<Response>;
+
+/** Wraps `work` as a grpc-js handler for a unary method. */
+export function unary<Request, Response>(
+  environment: CallEnvironment,
+  work: UnaryWork<Request, Response>,
+): handleUnaryCall<Request, Response> {
+  return (call, callback) => {
+    const finished = measureCall(environment, call);
+    start(environment, work, call).then(
+      (response) => {
+        finished();
+        environment.tracer?.end(call);
+        callback(null, response);
+      },
+      (error: unknown) => {
+        const rpcError = explain(error, call.getPath(), environment.log);
+        finished(rpcError);
+        environment.tracer?.end(call, rpcError);
+        environment.denied.note(call, call.request, rpcError);
+        callback(toServiceError(rpcError));
+      },
+    );
+  };
+}
+
+async function start<Request, Response>(
+  { clock, admission, tracer }: CallEnvironment,
+  work: UnaryWork<Request, Response>,
+  call: ServerUnaryCall<Request, Response>,
+): Promise<Response> {
+  const caller = admission.admit(call, call.request);
+  // Start the trace only after admission, so that an unauthenticated peer cannot start one (S-60).
+  const span = tracer?.start(call);
+  const context = new UnaryContext(call, clock, caller);
+  context.enter(admission);
+  const transfer = transferOf(transportOf(call));
+  transfer?.workOnRequest();
+  try {
+    context.check();
+    if (span !== undefined) return await span.run(() => work(call.request, context));
+    return await work(call.request, context);
+  } finally {
+    transfer?.finishRequest();
+    context.leave();
+  }
+}

@@ -1,0 +1,63 @@
+import type { ServiceDefinition } from "@grpc/grpc-js";
+
+import { invalidField } from "./field-rules.js";
+
+/*
+ * Rejects requests that cannot be decoded.
+ *
+ * grpc-js would respond with INTERNAL and no details, which looks like a server fault. Decoding
+ * therefore never throws here. Undecodable bytes become an `Unreadable`, which admission control
+ * rejects like any other invalid input.
+ *
+ * This is also the only code that sees a request's size, which contributes to its weight.
+ */
+
+/** The size of a request is recorded only if it is at least this many bytes. */
+const LARGE_BYTES = 4096;
+
+const sizes = new WeakMap<object, number>();
+
+/** Returns a request's uncompressed size in bytes, or 0 if it was smaller than 4 KiB. */
+export function sizeOf(request: object): number {
+  return sizes.get(request) ?? 0;
+}
+
+/** A placeholder for a request that could not be decoded. */
+export class Unreadable {
+  /**
+   * Makes this type structurally distinct from all others.
+   *
+   * @public Only the compiler reads it.
+   */
+  readonly isUnreadable = true;
+}
+
+/** Wraps a service definition so that an undecodable request becomes an `Unreadable`. */
+export function readable(service: ServiceDefinition): ServiceDefinition {
+  return Object.fromEntries(
+    Object.entries(service).map(([name, method]) => [
+      name,
+      {
+        ...method,
+        requestDeserialize: (bytes: Buffer): unknown => {
+          try {
+            const request: unknown = method.requestDeserialize(bytes);
+            if (bytes.length >= LARGE_BYTES && typeof request === "object" && request !== null) {
+              sizes.set(request, bytes.length);
+            }
+            return request;
+          } catch {
+            return new Unreadable();
+          }
+        },
+      },
+    ]),
+  );
+}
+
+/** Throws INVALID_ARGUMENT for a request that could not be read. */
+export function refuseUnreadable(request: unknown): void {
+  if (request instanceof Unreadable) {
+    throw invalidField("request", "a valid protobuf encoding of the method's request type");
+  }
+}

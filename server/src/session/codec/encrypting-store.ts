@@ -1,0 +1,110 @@
+import { Session } from "@coatcheck/proto";
+
+import type { RotateCommand } from "../../store/commands/rotate-session.js";
+import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { SessionStore } from "../../store/session-store.js";
+import { StoreUnavailableError } from "../../store/store-error.js";
+import { bindTraces } from "../../telemetry/tracing/active-traces.js";
+import type { Keyring } from "../cipher.js";
+import { keyUnavailable, opened, openFacts, privatePart, sealFacts } from "./encrypted-facts.js";
+
+/**
+ * Wraps a store so that attributes are encrypted on writes and decrypted on reads, without relying
+ * on each handler. A read that cannot be decrypted rejects with `KeyUnavailableError`.
+ *
+ * `validate` and `find` return the data still encrypted, and their handlers decrypt it. One session
+ * with a missing key must not fail a whole batch, and checking a followed session needs no key.
+ */
+export function encryptingStore(inner: SessionStore, keyring: () => Keyring): SessionStore {
+  function seal(sessionId: string, facts: Buffer): Buffer {
+    return sealFacts(keyring(), { sessionId, facts });
+  }
+  function sealPrivate(
+    command: Pick<SessionRecord, "sessionId" | "privateFacts">,
+  ): Buffer | undefined {
+    const part = privatePart(command);
+    return part && sealFacts(keyring(), part);
+  }
+  // The change has already been applied, so the error must not claim that nothing happened (R5).
+  function shown<Result extends { readonly record: SessionRecord }>(result: Result): Result {
+    const facts = openFacts(keyring(), result.record);
+    if (facts === undefined)
+      throw new StoreUnavailableError(
+        "The change was applied, but no key in encryption.keys decrypts the session's " +
+          "attributes",
+        "unknown",
+      );
+    return { ...result, record: { ...result.record, facts } };
+  }
+  return {
+    ...inner,
+    create: async (command, isAwaited) => {
+      const facts = seal(command.sessionId, command.facts);
+      const result = await inner.create(
+        { ...command, facts, privateFacts: sealPrivate(command) },
+        isAwaited,
+      );
+      return result.kind === "created" ? shown(result) : result;
+    },
+    update: async (command) => {
+      const facts = command.facts && seal(command.sessionId, command.facts);
+      const result = await inner.update({ ...command, facts, privateFacts: sealPrivate(command) });
+      return result.kind === "updated" ? shown(result) : result;
+    },
+    rotate: async (command) => {
+      const { sessionId, raised } = command;
+      const rotate = bindTraces(inner.rotate.bind(inner));
+      if (keyring().keys.size > 0) await refuseUnreadable(inner, keyring(), command);
+      const sealed = raised && { ...raised, facts: seal(sessionId, raised.facts) };
+      const result = await rotate({ ...command, raised: sealed });
+      return result.kind === "rotated" ? shown(result) : result;
+    },
+    read: async (sessionId, precondition, options) => {
+      const record = await inner.read(sessionId, precondition, options);
+      if (record === undefined || options?.decrypt === false) return record;
+      const part = privatePart(record);
+      const history = record.history?.map((entry) =>
+        opened(keyring(), { ...entry, sessionId: record.sessionId }),
+      );
+      return {
+        ...opened(keyring(), record),
+        ...(history && { history }),
+        ...(part && { privateFacts: opened(keyring(), part).facts }),
+      };
+    },
+    list: async (query) => {
+      const page = await inner.list(query);
+      const records = page.records.map((record) => opened(keyring(), record, query.tenantId));
+      return { ...page, records };
+    },
+    listLabeled: async (query) => {
+      const page = await inner.listLabeled(query);
+      return { ...page, records: page.records.map((record) => opened(keyring(), record)) };
+    },
+  };
+}
+
+/**
+ * Rejects the rotation of a valid token if the session cannot be decrypted. The new token could not
+ * be returned, so the user would be logged out. An invalid token is passed on to the store, which
+ * revokes the session if it detects token reuse.
+ */
+async function refuseUnreadable(
+  inner: SessionStore,
+  keyring: Keyring,
+  { sessionId, precondition, presentedDigest }: RotateCommand,
+): Promise<void> {
+  const record = await inner.read(sessionId, precondition);
+  if (record === undefined || openFacts(keyring, record) !== undefined) return;
+  const { outcome } = await inner.validate({
+    sessionId,
+    tokenDigest: presentedDigest,
+    tenantId: Session.decode(record.facts).tenantId,
+    touch: false,
+    audienceClientIds: [],
+    binding: undefined,
+    requirements: undefined,
+    minRevision: undefined,
+  });
+  if (outcome === "valid") throw keyUnavailable(record);
+}

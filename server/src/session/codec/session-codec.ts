@@ -1,0 +1,125 @@
+import { Session, SessionState, type SessionUsage } from "@coatcheck/proto";
+
+import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { StatedFacts } from "../rules/checks.js";
+import { floorMillis, millisToDuration, millisToTimestamp, toWireEnd } from "./convert.js";
+
+/*
+ * Encodes and decodes sessions.
+ *
+ * A session is stored in two parts. Its `facts` are an encoded `Session` message with the fields
+ * that the store treats as opaque data. The few fields that scripts read and write are stored
+ * separately. Concatenating protobuf messages merges them, so a validation builds the full session
+ * by appending the encoded script fields to the facts, without decoding (validate-reply.ts). Less
+ * performance-critical code uses the objects in this file.
+ */
+
+/**
+ * Default values for the fields that scripts set, so that they are omitted from the encoded facts.
+ */
+const NOTHING_SET: Pick<Session, ScriptField> = {
+  state: SessionState.UNSPECIFIED,
+  createdAt: undefined,
+  lastSeenAt: undefined,
+  idleExpiresAt: undefined,
+  absoluteExpiresAt: undefined,
+  updatedAt: undefined,
+  version: 0n,
+  ended: undefined,
+};
+
+const STATES = {
+  active: SessionState.ACTIVE,
+  revoked: SessionState.REVOKED,
+  expired: SessionState.EXPIRED,
+} as const;
+
+/** The fields of a session that scripts set. All other fields belong to `Facts`. */
+type ScriptField =
+  | "state"
+  | "createdAt"
+  | "lastSeenAt"
+  | "idleExpiresAt"
+  | "absoluteExpiresAt"
+  | "updatedAt"
+  | "version"
+  | "ended";
+
+/**
+ * The session data that the store treats as opaque. A field that is added to the `Session` message
+ * becomes part of this type, so code that builds it fails to compile until it sets the field.
+ */
+export type Facts = Omit<Session, ScriptField>;
+
+/** Encodes session data deterministically: equal input always gives the same bytes. */
+export function encodeFacts(facts: Facts): Buffer {
+  const attributes = sortedAttributes(facts.attributes);
+  // Use Object.assign, because an object spread would take longer than the encoding itself.
+  const session = Object.assign({}, NOTHING_SET, facts, { attributes });
+  return Buffer.from(Session.encode(session).finish());
+}
+
+/** Decodes the session that a record describes, with the fields that scripts set. */
+export function sessionOf(record: SessionRecord): Session {
+  const set: Pick<Session, ScriptField> = {
+    state: STATES[record.state],
+    createdAt: millisToTimestamp(record.createdAtMs),
+    lastSeenAt: millisToTimestamp(record.lastSeenAtMs),
+    idleExpiresAt:
+      record.idleTimeoutMs === 0
+        ? undefined
+        : millisToTimestamp(record.lastSeenAtMs + record.idleTimeoutMs),
+    absoluteExpiresAt: millisToTimestamp(record.absoluteDeadlineMs),
+    updatedAt: millisToTimestamp(record.updatedAtMs),
+    version: BigInt(record.version),
+    ended: record.end === undefined ? undefined : toWireEnd(record.end),
+  };
+  return Object.assign(Session.decode(record.facts), set);
+}
+
+/**
+ * Encodes private attributes as a `Session` that has only them and the tenant, so that they can be
+ * encrypted like other session data. The result is empty if there are none.
+ */
+export function encodePrivateFacts(
+  tenantId: string,
+  attributes: ReadonlyMap<string, string>,
+): Buffer {
+  if (attributes.size === 0) return Buffer.alloc(0);
+  return encodeFacts({ ...Session.create(), tenantId, attributes: new Map(attributes) });
+}
+
+/** Decodes the private attributes of a record that was read with them. */
+export function privateAttributesOf({ privateFacts }: SessionRecord): Map<string, string> {
+  return privateFacts === undefined
+    ? new Map<string, string>()
+    : Session.decode(privateFacts).attributes;
+}
+
+/**
+ * Returns the authentication data that validations check requirements against. The authentication
+ * time is converted to an age here, using this machine's time `nowMs`, because the store's clock
+ * may be ahead of both this machine's and the login service's.
+ */
+export function statedFacts(
+  { aal, amr, authenticatedAt }: Pick<Facts, "aal" | "amr" | "authenticatedAt">,
+  nowMs: number,
+): StatedFacts {
+  return {
+    aal,
+    amr,
+    authenticationAgeMs:
+      authenticatedAt === undefined ? undefined : Math.max(0, nowMs - floorMillis(authenticatedAt)),
+  };
+}
+
+/** Sorts attributes, so that equal maps encode and hash equally. */
+export function sortedAttributes(attributes: ReadonlyMap<string, string>): Map<string, string> {
+  return new Map([...attributes].sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** Returns a session's age and its number of recorded touches. */
+export function usageOf({ createdAtMs, end, nowMs, recordedUses }: SessionRecord): SessionUsage {
+  const ageMs = Math.max(0, Math.floor((end?.atMs ?? nowMs) - createdAtMs));
+  return { age: millisToDuration(ageMs), recordedUses: BigInt(recordedUses) };
+}

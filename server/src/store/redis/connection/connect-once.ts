@@ -1,0 +1,87 @@
+import { Cluster, type Redis } from "ioredis";
+
+import { primariesOf, type ScriptClient } from "../scripts/scripts.js";
+import { failureReason } from "./failure-reason.js";
+import type { RedisCredentials } from "./login.js";
+
+/** Reason codes that only say that a connection has ended, and not why. */
+const VAGUE = new Set(["CLOSED", "UNKNOWN"]);
+
+/** A cluster has reported its primaries, but at least one of them accepts no connection. */
+export class UnreachablePrimaryError extends Error {
+  override readonly name = "UnreachablePrimaryError";
+  /** The reason code of the first failed connection. */
+  readonly code: string;
+  /** Names the primaries by a slot, because errors contain no addresses. */
+  readonly primaries: string;
+
+  constructor(code: string, primaries: string) {
+    super(`Cannot reach ${primaries} (${code})`);
+    this.code = code;
+    this.primaries = primaries;
+  }
+}
+
+/**
+ * Connects a client for a command that must not wait for Redis. It makes one attempt, or one for
+ * each reading of an ambiguous password file. Rejects with the cause of the failure, which the
+ * driver reports only through events. The caller must then disconnect the client.
+ */
+export async function connectOnce(
+  client: ScriptClient,
+  { otherPasswords = [] }: RedisCredentials = {},
+): Promise<void> {
+  const nodeReasons = new Map<string, string>();
+  client.on("node error", (error: Error, address: string) => {
+    const reason = failureReason(error);
+    if (!VAGUE.has(reason)) nodeReasons.set(address, reason);
+  });
+  await new Promise<void>((resolve, reject) => {
+    let attemptsLeft = 1 + otherPasswords.length;
+    let cause = new Error("Connection is closed.");
+    for (const event of ["error", "node error"]) {
+      client.on(event, (error: Error) => {
+        if (!VAGUE.has(failureReason(error))) cause = error;
+      });
+    }
+    client.on("connecting", () => {
+      attemptsLeft -= 1;
+    });
+    client.on("close", () => {
+      if (attemptsLeft <= 0 || failureReason(cause) !== "WRONGPASS") reject(cause);
+    });
+    client.once("ready", resolve);
+    client.connect().catch(() => undefined);
+  });
+  // A cluster client is ready once it has the slot map, but fails commands to a connecting node.
+  await Promise.all(primariesOf(client).map(attemptEnded));
+  if (client instanceof Cluster) requirePrimaries(client, nodeReasons);
+}
+
+/**
+ * Throws unless every primary in the slot map is connected. The driver drops a failed node from its
+ * list of primaries, so a caller would otherwise skip that node without noticing.
+ */
+function requirePrimaries(cluster: Cluster, reasons: ReadonlyMap<string, string>): void {
+  const connected = primariesOf(cluster)
+    .filter(({ status }) => status === "ready")
+    .map(({ options: { host = "", port = 0 } }) => `${host}:${port}`);
+  // The slot map is sparse if some slots are unassigned, and `flatMap` skips the gaps.
+  const all = new Set(cluster.slots.flatMap((nodes) => nodes.slice(0, 1)));
+  const missing = [...all].filter((address) => !connected.includes(address));
+  const [first] = missing;
+  if (first === undefined) return;
+  const slot = cluster.slots.findIndex((nodes?: readonly string[]) => nodes?.[0] === first);
+  throw new UnreachablePrimaryError(
+    reasons.get(first) ?? "CLOSED",
+    missing.length === 1
+      ? `the cluster's primary for slot ${slot}`
+      : `${missing.length} of the cluster's ${all.size} primaries, such as the primary for slot ${slot}`,
+  );
+}
+
+/** Resolves once a node's connection is ready or has failed. The driver's timeouts bound that. */
+async function attemptEnded(node: Redis): Promise<void> {
+  if (node.status !== "connecting" && node.status !== "connect") return;
+  await new Promise((resolve) => node.once("ready", resolve).once("close", resolve));
+}

@@ -1,0 +1,123 @@
+import { keyDigest, partitionOf } from "../../../session/partition.js";
+import type { StatedFacts } from "../../../session/rules/checks.js";
+import type { Precondition } from "../../commands/precondition.js";
+import type { RequestRecord } from "../../commands/request.js";
+import type { RevocationCause } from "../../commands/revocation-cause.js";
+import type { RevocationScope } from "../../commands/revoke-scope.js";
+import { ReplyList } from "../scripts/reply.js";
+import type { ScriptName } from "../scripts/scripts.js";
+import type { RedisLink } from "./redis-link.js";
+
+/** A script that appends to the log, with its arguments. */
+interface Mutation {
+  readonly script: ScriptName;
+  /** The action for error messages, such as "revoke a session". */
+  readonly attempt: string;
+  readonly partition: number;
+  /** The script's keys, apart from the partition's head key, which always comes first. */
+  readonly keys: readonly string[];
+  /**
+   * The script's `command` argument. It is sent as JSON, which omits undefined properties. The
+   * partition is added, unless it is an array.
+   */
+  readonly command: object;
+  readonly facts?: Buffer | undefined;
+  /** Sent after `facts`, and only together with them. */
+  readonly privateFacts?: Buffer | undefined;
+}
+
+/** Runs a script that appends to the log of its partition. */
+export async function mutate(link: RedisLink, mutation: Mutation): Promise<ReplyList> {
+  const { script, attempt, partition, keys, command, facts, privateFacts } = mutation;
+  const reply = await link.run(script, {
+    partition,
+    attempt,
+    keys: [link.keys.head(partition), ...keys],
+    args: [
+      ...link.logArguments,
+      JSON.stringify(Array.isArray(command) ? command : { partition, ...command }),
+      ...(facts === undefined ? [] : [facts, ...(privateFacts ? [privateFacts] : [])]),
+    ],
+  });
+  return new ReplyList(reply);
+}
+
+/** Runs a script that changes one session. */
+export async function mutateSession(
+  link: RedisLink,
+  sessionId: string,
+  mutation: Omit<Mutation, "partition" | "keys">,
+): Promise<ReplyList> {
+  const partition = partitionOf(sessionId);
+  const keys = [link.keys.session(partition, sessionId)];
+  return await mutate(link, { partition, keys, ...mutation });
+}
+
+/** Encodes the idempotency key and the digest of the arguments for a script. */
+export function encodeRequest(request: RequestRecord | undefined): object {
+  return request === undefined ? {} : { request: request.key, arguments: request.argumentsDigest };
+}
+
+/** Encodes a precondition as `lib/precondition.lua` takes it. */
+export function encodePrecondition(precondition: Precondition | undefined): object {
+  if (precondition === undefined) {
+    return {};
+  }
+  const { tenantIds, subject, recoveryDigest: recovery } = precondition;
+  const tenants = tenantIds?.map((id) => keyDigest(id));
+  const subjects = subject === undefined ? undefined : tenantIds?.map((id) => ownerOf(id, subject));
+  return { precondition: { tenants, subjects, recovery } };
+}
+
+function ownerOf(tenantId: string, subject: string): string {
+  return subject === "" ? "" : keyDigest(tenantId, subject);
+}
+
+/**
+ * Encodes the authentication data (AAL, AMR and age) that validations check requirements against.
+ */
+export function encodeChecked({ aal, amr, authenticationAgeMs }: StatedFacts): object {
+  return { aal, amr: JSON.stringify(amr), auth: authenticationAgeMs };
+}
+
+/**
+ * Encodes the cause of a revocation. `reasonAdmin` is left out because only the audit trail needs
+ * it; see `RedisLink.auditArgument`.
+ */
+export function encodeCause({ reason, initiatingEntity, reasonUser }: RevocationCause): object {
+  return { reason, entity: initiatingEntity, user: reasonUser };
+}
+
+/** Encodes a scope as `lib/scope.lua` takes it. */
+export function encodeScope(scope: RevocationScope): object {
+  switch (scope.kind) {
+    case "subject":
+      return {
+        scope: "subject",
+        subject: keyDigest(scope.tenantId, scope.subject),
+        tenant_id: scope.tenantId,
+        subject_id: scope.subject,
+        except: scope.exceptSessionId,
+        if_any: scope.ifAny,
+      };
+    case "tenant":
+      return {
+        scope: scope.clientId === "" ? "tenant" : "client",
+        tenant: keyDigest(scope.tenantId),
+        client: keyDigest(scope.tenantId, scope.clientId),
+        tenant_id: scope.tenantId,
+        client_id: scope.clientId,
+        before: scope.createdBeforeMs,
+        count: scope.countEstimate,
+      };
+    case "all":
+      return { scope: "all" };
+  }
+}
+
+/** Creates the error for a reply status that the script's header does not document. */
+export function unexpected(script: ScriptName, status: string): Error {
+  return new Error(
+    `The Redis script ${script} returned the unknown status ${JSON.stringify(status)}`,
+  );
+}

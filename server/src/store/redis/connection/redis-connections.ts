@@ -1,0 +1,204 @@
+import { systemClock } from "../../../base/clock.js";
+import { within } from "../../../base/within.js";
+import { PARTITION_COUNT } from "../../../session/partition.js";
+import type { StoreCondition } from "../../store-measure.js";
+import { preloadScripts, type ScriptClient } from "../scripts/scripts.js";
+import { type ConnectionOptions, createScriptClient } from "./connection.js";
+import { DatabaseError } from "./database.js";
+import { failureReason } from "./failure-reason.js";
+import type { ConnectionState, LinkState } from "./link-state.js";
+import { DISPUTED_WAIT_MS } from "./primary-choice.js";
+import { type LinkOptions, RedisLink } from "./redis-link.js";
+import type { RedisTarget } from "./redis-url.js";
+import { CONNECT_TIMEOUT_MS } from "./socket.js";
+
+/*
+ * Manages the two connections on which scripts run.
+ *
+ * Redis replies in request order, so a small reply waits behind any large ones. To keep revocations
+ * fast, the `revocations` connection carries only revocations and the pulls that read recent events
+ * or open a partition. Everything else, including scans and reads of old events, uses the `calls`
+ * connection.
+ *
+ * After a failover, the two connections may lead to different primaries. They share one
+ * `PartitionKnowledge`, which checks the replies on each against what the other has seen.
+ */
+
+/** The options of both connections. */
+interface RedisConnectionsOptions extends Omit<
+  LinkOptions,
+  "client" | "state" | "waitMaxMs" | "isOpenElsewhere"
+> {
+  readonly target: RedisTarget;
+  readonly connection: Omit<ConnectionOptions, "name">;
+  /** Receives the outcome of every connection attempt and script, for logging. */
+  readonly states: LinkState;
+  /** Called whenever a connection becomes ready, including after a reconnect. */
+  readonly onReady: () => void;
+  /** Called when the nodes or primaries of a cluster may have changed. */
+  readonly onNodes: () => void;
+}
+
+/** The connections to Redis. */
+export class RedisConnections {
+  /** The connection for everything except revocations. */
+  readonly calls: RedisLink;
+  /** The connection for revocations, and for pulls that read recent events or open a partition. */
+  readonly revocations: RedisLink;
+  /** The client behind `calls`, for requests about Redis itself. */
+  readonly client: ScriptClient;
+  readonly #clients: readonly ScriptClient[];
+  /** The connections on which all scripts have been loaded into Redis. */
+  readonly #prepared = new Set<ScriptClient>();
+  readonly #connectWaitMs: number;
+  #databaseError: DatabaseError | undefined;
+
+  constructor(options: RedisConnectionsOptions) {
+    this.client = this.#open("calls", options);
+    const client = this.#open("revocations", options);
+    this.calls = makeLink(this.client, options, (partition) => this.revocations.isOpen(partition));
+    this.revocations = makeLink(client, options, (partition) => this.calls.isOpen(partition));
+    this.#clients = [this.client, client];
+    // The checks at startup need a connection, so wait for Sentinels that are slow or disagree.
+    const lookupMs =
+      options.target.kind === "sentinel" ? 2 * CONNECT_TIMEOUT_MS + DISPUTED_WAIT_MS : 0;
+    this.#connectWaitMs = lookupMs + CONNECT_TIMEOUT_MS;
+  }
+
+  /**
+   * Connects, waiting for one attempt at most. After that, the driver keeps trying in the
+   * background. Rejects only if Redis refuses to select the database.
+   */
+  async connect(): Promise<void> {
+    // Set a deadline, because a frozen Redis accepts the connection and then never replies.
+    const deadlineMs = systemClock.monotonicMs() + this.#connectWaitMs;
+    await within(deadlineMs, this.#connectAll());
+    if (this.#databaseError !== undefined) throw this.#databaseError;
+  }
+
+  async #connectAll(): Promise<void> {
+    await Promise.all(
+      this.#clients.map(async (client) => {
+        await client.connect().catch(ignore);
+      }),
+    );
+  }
+
+  /** Loads the scripts into Redis if necessary. Rejects while Redis is still loading its data. */
+  async prepare(): Promise<void> {
+    await Promise.all(
+      this.#clients.map(async (client) => {
+        await this.#prepare(client);
+      }),
+    );
+  }
+
+  /**
+   * Returns the combined state of both connections. A partition counts as open only if it is open
+   * on both.
+   */
+  condition(): Pick<StoreCondition, "isConnected" | "openPartitions" | "outstanding" | "breaks"> {
+    const links = [this.calls, this.revocations];
+    const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
+    return {
+      isConnected: links.every(({ isConnected }) => isConnected),
+      openPartitions: partitions.filter((partition) =>
+        links.every((link) => link.isOpen(partition)),
+      ).length,
+      outstanding: links.reduce((sum, { outstanding }) => sum + outstanding.weight, 0),
+      breaks: links.reduce((sum, { breaks }) => sum + breaks, 0),
+    };
+  }
+
+  /** Ends both connections. */
+  async close(): Promise<void> {
+    await Promise.all(this.#clients.map(disconnect));
+  }
+
+  #open(
+    name: string,
+    { target, connection, onReady, onNodes }: RedisConnectionsOptions,
+  ): ScriptClient {
+    const client = createScriptClient(target, { name, ...connection });
+    client.on("error", (error: unknown) => {
+      if (error instanceof DatabaseError) this.#databaseError = error;
+    });
+    client.on("ready", () => {
+      this.#prepared.delete(client);
+      this.#prepare(client).catch(ignore);
+      onReady();
+    });
+    // A restarted node or a promoted Redis replica may not have the scripts.
+    for (const event of ["+node", "refresh"]) {
+      client.on(event, () => {
+        this.#prepared.delete(client);
+        onNodes();
+      });
+    }
+    return client;
+  }
+
+  async #prepare(client: ScriptClient): Promise<void> {
+    if (!this.#prepared.has(client)) {
+      await preloadScripts(client);
+      this.#prepared.add(client);
+    }
+  }
+}
+
+function makeLink(
+  client: ScriptClient,
+  options: RedisConnectionsOptions,
+  isOpenElsewhere: LinkOptions["isOpenElsewhere"],
+): RedisLink {
+  const state = options.states.addConnection();
+  trackState(client, state);
+  return new RedisLink({
+    ...options,
+    client,
+    state,
+    isOpenElsewhere,
+    waitMaxMs: options.connection.commandTimeoutMs,
+  });
+}
+
+/**
+ * Closes a connection without waiting for the peer, which may be dead. A client that is not ready
+ * has no calls in flight and may never emit `end`, so it is not awaited.
+ */
+export async function disconnect(client: ScriptClient | undefined): Promise<void> {
+  if (client?.status !== "ready" || !("stream" in client)) {
+    client?.disconnect();
+    return;
+  }
+  await new Promise<void>((resolve) => {
+    client.once("end", resolve);
+    client.disconnect();
+    client.stream.destroy();
+  });
+}
+
+/**
+ * Records a connection's errors, disconnects and reconnects in its state. Without an error
+ * listener, the driver would print the full errors.
+ */
+function trackState(client: ScriptClient, state: ConnectionState): void {
+  for (const event of ["error", "node error"]) {
+    client.on(event, (error: unknown) => {
+      state.connectionFailed(failureReason(error));
+    });
+  }
+  for (const event of ["close", "end"]) {
+    client.on(event, () => {
+      state.down();
+    });
+  }
+  client.on("ready", () => {
+    state.up();
+  });
+}
+
+function ignore(): void {
+  // Connection failures are reported through events, and a script that failed to load is sent again
+  // on its first use.
+}

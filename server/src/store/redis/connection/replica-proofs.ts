@@ -1,0 +1,293 @@
+import { systemClock, type Timer } from "../../../base/clock.js";
+import { sleep } from "../../../base/sleep.js";
+import { within } from "../../../base/within.js";
+import type { KeySpace } from "../scripts/keys.js";
+import type { ScriptClient } from "../scripts/scripts.js";
+import { replyCode, UnprovenError } from "./redis-error.js";
+import { countReplicas, type ReplicaDeclaration } from "./replica-declaration.js";
+
+/*
+ * Verifies that enough Redis replicas still follow the primary behind a connection.
+ *
+ * A primary that was cut off and replaced does not know it. `min-replicas-to-write` is meant to
+ * stop such a primary, but it has three gaps. Redis measures the lag with its wall clock, which can
+ * be set back. It reports a full disk in preference to missing replicas. And after a pause, it
+ * replies before it recounts its replicas. This module therefore repeats the check with this
+ * process's monotonic clock.
+ *
+ * Each probe notes its send time and reads the primary's replication offset. It then issues a
+ * replicated command that works even with a full disk. A Redis replica that later acknowledges a
+ * higher offset cannot have been promoted before that send time. Replies from Redis are trusted
+ * only while such a proof is recent and covers `min-replicas-to-write` replicas.
+ *
+ * The proofs need no help from those settings, so the same requirement can come from a declaration
+ * in the authority's configuration (P-122). If there are both, a proof must satisfy both.
+ *
+ * Probes use the same connection as the replies that they vouch for, because another connection may
+ * lead to another primary.
+ */
+
+/**
+ * The interval between probes, in ms. Redis replicas send an acknowledgement once per second
+ * anyway.
+ */
+const ASK_AGAIN_MS = 500;
+
+/** The interval for rereading the settings while they are off or cannot be read, in ms. */
+const READ_AGAIN_MS = 60_000;
+
+/**
+ * The WAIT timeout of one probe while there is no valid proof, in ms. WAIT blocks the connection. A
+ * Redis replica that has just synchronized may take up to a second to acknowledge.
+ */
+const WAIT_MS = 100;
+
+/**
+ * The pause between two such probes, in ms. A probe fails at once if WAIT is denied, and without
+ * any I/O if the connection is closed, so a loop without a pause would block the process.
+ */
+export const PROBE_GAP_MS = 10;
+
+/**
+ * A proof stays valid for `min-replicas-max-lag` plus this time, in ms, because renewing it takes
+ * up to 2 s.
+ */
+const RENEWAL_MS = 2_000;
+
+/** The largest assumed relative difference between the speeds of two clocks. */
+const CLOCK_RATE_ERROR = 0.001;
+
+/** The Pub/Sub message of a probe. It names no partition, so it triggers no pull. */
+const NO_PARTITION = "-";
+
+/** A replication requirement. */
+interface Demand {
+  readonly replicas: number;
+  /** The longest time for which a replaced primary's replies are still trusted, in ms. */
+  readonly replacedForMs: number;
+}
+
+/**
+ * Reads `min-replicas-to-write` and `min-replicas-max-lag`. Returns undefined if either is 0 or
+ * unknown.
+ */
+export function readDemand(config: ReadonlyMap<string, string>): Demand | undefined {
+  const replicas = Number(config.get("min-replicas-to-write") ?? 0);
+  const lagMs = 1_000 * Number(config.get("min-replicas-max-lag") ?? 0);
+  return replicas > 0 && lagMs > 0 ? { replicas, replacedForMs: lagMs + RENEWAL_MS } : undefined;
+}
+
+/** Returns the requirement of a declaration, or undefined if it permits no Redis replicas. */
+export function declaredDemand({ declared, permitted }: ReplicaDeclaration): Demand | undefined {
+  const { required, maxLagMs } = declared;
+  return permitted > 0 ? { replicas: required, replacedForMs: maxLagMs + RENEWAL_MS } : undefined;
+}
+
+function stricter(one: Demand | undefined, other: Demand | undefined): Demand | undefined {
+  if (one === undefined || other === undefined) return one ?? other;
+  return {
+    replicas: Math.max(one.replicas, other.replicas),
+    replacedForMs: Math.min(one.replacedForMs, other.replacedForMs),
+  };
+}
+
+/** The connection to probe, and the timeout of its callers. */
+interface ProofOptions {
+  readonly client: ScriptClient;
+  readonly keys: KeySpace;
+  readonly waitMaxMs: number;
+  readonly declaration: ReplicaDeclaration | undefined;
+}
+
+/**
+ * The replication proofs of one connection. In a cluster each partition has its own, because each
+ * primary has its own Redis replicas.
+ */
+export class ReplicaProofs {
+  readonly #options: ProofOptions;
+  readonly #proofs = new Map<number, ReplicaProof>();
+
+  constructor(options: ProofOptions) {
+    this.#options = options;
+  }
+
+  /** True if the partition has a valid proof, so a reply that arrives now can be trusted. */
+  hold(partition: number): boolean {
+    if (this.#options.declaration?.declared.isDurable === true) return true;
+    const proof = this.#proofs.get(this.#options.client.isCluster ? partition : 0);
+    return proof !== undefined && systemClock.monotonicMs() <= proof.untilMs;
+  }
+
+  /**
+   * Renews the proof now. Rejects with `UnprovenError` if that fails, because the primary may have
+   * been replaced.
+   */
+  async renew({ partition, attempt }: { partition: number; attempt: string }): Promise<void> {
+    const { client, waitMaxMs } = this.#options;
+    const place = client.isCluster ? partition : 0;
+    const proof = this.#proofs.get(place) ?? new ReplicaProof(this.#options, place);
+    this.#proofs.set(place, proof);
+    await within(systemClock.monotonicMs() + waitMaxMs, proof.renew(waitMaxMs)).catch(ignore);
+    if (!this.hold(partition)) {
+      throw new UnprovenError(attempt, proof.demand === undefined ? "TIMEOUT" : "NOREPLICAS");
+    }
+  }
+
+  /** Discards all proofs, because the connection may now lead to another Redis. */
+  reset(): void {
+    for (const proof of this.#proofs.values()) proof.stop();
+    this.#proofs.clear();
+  }
+}
+
+/** The primary's replication offset as one probe read it, with the probe's send time. */
+interface Mark {
+  readonly askedAtMs: number;
+  readonly replicationId: string | undefined;
+  readonly offset: number;
+}
+
+/** The proof of one primary. */
+class ReplicaProof {
+  /** The monotonic time until which the primary's replies are trusted. */
+  untilMs = -Infinity;
+  /** Undefined if no replicas are declared, and Redis is not known to require any. */
+  demand: Demand | undefined;
+  readonly #client: ScriptClient;
+  readonly #keys: KeySpace;
+  readonly #declaration: ReplicaDeclaration | undefined;
+  readonly #declared: Demand | undefined;
+  /** In a cluster, the probes go to the node that holds this partition. */
+  readonly #partition: number;
+  /** The number of Redis replicas that the latest probe required. */
+  #required = 1;
+  #marks: readonly Mark[] = [];
+  #renewing: Promise<void> | undefined;
+  #timer: Timer | undefined;
+  #hasStopped = false;
+  #configDueAtMs = -Infinity;
+
+  constructor({ client, keys, declaration }: ProofOptions, partition: number) {
+    this.#client = client;
+    this.#keys = keys;
+    this.#partition = partition;
+    this.#declaration = declaration;
+    this.#declared = declaration && declaredDemand(declaration);
+    this.demand = this.#declared;
+  }
+
+  /**
+   * Probes until the proof is valid or `withinMs` has passed. Concurrent callers share one attempt.
+   */
+  async renew(withinMs: number): Promise<void> {
+    this.#renewing ??= this.#renewNow(systemClock.monotonicMs() + withinMs).finally(() => {
+      this.#renewing = undefined;
+    });
+    await this.#renewing;
+  }
+
+  /** Stops all probes. */
+  stop(): void {
+    this.#hasStopped = true;
+    this.#timer?.cancel();
+  }
+
+  async #renewNow(endsAtMs: number): Promise<void> {
+    for (let waitMs = 0; !this.#hasStopped; waitMs = WAIT_MS) {
+      await this.#ask(waitMs);
+      const nowMs = systemClock.monotonicMs();
+      if (nowMs <= this.untilMs || nowMs >= endsAtMs) return;
+      if (waitMs > 0) await sleep(PROBE_GAP_MS);
+    }
+  }
+
+  /** Sends one probe. If `waitMs` is 0, the next probe picks up the acknowledgements. */
+  async #ask(waitMs = 0): Promise<void> {
+    const askedAtMs = systemClock.monotonicMs();
+    const readsConfig = askedAtMs >= this.#configDueAtMs;
+    const pipeline = this.#client.pipeline();
+    if (readsConfig) pipeline.config("GET", "min-replicas-*");
+    pipeline.info("replication");
+    // In a cluster, PUBLISH travels over the cluster bus and does not advance the replication
+    // offset, so write a field instead.
+    if (this.#client.isCluster) pipeline.hset(this.#keys.head(this.#partition), "waited", "1");
+    else pipeline.publish(this.#keys.notificationChannel, NO_PARTITION);
+    if (waitMs > 0) pipeline.wait(this.#required, waitMs).info("replication");
+    const results = (await pipeline.exec()) ?? [];
+    if (readsConfig) this.#readConfig(results.shift() ?? [null, undefined]);
+    const [before, , , after] = results.map(([, reply]) => reply);
+    for (const info of [before, after]) {
+      if (typeof info === "string") this.#judge(info, askedAtMs);
+    }
+    this.#schedule();
+  }
+
+  /**
+   * Applies the result of CONFIG GET. If it is denied and nothing is declared, no proof is
+   * required, and no bound for a replaced primary is promised.
+   */
+  #readConfig([error, reply]: readonly [Error | null, unknown]): void {
+    if (Array.isArray(reply)) this.demand = stricter(this.#declared, readDemand(toSettings(reply)));
+    // Redis counts and logs every denial, so do not repeat one with each probe.
+    if (this.#declaration !== undefined && replyCode(error) !== undefined) {
+      this.#configDueAtMs = systemClock.monotonicMs() + READ_AGAIN_MS;
+    }
+  }
+
+  /**
+   * Sets `untilMs` from the latest probe that enough Redis replicas have acknowledged, and records
+   * this probe's offset.
+   */
+  #judge(info: string, askedAtMs: number): void {
+    this.#declaration?.note(countReplicas(info));
+    if (this.demand === undefined) {
+      this.untilMs = Infinity;
+      return;
+    }
+    const { replacedForMs } = this.demand;
+    const replicas = Math.max(this.demand.replicas, this.#declaration?.requiredFor(info) ?? 0);
+    this.#required = replicas;
+    const replicationId = /^master_replid:(\w+)/m.exec(info)?.[1];
+    const reached = [...info.matchAll(/state=online,offset=(\d+)/g)]
+      .map(([, offset]) => Number(offset))
+      .sort((one, other) => other - one)[replicas - 1];
+    const proven = this.#marks
+      .filter((mark) => mark.replicationId === replicationId && mark.offset < (reached ?? 0))
+      .at(-1);
+    // A single node whose temporary replica is not attached has nothing to prove.
+    const provenAtMs = replicas === 0 ? askedAtMs : proven?.askedAtMs;
+    if (this.untilMs === Infinity) this.untilMs = -Infinity;
+    if (provenAtMs !== undefined) {
+      this.untilMs = provenAtMs + replacedForMs * (1 - CLOCK_RATE_ERROR);
+    }
+    const offset = Number(/^master_repl_offset:(\d+)/m.exec(info)?.[1] ?? Infinity);
+    this.#marks = [
+      ...this.#marks.filter((mark) => askedAtMs - mark.askedAtMs < replacedForMs),
+      { askedAtMs, replicationId, offset },
+    ];
+  }
+
+  /**
+   * Schedules the next probe. If a probe fails, probing resumes when a reply finds the proof
+   * expired.
+   */
+  #schedule(): void {
+    this.#timer?.cancel();
+    if (this.#hasStopped) return;
+    // A declared single node needs no proof, but its probes detect an undeclared Redis replica.
+    const inMs = (this.demand ?? this.#declaration) === undefined ? READ_AGAIN_MS : ASK_AGAIN_MS;
+    this.#timer = systemClock.setTimer(inMs, () => {
+      this.#ask().catch(ignore);
+    });
+  }
+}
+
+/** Parses the reply of CONFIG GET, which alternates names and values. */
+function toSettings(reply: readonly unknown[]): ReadonlyMap<string, string> {
+  const words = reply.map(String);
+  return new Map(words.flatMap((name, at) => (at % 2 === 0 ? [[name, words[at + 1] ?? ""]] : [])));
+}
+
+function ignore(): void {
+  // A failed probe does not extend the proof, so calls fail once it expires.
+}

@@ -1,0 +1,55 @@
+import type { Clock } from "../../../../base/clock.js";
+import type { Revision } from "../../../../session/revision.js";
+
+/** The maximum number of mappings per partition, which limits the memory that a bulk import takes. */
+const KEPT_MAX = 10_000;
+
+/** An import mapping that this instance wrote. */
+export interface WrittenMapping {
+  /**
+   * The revision that followed the write. Writing a mapping appends no event, so only a log that
+   * has this revision is certain to have the mapping.
+   */
+  readonly revision: Revision;
+  /** The mapping as `reassert_imports.lua` takes it. */
+  readonly effect: object;
+}
+
+/** The options of `ImportMemory`. */
+interface ImportMemoryOptions {
+  readonly clock: Clock;
+  /** The time for which a mapping is remembered, in ms. */
+  readonly keptMs: number;
+  /** Called for each mapping that is remembered. */
+  readonly onNew?: (mapping: WrittenMapping) => void;
+}
+
+/** The recent import mappings that this authority instance can replay after a failover. */
+export class ImportMemory {
+  readonly #options: ImportMemoryOptions;
+  readonly #partitions = new Map<number, Set<WrittenMapping & { readonly untilMs: number }>>();
+
+  constructor(options: ImportMemoryOptions) {
+    this.#options = options;
+  }
+
+  remember(mapping: WrittenMapping): void {
+    const { clock, keptMs, onNew } = this.#options;
+    onNew?.(mapping);
+    const { partition } = mapping.revision;
+    const mappings = this.#partitions.get(partition) ?? new Set();
+    this.#partitions.set(partition, mappings);
+    const nowMs = clock.monotonicMs();
+    mappings.add({ ...mapping, untilMs: nowMs + keptMs });
+    for (const oldest of mappings) {
+      if (oldest.untilMs > nowMs && mappings.size <= KEPT_MAX) break;
+      mappings.delete(oldest);
+    }
+  }
+
+  /** Lists a partition's remembered mappings, oldest first. */
+  of(partition: number): readonly WrittenMapping[] {
+    const nowMs = this.#options.clock.monotonicMs();
+    return [...(this.#partitions.get(partition) ?? [])].filter(({ untilMs }) => untilMs > nowMs);
+  }
+}

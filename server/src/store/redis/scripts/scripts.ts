@@ -1,0 +1,194 @@
+import { readFileSync } from "node:fs";
+
+import { Cluster, type Redis } from "ioredis";
+
+import type { Reply } from "./reply.js";
+
+// This directory has the same depth in `src` and `dist`, so one path finds
+// `server/lua` from both and the build never copies a script.
+const LUA_DIR = new URL("../../../../lua/", import.meta.url);
+
+/** The include line of the Lua library that parses the common arguments and wraps every reply. */
+const BASE = "-- @include lib/base.lua";
+
+/** The line after a script's early return for its common case. */
+const SLOW_PATH = "-- @slow-path\n";
+
+const INCLUDE = /^-- @include (lib\/[a-z_]+\.lua)$/gm;
+
+/** Matches a top-level Lua function, which is recognized by its fully indented body. */
+const FUNCTION = /^(local function \w+\([\w, .]*\)\n(?: .*\n|\n)*end\n)/m;
+
+const COMMENT_LINE = /^ *--.*$/gm;
+
+/** The names of the scripts. Each is a file of `server/lua/`, whose header is its contract. */
+export const SCRIPT_NAMES = [
+  "append_denied",
+  "check_rights",
+  "create_session",
+  "erase_session",
+  "export_archive",
+  "export_audit",
+  "find_sessions",
+  "has_request",
+  "index_provider",
+  "keep_ticket",
+  "list_sessions",
+  "measure_partition",
+  "pull_revocations",
+  "read_audit",
+  "read_session",
+  "read_statistics",
+  "reap_sessions",
+  "reassert_events",
+  "reassert_imports",
+  "recall_events",
+  "replace_session",
+  "revoke_device",
+  "revoke_scope",
+  "revoke_session",
+  "rotate_session",
+  "scan_subject",
+  "set_incident",
+  "settle_sessions",
+  "touch_sessions",
+  "track_journal",
+  "update_session",
+  "rewrite_session",
+  "validate_readonly",
+  "validate_session",
+] as const;
+
+/** The name of a script. */
+export type ScriptName = (typeof SCRIPT_NAMES)[number];
+
+/** A connection on which the scripts are defined. */
+export type ScriptClient = Redis | Cluster;
+
+/**
+ * A script's keys, starting with the partition's head key, and its arguments in the order that its
+ * header comment documents.
+ */
+export interface ScriptCall {
+  readonly keys: readonly string[];
+  readonly args: readonly (string | number | Buffer)[];
+}
+
+const SOURCES = new Map<ScriptName, string>();
+
+/**
+ * Returns the source of a script. It is read once: a reconnect does not wait for the disk, and does
+ * not pick up the scripts of a version that was installed over this one.
+ */
+export function loadScript(name: ScriptName): string {
+  const source = SOURCES.get(name) ?? readScript(name);
+  SOURCES.set(name, source);
+  return source;
+}
+
+/**
+ * Reads a script and inlines its libraries. The code after the base library is wrapped in a
+ * function, so that the time and revision can be added to its reply. A script without the base
+ * library uses no partition and is returned unchanged.
+ */
+function readScript(name: ScriptName): string {
+  const source = readFileSync(new URL(`${name}.lua`, LUA_DIR), "utf8");
+  if (!source.includes(BASE)) return source;
+  const [header = "", body = ""] = source.split(BASE).map(spliceLibraries);
+  const script = `local function script()${deferFunctions(body)}end`;
+  return dropUnusedFunctions(
+    `${header}${spliceLibraries(BASE)}\n${script}\nreturn told(script())\n`,
+  );
+}
+
+/**
+ * Moves each function past every `@slow-path` line before its first use, so that a run that returns
+ * earlier does not create it.
+ */
+function deferFunctions(body: string): string {
+  let available = "";
+  return body
+    .split(SLOW_PATH)
+    .map((part) => {
+      const all = available + part;
+      const used = dropUnusedFunctions(all);
+      const functions = all.split(FUNCTION).filter((_piece, index) => index % 2 === 1);
+      available = functions.filter((source) => !used.includes(source)).join("");
+      return used;
+    })
+    .join("");
+}
+
+/**
+ * Removes the functions that a script never references, because Redis recreates each function on
+ * every run. A local function can only be referenced by later code, so one backward pass is enough.
+ */
+function dropUnusedFunctions(source: string): string {
+  const named = new Set<string>();
+  const kept: string[] = [];
+  for (const [index, piece] of [...source.split(FUNCTION).entries()].reverse()) {
+    const words = piece.replaceAll(COMMENT_LINE, "").match(/\w+/g) ?? [];
+    // The split puts the functions at the odd indexes. A function's name is its third word, after
+    // `local function`.
+    if (index % 2 === 1 && !named.has(words[2] ?? "")) continue;
+    for (const word of words) named.add(word);
+    kept.unshift(piece);
+  }
+  return kept.join("");
+}
+
+/**
+ * Replaces each `@include` line with the library's source. Libraries cannot include other
+ * libraries.
+ */
+export function spliceLibraries(source: string): string {
+  return source.replace(INCLUDE, (_line, path: string) =>
+    readFileSync(new URL(path, LUA_DIR), "utf8").trimEnd(),
+  );
+}
+
+/**
+ * Returns the scripts in the form that the ioredis constructor accepts. If they were defined later,
+ * a pipelined call in the same tick might not find them (ioredis #2180).
+ */
+export function defineScripts(): Record<string, { lua: string }> {
+  return Object.fromEntries(SCRIPT_NAMES.map((name) => [name, { lua: loadScript(name) }]));
+}
+
+/** Returns the primaries of a cluster, or else the single Redis client. */
+export function primariesOf(client: ScriptClient): readonly Redis[] {
+  return client instanceof Cluster ? client.nodes("master") : [client];
+}
+
+/**
+ * Loads every script into Redis before the first call.
+ *
+ * ioredis sends a script's source with its first call on a connection, and then assumes that Redis
+ * has it. But if Redis rejects that call (MISCONF, NOREPLICAS), the script is not cached.
+ * Concurrent calls would then fail with NOSCRIPT, which hides the real error and prevents its
+ * fallback.
+ */
+export async function preloadScripts(client: ScriptClient): Promise<void> {
+  const sources = SCRIPT_NAMES.map(loadScript);
+  await Promise.all(
+    primariesOf(client).flatMap((node) =>
+      sources.map(async (source) => await node.script("LOAD", source)),
+    ),
+  );
+}
+
+type ScriptMethod = (...args: readonly (string | number | Buffer)[]) => Promise<Reply>;
+
+/**
+ * Runs a script by its SHA-1 digest, and loads it if Redis does not have it yet.
+ *
+ * ioredis adds a method for each script at run time. Its types cannot express that, hence the cast.
+ */
+export async function callScript(
+  client: ScriptClient,
+  name: ScriptName,
+  { keys, args }: ScriptCall,
+): Promise<Reply> {
+  const methods = client as unknown as Record<`${ScriptName}Buffer`, ScriptMethod>;
+  return await methods[`${name}Buffer`](keys.length, ...keys, ...args);
+}

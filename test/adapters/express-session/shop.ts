@@ -1,0 +1,114 @@
+import { promisify } from "node:util";
+
+import { sessionIdOf } from "@coatcheck/client";
+import { session, SessionStore, type SessionOptions } from "@coatcheck/client/express-session";
+import { startTestAuthority } from "@coatcheck/server/testing";
+import type { Request, RequestHandler } from "express";
+import expressSession from "express-session";
+import { onTestFinished, vi } from "vitest";
+
+import { ShiftedClock } from "../../kit/shifted-clock.js";
+import { connect } from "../web/site.js";
+import { type Routes, startApplication } from "./application.js";
+import { Visitor } from "./visitor.js";
+
+/** Starts an authority and two instances of the application, each with its own client. */
+export async function openShop(options: SessionOptions = {}, routes?: Routes) {
+  const clock = new ShiftedClock();
+  const authority = await startTestAuthority({
+    clock,
+    // With a short bound, a busy machine would make responses too old to be used.
+    maxStalenessMs: 30_000,
+    limits: { eventLoopDelayMaxMs: 0 },
+    policies: { bound: { binding: { deviceId: "enforce" } }, strong: { minAal: 2 } },
+  });
+  onTestFinished(() => authority.close());
+  /** Starts a further instance, such as one of a later deployment. */
+  async function start(more: SessionOptions = {}, own = connect(authority.address, clock)) {
+    const middleware = session(own, { saveUninitialized: false, clock, ...options, ...more });
+    return await startApplication(middleware, routes);
+  }
+  const visitor = new Visitor([await start(), await start()]);
+  const sessions = connect(authority.address, clock);
+  /** Returns the visitor's session as the authority has it now. */
+  async function stored(of = visitor) {
+    return await sessions.get(sessionIdOf(of.token ?? "") ?? "");
+  }
+  return { authority, clock, sessions, visitor, stored, start };
+}
+
+/** Starts the application with express-session and with its replacement, on one old store. */
+export async function openBoth(
+  given: SessionOptions = {},
+  routes?: Routes,
+  oldStore: expressSession.Store = new expressSession.MemoryStore(),
+) {
+  const shop = await openShop({}, routes);
+  const { cookie, name } = given;
+  const options = { secret: "old", cookie, name, resave: false, saveUninitialized: false };
+  const oldOptions = { ...options, store: oldStore } as expressSession.SessionOptions;
+  const old = await startApplication(expressSession(oldOptions), routes);
+  const store = new SessionStore(shop.sessions, { oldStore });
+  const newOptions = { ...options, secret: ["new", "old"], store, ...given };
+  const current = await shop.start(newOptions, shop.sessions);
+  const { visitor } = shop;
+  visitor.instances = [old];
+  async function at(instance: typeof old, path = "/", who = visitor) {
+    who.instances = [instance];
+    return await who.open(path);
+  }
+  return { ...shop, oldStore, store, newOptions, old, current, at };
+}
+
+/** Returns a route that changes the session and then redirects to the home page. */
+export function changing(change: (request: Request) => unknown): RequestHandler {
+  return async (request, response) => {
+    await change(request);
+    response.redirect("/");
+  };
+}
+
+export async function call(request: Request, method: "save" | "reload" | "regenerate" | "destroy") {
+  await promisify((done: (error?: Error) => void) => request.session[method](done))();
+}
+
+/** Regenerates the session and copies its data, as applications do against session fixation. */
+export async function renew(request: Request) {
+  const values = Object.fromEntries(Object.entries(request.session));
+  await call(request, "regenerate");
+  Object.assign(request.session, values);
+}
+
+export function userIdOf(values: Record<string, unknown>) {
+  return values["userId"];
+}
+
+export function collectWarnings(): string[] {
+  const warnings: string[] = [];
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation((text) => {
+    warnings.push(String(text));
+  });
+  onTestFinished(() => {
+    spy.mockRestore();
+  });
+  return warnings;
+}
+
+/** A middleware that holds one request until the test releases it. */
+export function pause() {
+  let release: () => void = () => undefined;
+  let handler: RequestHandler = () => undefined;
+  const reached = new Promise<void>((resolve) => {
+    handler = (_request, _response, next) => {
+      release = next;
+      resolve();
+    };
+  });
+  return {
+    handler,
+    reached,
+    release: () => {
+      release();
+    },
+  };
+}

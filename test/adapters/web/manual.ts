@@ -1,0 +1,31 @@
+import { readFileSync } from "node:fs";
+import { compileFunction } from "node:vm";
+
+import ts from "typescript";
+
+import { ROOT } from "../../kit/child.js";
+
+/** Returns the code block of docs/sdk/frameworks.md whose first line names this file. */
+export function recipe(file: string): string {
+  const blocks = readFileSync(`${ROOT}docs/sdk/frameworks.md`, "utf8").split("```");
+  const block = blocks.find((text) => text.startsWith(`ts\n// ${file}\n`));
+  if (block === undefined) throw new Error(`The manual has no block for ${file}`);
+  return block.slice("ts".length);
+}
+
+/** Runs a TypeScript module with these free variables, and returns its exports. */
+export async function runModule(code: string, variables: object = {}): Promise<unknown> {
+  const { outputText } = ts.transpileModule(code, {
+    compilerOptions: {
+      module: ts.ModuleKind.CommonJS,
+      target: ts.ScriptTarget.ES2022,
+      experimentalDecorators: true,
+    },
+  });
+  const given = { ...variables, exports: {} };
+  const run = compileFunction(
+    `return (async () => { ${outputText}; return exports; })()`,
+    Object.keys(given),
+  ) as (...values: unknown[]) => Promise<unknown>;
+  return await run(...Object.values(given));
+}

@@ -1,0 +1,188 @@
+import { randomUUID } from "node:crypto";
+
+import {
+  createSessionClient,
+  type Session,
+  type SessionClient,
+  systemClock,
+} from "@coatcheck/client";
+import type { GateOptions, LoginOptions, RequestSession } from "@coatcheck/client/http";
+import { startTestAuthority } from "@coatcheck/server/testing";
+import { CookieJar } from "tough-cookie";
+import { expect, onTestFinished } from "vitest";
+
+import { ShiftedClock } from "../../kit/shifted-clock.js";
+import {
+  type Begun,
+  type Framework,
+  OWN_COOKIE,
+  type Sent,
+  type Served,
+} from "./frameworks/framework.js";
+import { onGrpc } from "./frameworks/grpc.js";
+import { onNode, WEB_FRAMEWORKS } from "./frameworks/http.js";
+
+/** Every framework that has an adapter, by name. */
+export const FRAMEWORKS = Object.entries({ ...WEB_FRAMEWORKS, Node: onNode, "grpc-js": onGrpc });
+
+type Handler = (coatcheck: RequestSession) => unknown;
+
+/** The handlers of the requests under way, by the names in their headers. */
+const handlers = new Map<unknown, Handler>();
+
+/** An authority and an application with a browser in front. All end with the test. */
+export interface Site {
+  readonly authority: Awaited<ReturnType<typeof startTestAuthority>>;
+  readonly clock: ShiftedClock;
+  readonly sessions: SessionClient;
+  readonly browser: Browser;
+}
+
+export async function openSite(
+  framework: Framework,
+  options: GateOptions<unknown> = {},
+): Promise<Site> {
+  const clock = new ShiftedClock();
+  const authority = await startTestAuthority({
+    clock,
+    // With a short bound, a busy machine would make answers too old to be used.
+    maxStalenessMs: 30_000,
+    limits: { eventLoopDelayMaxMs: 0 },
+    policies: {
+      default: { rotationGraceMs: 60_000 },
+      bound: { binding: { ipAddress: "enforce", userAgent: "enforce", deviceId: "enforce" } },
+      recoverable: { recoveryWindowMs: 3_600_000 },
+    },
+  });
+  onTestFinished(() => authority.close());
+  const sessions = connect(authority.address, clock);
+  const served = await startApplication(framework, sessions, { clock, ...options });
+  return { authority, clock, sessions, browser: new Browser([served]) };
+}
+
+export function connect(target: string, clock = systemClock, serviceKey?: string): SessionClient {
+  const names = { tenantId: "acme", clientName: "shop" };
+  const sessions = createSessionClient({
+    target,
+    credentials: "plaintext",
+    ...names,
+    clock,
+    deadlineMs: 30_000,
+    ...(serviceKey !== undefined && { serviceKey }),
+  });
+  onTestFinished(() => sessions.close());
+  return sessions;
+}
+
+/** Serves an application that runs the handler of each request, and then tells the subject. */
+export async function startApplication(
+  framework: Framework,
+  sessions: SessionClient,
+  options: GateOptions<unknown>,
+): Promise<Served> {
+  const served = await framework({
+    sessions,
+    options,
+    async handle(coatcheck, name) {
+      await handlers.get(name)?.(coatcheck);
+      return coatcheck.session?.subject ?? "nobody";
+    },
+  });
+  onTestFinished(served.close);
+  return served;
+}
+
+interface Asked extends Partial<Omit<Sent, "route">> {
+  readonly handler?: Handler;
+  /** The path for which cookies are chosen. */
+  readonly path?: string;
+}
+
+/** A whole response. `cookies` are the adapter's alone. */
+interface Answer extends Pick<Begun, "cookies" | "retryAfter" | "cacheControl" | "header"> {
+  /** The status, and the subject or the code of the refusal: `200 ada`, `401 revoked`. */
+  readonly is: string;
+  readonly body: string;
+}
+
+/** A jar of cookies as RFC 6265 has it, whose requests go to the instances in turn. */
+export class Browser {
+  readonly #instances: readonly Served[];
+  readonly #jar: CookieJar;
+  readonly #address: string;
+  #sent = 0;
+
+  constructor(
+    instances: readonly Served[],
+    jar = new CookieJar(undefined, { prefixSecurity: "strict" }),
+    address = "https://shop.example",
+  ) {
+    this.#address = address;
+    this.#instances = instances;
+    this.#jar = jar;
+  }
+
+  /** The session's cookie; empty if there is none. */
+  get token(): string {
+    return this.cookie("__Host-session");
+  }
+
+  cookie(name: string, path = "/"): string {
+    return (
+      this.#jar.getCookiesSync(this.#address + path).find(({ key }) => key === name)?.value ?? ""
+    );
+  }
+
+  store(cookie: string): void {
+    this.#jar.setCookieSync(cookie, this.#address);
+  }
+
+  /** Makes a browser with the cookies of now: a thief's, or that of a request which is under way. */
+  copy(): Browser {
+    return new Browser(this.#instances, this.#jar.cloneSync(), this.#address);
+  }
+
+  async begin(
+    route: Sent["route"],
+    { method = "GET", headers, body, handler, path = "/" }: Asked = {},
+  ): Promise<Begun> {
+    const name = randomUUID();
+    if (handler !== undefined) handlers.set(name, handler);
+    const cookie = this.#jar.getCookieStringSync(this.#address + path);
+    const instance =
+      this.#instances[this.#sent++ % this.#instances.length] ?? expect.fail("no instance");
+    const begun = await instance.send({
+      method,
+      route,
+      body,
+      headers: { cookie, "x-handler": name, ...headers },
+    });
+    handlers.delete(name);
+    for (const one of begun.cookies) this.store(one);
+    return begun;
+  }
+
+  async get(route: Sent["route"], asked?: Asked): Promise<Answer> {
+    const begun = await this.begin(route, asked);
+    const body = await begun.body;
+    const told = begun.status === 200 ? body : /"code":"([a-z-]+)"/.exec(body)?.[1];
+    const cookies = begun.cookies.filter((cookie) => cookie !== OWN_COOKIE);
+    return { ...begun, is: `${begun.status} ${told ?? ""}`.trim(), body, cookies };
+  }
+
+  /** Runs a handler, in a POST to the route that requires nothing. */
+  async post(handler: Handler, asked?: Asked): Promise<Answer> {
+    return await this.get("open", { method: "POST", handler, ...asked });
+  }
+
+  async logIn(options: Partial<LoginOptions> = {}): Promise<Answer> {
+    return await this.post((coatcheck) => coatcheck.login({ subject: "ada", ...options }));
+  }
+
+  /** Returns the session as a handler sees it. */
+  async session(): Promise<Session> {
+    let seen: Session | undefined;
+    await this.get("open", { handler: ({ session }) => (seen = session) });
+    return seen ?? expect.fail("there is no session");
+  }
+}

@@ -1,0 +1,47 @@
+import { expect, it } from "vitest";
+
+import { ShiftedClock } from "../../kit/shifted-clock.js";
+import { onNode } from "./frameworks/http.js";
+import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
+
+const REQUESTS = 10_000;
+const TABS = 8;
+const everyMs = 3_600_000;
+
+it("loses no session in 10,000 requests of 8 tabs, which rotate it at one instance of each framework", async () => {
+  const { authority } = await openSite(onNode);
+  const clock = new ShiftedClock();
+  const options = { clock, rotation: { everyMs, when: () => true } };
+  const browser = new Browser(
+    await Promise.all(
+      FRAMEWORKS.map(([, framework]) =>
+        startApplication(framework, connect(authority.address), options),
+      ),
+    ),
+  );
+  await browser.logIn();
+  const answers: Record<string, number> = {};
+  const tokens = new Set<string>();
+  const presented = Array.from({ length: TABS }, () => "");
+  let [sent, agedAt, handedOut] = [0, 0, 0];
+
+  async function browse(tab: number): Promise<void> {
+    while (sent++ < REQUESTS) {
+      presented[tab] = browser.token;
+      tokens.add(browser.token);
+      // No request lasts a whole period: the next passes once all tabs are on the newest token.
+      if (sent >= agedAt + 25 && new Set(presented).size === 1) {
+        clock.shiftMs += everyMs;
+        agedAt = sent;
+      }
+      const { is, cookies } = await browser.get("user");
+      answers[is] = (answers[is] ?? 0) + 1;
+      handedOut += cookies.length;
+    }
+  }
+  await Promise.all([...presented.keys()].map(browse));
+
+  expect(answers).toEqual({ "200 ada": REQUESTS });
+  expect(tokens.size).toBeGreaterThan(50);
+  expect(handedOut, "the tabs did rotate at once").toBeGreaterThan(2 * tokens.size);
+}, 600_000);

@@ -1,0 +1,281 @@
+import { execFileSync } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { createProgram } from "#server/cli/operator/program.js";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { startChild } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { manualBlock } from "../../kit/manual-blocks.js";
+import { type OperatorRun, runOperator } from "../../kit/operator.js";
+import { SessionApi } from "../../kit/session-api.js";
+
+const folder = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
+
+afterAll(() => {
+  rmSync(folder, { recursive: true });
+});
+
+/** Runs a command in this process, and returns the message of its error. */
+async function refusalOf(...args: string[]): Promise<string> {
+  const program = createProgram();
+  for (const command of program.commands)
+    command.configureOutput({ writeErr: () => undefined, outputError: () => undefined });
+  return await program.parseAsync(args, { from: "user" }).then(() => "accepted", String);
+}
+
+describe("coatcheck init", () => {
+  const directory = join(folder, "setup");
+  let run: OperatorRun;
+
+  function inSetup(program: string, ...args: string[]): string {
+    return execFileSync(program, args, { cwd: directory, encoding: "utf8", stdio: "pipe" });
+  }
+
+  beforeAll(async () => {
+    const hosts = ["--host", "Auth.Example.com", "--host", "::ffff:192.0.2.1"];
+    const other = await createAuthority();
+    const ports = [
+      `--ports=${other.port}`,
+      `--health-ports=${await freePort()}`,
+      `--redis-port=${await freePort()}`,
+    ];
+    run = await runOperator(["init", directory, "--json", "--days", "7", ...hosts, ...ports]);
+    await other.close();
+  });
+
+  it("prints the command for the edge, and warns of a port in use", () => {
+    expect(JSON.parse(run.stdout)).toHaveProperty(
+      "edge_command",
+      expect.stringContaining(` edge ${directory}/edge.yaml --env ${directory}/edge.env`),
+    );
+    expect(run.stderr).toMatch(/^Port \d+ is in use\..* --ports\.\n$/);
+  });
+
+  it("writes a setup that the manual's openssl commands extend and renew", () => {
+    const copy = join(folder, "renewed");
+    const blocks = ["issue()", "issue billing", "issue authority"].map((text) =>
+      manualBlock("certificates.md", text),
+    );
+    inSetup("cp", "-r", ".", copy);
+
+    inSetup("sh", "-ec", [`cd "${copy}"`, ...blocks].join("\n"));
+
+    const inTwoMonths = String(Math.round(Date.now() / 1000) + 60 * 86_400);
+    const verify = ["verify", "-x509_strict", "-CAfile", `${copy}/certificates/ca.pem`];
+    for (const [name, ...checks] of [
+      ["billing", "-purpose=sslclient", "-verify_hostname=billing.coatcheck.test"],
+      ["login", "-purpose=sslclient", "-verify_hostname=login.coatcheck.test"],
+      ["authority", "-purpose=sslserver", "-verify_ip=::1"],
+    ]) {
+      const path = `${copy}/certificates/${String(name)}.pem`;
+      expect(inSetup("openssl", ...verify, "-attime", inTwoMonths, ...checks, path)).toContain(
+        "OK",
+      );
+    }
+    expect(inSetup("openssl", ...verify, "certificates/login.pem")).toContain("OK");
+  });
+
+  it("issues strictly valid certificates, each for one purpose", () => {
+    function verify(purpose: string, name: string): string {
+      const strict = ["verify", "-x509_strict", "-CAfile", "certificates/ca.pem"];
+      return inSetup("openssl", ...strict, "-purpose", purpose, `certificates/${name}.pem`);
+    }
+
+    expect(verify("sslserver", "authority")).toContain("OK");
+    expect(verify("sslclient", "operator")).toContain("OK");
+    expect(() => verify("sslclient", "authority")).toThrow("purpose");
+    expect(() => verify("sslserver", "operator")).toThrow("purpose");
+  });
+
+  it("adds the given hosts to the authority's certificate, and reports its expiry", () => {
+    const cert = new X509Certificate(readFileSync(join(directory, "certificates/authority.pem")));
+    const expiry = new Date(cert.validTo);
+
+    expect(cert.checkHost("auth.example.com")).toBeDefined();
+    for (const ip of ["127.0.0.1", "::1", "::ffff:192.0.2.1"]) expect(cert.checkIP(ip)).toBe(ip);
+    expect(Math.round((expiry.getTime() - Date.now()) / 86_400_000)).toBe(7);
+    expect(JSON.parse(run.stdout)).toMatchObject({ certificates_expire_at: expiry.toISOString() });
+  });
+
+  it("keeps every secret from git, from other users and from its output", () => {
+    inSetup("git", "init", "--quiet");
+    const tracked = inSetup("git", "ls-files", "--others", "--exclude-standard").trim().split("\n");
+    const readable = [...tracked, "secrets/users.acl"].map((path) => inSetup("cat", path)).join("");
+    const secrets = readdirSync(join(directory, "secrets")).map((name) => `secrets/${name}`);
+
+    expect(tracked).toContain("coatcheck.yaml");
+    expect(tracked.filter((path) => /^(secrets|data)\//.test(path))).toEqual([]);
+    expect(readable + run.stdout).not.toContain("PRIVATE KEY");
+    for (const user of ["coatcheck", "admin"]) {
+      const password = inSetup("cat", `secrets/redis-${user}.password`).trim();
+      expect(readable + run.stdout).not.toContain(password);
+    }
+    expect(secrets.filter((path) => (statSync(join(directory, path)).mode & 0o77) > 0)).toEqual([]);
+  });
+
+  it("refuses to run twice", async () => {
+    expect(await refusalOf("init", directory)).toMatch(/already contains secrets, data/);
+  });
+
+  it.each([
+    ["new", "--ports 0", "from 1 to 65535"],
+    ["new", "--ports 7443,", "from 1 to 65535"],
+    ["new", "--ports 7443,7453", "Port 7453 would be used twice"],
+    ["new", "--ports 65535", "--health-ports must list"],
+    ["new", "--health-ports 8000", "--health-ports must list"],
+    ["new", "--host example.com:443", "without a port"],
+    ["new", "--days 0", "from 1 to 820"],
+    ["new", "--tenant=", "1 to 128 bytes"],
+    ["new\nline", "--days 1", "control character"],
+    ["back\\slash", "--days 1", "backslash"],
+  ])("writes nothing to %j with %s", async (name, flags, message) => {
+    expect(await refusalOf("init", join(folder, name), ...flags.split(" "))).toContain(message);
+    expect(existsSync(join(folder, name))).toBe(false);
+  });
+});
+
+describe("coatcheck --env", () => {
+  const path = join(folder, "test.env");
+
+  it("overrides the environment, and is overridden by an option", async () => {
+    const authority = await createAuthority();
+    onTestFinished(() => authority.close());
+    const closed = `127.0.0.1:${await freePort()}`;
+    writeFileSync(path, `\ufeff# A comment\r\n\r\nCOATCHECK_TARGET="${authority.address}"\r\n`);
+
+    const fromFile = await runOperator(["stats", "--env", path], { COATCHECK_TARGET: closed });
+    const fromOption = await runOperator(["--target", closed, "stats", "--env", path]);
+
+    expect([fromFile.code, fromOption.code]).toEqual([0, 3]);
+  });
+
+  it("accepts export, and warns of each shell habit by its line and without its value", async () => {
+    const authority = await createAuthority();
+    onTestFinished(() => authority.close());
+    const habits = [
+      ["A=/hunter2 # note", "comment"],
+      ['A="hunter2" # note', "comment"],
+      ["A= # hunter2", "comment"],
+      ["A=$HOME/hunter2", "$"],
+      ['A="${HOME}/hunter2"', "$"],
+      ["A=$(cat hunter2)", "$"],
+      ["A=`cat hunter2`", "backtick"],
+      ["A=~/hunter2", "~"],
+      ["A=hunter2; ", "semicolon"],
+      ["A=hunter2 \\", "backslash"],
+      ["A=my\\ hunter2", "backslash"],
+      ['A="hunter2', "quote"],
+      ["A=/data/'my hunter2'", "quote"],
+      ["export A=hunter2 COATCHECK_NO_AUDIT=1", "one variable"],
+      ["A = hunter2", "spaces"],
+      ["A= hunter2", "spaces"],
+    ];
+    const literal = ["A=a#b c~ it's 5$", 'A="a # b;" ', "A='$HOME \\'", "A=C:\\data", "export="];
+    const lines = [...habits.map(([line]) => line), ...literal];
+    writeFileSync(path, [...lines, `export COATCHECK_TARGET=${authority.address}`].join("\r\n"));
+
+    const { code, stderr } = await runOperator(["stats", "--env", path]);
+
+    expect(code, stderr).toBe(0);
+    const warnings = stderr.trimEnd().split("\n");
+    expect(warnings).toHaveLength(habits.length);
+    for (const [index, [, word]] of habits.entries()) {
+      expect(warnings[index]?.split(`, line ${index + 1}: `)[1]).toContain(word);
+    }
+    expect(stderr).not.toContain("hunter2");
+  });
+
+  it("keeps the value that it warns of, even if an earlier run has created that path", async () => {
+    const auditPath = join(folder, "audit # note");
+    writeFileSync(auditPath, "");
+    writeFileSync(path, `COATCHECK_LISTEN=127.0.0.1:0\nCOATCHECK_AUDIT_FILE=${auditPath}\n`);
+    const child = startChild("server/src/cli/coatcheck.ts", { args: ["serve", "--env", path] });
+    onTestFinished(async () => {
+      await child.kill();
+    });
+    const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
+
+    await runOperator(["sessions", "create", "acme", "ada", "--target", address]);
+
+    await eventually(() => readFileSync(auditPath, "utf8").includes("CreateSession"));
+    expect(child.stderr).toMatch(/test\.env.*, line 2: .*comment/);
+  });
+
+  it("is refused by serve if the file has only a client's variables", async () => {
+    writeFileSync(path, "COATCHECK_TARGET=127.0.0.1:1\nCOATCHECK_CA=ca.pem\n");
+
+    const run = await runOperator(["serve", "--env", path], { COATCHECK_LISTEN: "127.0.0.1:0" });
+
+    expect(run.code).toBe(2);
+    expect(run.stderr).toContain("only the variables of a client");
+  });
+
+  it.each([
+    ["serve", "--env-file"],
+    ["serve", "--evn"],
+    ["doctor", "--env-file"],
+  ])("is suggested for %s %s", async (command, option) => {
+    writeFileSync(path, "");
+
+    const { code, stderr } = await runOperator([command, option, path], {
+      COATCHECK_LISTEN: "127.0.0.1:0",
+    });
+
+    expect(code).toBe(2);
+    expect(stderr).toMatch(/--env[ ?]/);
+  });
+
+  it("names a malformed line or a missing file, and shows no secret", async () => {
+    writeFileSync(path, "# A comment\nCOATCHECK_SERVICE_KEY: hunter2\n");
+
+    const malformed = await refusalOf("--env", path, "config");
+    const missing = await refusalOf("--env", "COATCHECK_SERVICE_KEY=hunter2", "config");
+
+    expect(malformed).toContain("line 2 must be NAME=value");
+    expect(missing).toContain("ENOENT");
+    expect(malformed + missing).not.toContain("hunter2");
+  });
+});
+
+describe("coatcheck sessions create", () => {
+  it("prints a valid token for a session with the given device", async () => {
+    const authority = await createAuthority();
+    const api = new SessionApi(authority.address);
+    onTestFinished(async () => {
+      api.close();
+      await authority.close();
+    });
+    const flags = "--device d1 --device-name laptop --ip 192.0.2.1 --user-agent curl/8".split(" ");
+
+    const { stdout } = await runOperator(["sessions", "create", "acme", "ada", ...flags], {
+      COATCHECK_TARGET: authority.address,
+    });
+
+    const reply = await api.validate(/^token +(\S+)$/m.exec(stdout)?.[1] ?? "", {
+      tenantId: "acme",
+    });
+    const device = { id: "d1", name: "laptop", ipAddress: "192.0.2.1", userAgent: "curl/8" };
+    expect(reply.session).toMatchObject({ subject: "ada", device });
+  });
+
+  it("gives up after --wait, and refuses an empty subject", async () => {
+    const create = ["--target", `127.0.0.1:${await freePort()}`, "sessions", "create", "acme"];
+
+    expect(await refusalOf(...create, "ada", "--wait", "0")).toContain("connection-refused");
+    expect(await refusalOf(...create, "")).toContain("The subject must not be empty");
+  });
+});

@@ -1,0 +1,172 @@
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:http2";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { SERVER_VERSION } from "#server/base/version.js";
+import { RevocationServiceService } from "@coatcheck/proto";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+
+import { hashOfKey, newServiceKey } from "../../kit/callers.js";
+import { TestCa } from "../../kit/certificates.js";
+import { type Child, startChild } from "../../kit/child.js";
+import { freePort } from "../../kit/free-port.js";
+import { failure, SessionApi } from "../../kit/session-api.js";
+
+const MAIN = "server/src/main.ts";
+const running: Child[] = [];
+
+function start(env: Record<string, string>): Child {
+  const child = startChild(MAIN, { env, fromSource: true });
+  running.push(child);
+  return child;
+}
+
+afterEach(async () => {
+  await Promise.all(running.splice(0).map((child) => child.kill()));
+});
+
+describe("npm start", () => {
+  it("warns that sessions are lost at exit, and prints examples to paste", async () => {
+    const address = `127.0.0.1:${await freePort()}`;
+    const child = start({ COATCHECK_LISTEN: address });
+    await child.waitForLine(/COATCHECK_REDIS_URL=/);
+
+    expect(child.stdout).toContain("MEMORY STORE: all sessions are lost when this process stops");
+    expect(child.stdout).toContain(`${address} coatcheck.v1.SessionService/CreateSession`);
+    expect(child.stdout).toContain(`target: "${address}"`);
+    expect(child.stdout).not.toMatch(/\u001b\[/);
+    const api = new SessionApi(address);
+    expect((await api.create()).token).not.toBe("");
+    api.close();
+  });
+
+  it("drains and exits 0 on SIGTERM", async () => {
+    const child = start({ COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` });
+    await child.waitForLine(/listens on/);
+
+    expect(await child.kill("SIGTERM")).toMatchObject({ code: 0 });
+  });
+
+  it("drains under load and exits 0 within 25 s, even if a client reads nothing", async () => {
+    const port = await freePort();
+    const child = start({ COATCHECK_LISTEN: `127.0.0.1:${port}` });
+    await child.waitForLine(/listens on/);
+    const api = new SessionApi(`127.0.0.1:${port}`);
+    const { token } = await api.create();
+    // This client grants no HTTP/2 flow-control window, so the server can send it nothing but
+    // headers.
+    const stuck = connect(`http://127.0.0.1:${port}`, { settings: { initialWindowSize: 0 } });
+    stuck.on("error", () => undefined);
+    const watch = stuck.request({
+      ":method": "POST",
+      ":path": RevocationServiceService.watchRevocations.path,
+      "content-type": "application/grpc",
+      te: "trailers",
+    });
+    watch.on("error", () => undefined);
+    watch.end(Buffer.alloc(5));
+    await once(watch, "response");
+    const stopped = new AbortController();
+    const codes = new Set<string>();
+    const load = (async () => {
+      while (!stopped.signal.aborted) {
+        const told = await failure(api.validate(token)).catch(() => undefined);
+        if (told !== undefined) codes.add(told.code);
+      }
+    })();
+
+    expect(await child.kill("SIGTERM")).toMatchObject({ code: 0 });
+    stopped.abort();
+    await load;
+
+    // An interrupted call must fail with UNAVAILABLE, so that the client retries on another
+    // instance.
+    expect([...codes].filter((code) => code !== "UNAVAILABLE")).toEqual([]);
+    stuck.destroy();
+    api.close();
+  });
+
+  it("exits with code 2 and names the variable if its value is invalid", async () => {
+    const child = start({ COATCHECK_MAX_STALENESS: "fast" });
+
+    expect(await child.exited).toMatchObject({ code: 2 });
+    expect(child.stderr).toContain('Cannot set COATCHECK_MAX_STALENESS to "fast"');
+  });
+
+  it("exits with code 1 and names the address if it is in use", async () => {
+    const address = `127.0.0.1:${await freePort()}`;
+    await start({ COATCHECK_LISTEN: address }).waitForLine(/listens on/);
+
+    const second = start({ COATCHECK_LISTEN: address });
+
+    expect(await second.exited).toMatchObject({ code: 1 });
+    expect(second.stderr).toContain(`Cannot listen on ${address}`);
+  });
+});
+
+describe("a configured authority", () => {
+  const IN_MEMORY = "sessions are stored in memory and are lost when this process stops";
+  const NO_CALLERS = "no callers are configured, so every program on this machine has full access";
+  let ca: TestCa;
+  let folder = "";
+
+  beforeAll(() => {
+    ca = new TestCa();
+    folder = mkdtempSync(join(tmpdir(), "coatcheck-main-"));
+  });
+
+  afterAll(() => {
+    ca.remove();
+    rmSync(folder, { recursive: true });
+  });
+
+  function withFile(text: string): Record<string, string> {
+    const path = join(folder, "coatcheck.yaml");
+    writeFileSync(path, text);
+    return { COATCHECK_CONFIG: path };
+  }
+
+  function withCallers(): Record<string, string> {
+    const hashes = `service_key_hashes: ["${hashOfKey(newServiceKey())}"]`;
+    return withFile(`callers: [{ name: orders, roles: [validator], tenants: "*", ${hashes} }]`);
+  }
+
+  function withTls(): Record<string, string> {
+    const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
+    return { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
+  }
+
+  /** The authority also starts while Redis is unreachable. */
+  async function withRedis(): Promise<Record<string, string>> {
+    return { COATCHECK_REDIS_URL: `redis://127.0.0.1:${await freePort()}` };
+  }
+
+  it.each([
+    ["Redis", withRedis, "Redis (key prefix cc:)", [NO_CALLERS]],
+    ["a configuration file", () => withFile("{}"), "memory", [IN_MEMORY, NO_CALLERS]],
+    ["TLS", withTls, "memory", [IN_MEMORY, NO_CALLERS]],
+    ["callers", withCallers, "memory", [IN_MEMORY]],
+  ])("with %s prints one line and logs its warnings as JSON", async (...row) => {
+    const [, configure, store, warnings] = row;
+    const address = `127.0.0.1:${await freePort()}`;
+    const child = start({ COATCHECK_LISTEN: address, ...(await configure()) });
+    await child.waitForLine(/listens on/);
+
+    expect(await child.kill("SIGTERM")).toMatchObject({ code: 0 });
+
+    expect(child.stdout).toBe(
+      `Coatcheck ${SERVER_VERSION} listens on ${address}, ` +
+        `with sessions in ${store} and a staleness bound of 3 s\n`,
+    );
+    const logged = child.stderr
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line) as { level: string; msg: string })
+      .filter(({ level }) => level === "warn");
+    expect(
+      [IN_MEMORY, NO_CALLERS].filter((text) => logged.some(({ msg }) => msg.startsWith(text))),
+    ).toEqual(warnings);
+  });
+});

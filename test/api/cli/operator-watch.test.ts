@@ -1,0 +1,257 @@
+// Tests the output of `coatcheck watch` while it runs.
+
+import { randomUUID } from "node:crypto";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import { systemClock } from "#server/base/clock.js";
+import type { Store } from "#server/store/store.js";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
+import { type Child, startChild, startProcess } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { runOperator } from "../../kit/operator.js";
+import { SessionApi } from "../../kit/session-api.js";
+import { boundStore, storeUnderTest } from "../../kit/wrapped-store.js";
+
+type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
+
+let authority: Authority;
+let api: SessionApi;
+let tenantId = "";
+
+beforeAll(async () => {
+  authority = await createAuthority({ createStore: storeUnderTest.create });
+  api = new SessionApi(authority.address);
+});
+
+afterAll(async () => {
+  api.close();
+  await authority.close();
+});
+
+beforeEach(() => {
+  tenantId = `tenant-${randomUUID()}`;
+});
+
+async function create(subject = "alice"): Promise<string> {
+  const { session } = await api.create({ tenantId, subject });
+  return session?.sessionId ?? "";
+}
+
+describe("coatcheck watch", () => {
+  it("prints revocations as they happen, only for the tenant in --tenant", async () => {
+    const watching = start("watch", "--tenant", tenantId, "--limit", "2");
+    await watching.waitForLine(/watching/);
+    const sessionId = await create();
+    await api.revoke({ target: { $case: "sessionId", value: sessionId } });
+    await api.revokeSubject({ tenantId: `${tenantId}-b` });
+    await api.revokeSubject({ tenantId });
+
+    expect(await watching.exited).toMatchObject({ code: 0 });
+    const [, first, second] = watching.stdout.trimEnd().split("\n");
+    expect(first).toMatch(new RegExp(`^\\S+  revoked  ${tenantId}  session ${sessionId}$`));
+    expect(second).toMatch(new RegExp(`^\\S+  revoked  ${tenantId}  subject alice$`));
+    expect(watching.stdout).not.toContain(`${tenantId}-b`);
+  });
+
+  it("exits with 3 if the authority cannot be reached at the start", async () => {
+    const watching = startAt(`127.0.0.1:${await freePort()}`, "watch");
+
+    expect(await watching.exited).toMatchObject({ code: 3 });
+    expect(watching.stderr).toMatch(/^UNAVAILABLE connection-refused: /);
+  });
+
+  it("exits with 1 for an unknown caller", async () => {
+    const key = newServiceKey();
+    const file = new ConfigurationOnDisk(
+      callersSection([{ name: "ops", roles: ["admin"], tenants: "*", key }]),
+    );
+    const guarded = await createAuthority({ configurationPath: file.path });
+    const run = await runOperator(["--target", guarded.address, "watch"]);
+    await guarded.close();
+    file.remove();
+
+    expect(run).toMatchObject({ code: 1, stdout: "" });
+    expect(run.stderr).toMatch(/^UNAUTHENTICATED CALLER_UNKNOWN: /);
+  });
+
+  it("works with a placeholder key if the authority lists no callers", async () => {
+    const watching = startChild("server/src/cli/coatcheck.ts", {
+      args: ["--target", authority.address, "watch"],
+      env: { COATCHECK_SERVICE_KEY: "placeholder" },
+    });
+
+    await watching.waitForLine(/watching/);
+    await watching.kill();
+
+    expect(watching.stderr).toMatch(/Continuing without the service key/);
+    expect(watching.stderr).not.toContain("placeholder");
+  });
+
+  it("is listed among the watchers while it runs", async () => {
+    const watching = start("watch");
+    await watching.waitForLine(/watching/);
+
+    const env = { COATCHECK_TARGET: authority.address };
+    const { stdout } = await runOperator(["--json", "watchers"], env);
+    await watching.kill();
+
+    expect(JSON.parse(stdout)).toContainEqual(
+      expect.objectContaining({ client: "coatcheck-cli", streaming: true }),
+    );
+  });
+});
+
+describe("coatcheck watch --checkpoint", () => {
+  let folder = "";
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), "coatcheck-watch-"));
+  });
+
+  afterEach(() => {
+    rmSync(folder, { recursive: true });
+  });
+
+  it("prints what it missed while it was dead, with the target as fields", async () => {
+    const path = join(folder, "checkpoint");
+    const args = ["--json", "watch", "--tenant", tenantId, "--checkpoint", path, "--limit", "1"];
+    const killed = start(...args);
+    await eventually(() => existsSync(path));
+    await killed.kill();
+    const sessionId = await create();
+    await api.revokeSubject({ tenantId, scope: { $case: "exceptSessionId", value: sessionId } });
+    await api.revoke({ target: { $case: "sessionId", value: sessionId } });
+
+    const env = { COATCHECK_TARGET: authority.address };
+    const runs = [await runOperator(args, env), await runOperator(args, env)];
+
+    expect(runs.map(({ stdout }) => JSON.parse(stdout) as unknown)).toMatchObject([
+      {
+        target: `subject alice except ${sessionId}`,
+        ...{ target_kind: "subject", subject: "alice", except_session_ids: [sessionId] },
+      },
+      { target: `session ${sessionId}`, target_kind: "session", session_id: sessionId },
+    ]);
+  });
+
+  it.each([
+    ["damaged", /^Cannot resume from .*damaged: the file is damaged/],
+    ["missing/file", /^Cannot write the checkpoint file .*ENOENT/],
+  ])("exits with 2 for the file %s", async (name, message) => {
+    writeFileSync(join(folder, "damaged"), "ccw1.");
+    const watching = start("watch", "--checkpoint", join(folder, name));
+
+    expect(await watching.exited).toMatchObject({ code: 2 });
+    expect(watching.stderr).toMatch(message);
+  });
+});
+
+describe("coatcheck watch across an authority restart", () => {
+  const listen = { host: "127.0.0.1", port: 0 };
+  let replica: Authority;
+
+  async function restart(createStore: CreateStore): Promise<void> {
+    await replica.close();
+    replica = await createAuthority({ createStore, listen: { ...listen, port: replica.port } });
+  }
+
+  async function revokeAt(address: string): Promise<void> {
+    const own = new SessionApi(address);
+    await own.revokeSubject({ tenantId });
+    own.close();
+  }
+
+  afterEach(async () => {
+    await replica.close();
+  });
+
+  it("resumes from its last position, and prints the events that it missed", async () => {
+    const kept = await openStore();
+    replica = await createAuthority({ createStore: () => kept.store, listen });
+    const other = await createAuthority({ createStore: () => kept.store, listen });
+    const watching = startAt(replica.address, "watch", "--limit", "1");
+    await watching.waitForLine(/watching/);
+
+    await replica.close();
+    await watching.waitForLine(/^disconnected: UNAVAILABLE.*; trying again$/);
+    await revokeAt(other.address);
+    await restart(() => kept.store);
+
+    expect(await watching.exited).toMatchObject({ code: 0 });
+    const [, , again, event] = watching.stdout.trimEnd().split("\n");
+    expect(again).toBe("connected again");
+    expect(event).toMatch(new RegExp(`revoked  ${tenantId}  subject alice$`));
+    await other.close();
+    await kept.close();
+  });
+
+  it("prints a reset if the authority restarts with different data", async () => {
+    replica = await createAuthority({ createStore: storeUnderTest.create, listen });
+    const watching = startAt(replica.address, "--json", "watch", "--limit", "2");
+    await eventually(() => replica.stats().watchers === 1);
+    // The command reconnects only after its first message, and the watcher count rises before that.
+    await revokeAt(replica.address);
+    await watching.waitForLine(/"kind":"revoked"/);
+
+    await restart(storeUnderTest.create);
+    await eventually(() => replica.stats().watchers === 1);
+    await revokeAt(replica.address);
+
+    expect(await watching.exited).toMatchObject({ code: 0 });
+    const kinds = watching.stdout
+      .trimEnd()
+      .split("\n")
+      .map((line) => (JSON.parse(line) as { kind: string }).kind);
+    expect(kinds).toEqual(["revoked", "disconnected", "reset", "connected", "revoked"]);
+  });
+});
+
+describe("coatcheck with piped output", () => {
+  it("is terminated by SIGINT like any other command", async () => {
+    const watching = start("watch");
+    await watching.waitForLine(/watching/);
+
+    expect(await watching.kill("SIGINT")).toEqual({ code: null, signal: "SIGINT" });
+    expect(watching.stderr).toBe("");
+  });
+
+  it("exits with 0 if the reader closes the pipe", async () => {
+    for (let made = 0; made < 3; made += 1) await create();
+    const { target, entry } = { target: authority.address, entry: "server/src/cli/coatcheck.ts" };
+    const command = `"${process.execPath}" --conditions=@coatcheck/source --import=tsx ${entry}`;
+    const piped = startProcess("sh", [
+      "-c",
+      `{ ${command} --target ${target} audit; echo "exit code $?" >&2; } | true`,
+    ]);
+
+    await piped.exited;
+    expect(piped.stderr).toBe("exit code 0\n");
+  });
+});
+
+/** Opens a store that stays open when an authority that uses it closes, until `close` is called. */
+async function openStore(): Promise<{ store: Store; close: () => Promise<void> }> {
+  const options = { maxStalenessMs: 3_000, logRetention: 1_000, clock: systemClock };
+  const store = storeUnderTest.create(options);
+  await store.start();
+  return {
+    store: { ...boundStore(store), start: () => Promise.resolve(), close: () => Promise.resolve() },
+    close: () => store.close(),
+  };
+}
+
+function start(...args: readonly string[]): Child {
+  return startAt(authority.address, ...args);
+}
+
+function startAt(target: string, ...args: readonly string[]): Child {
+  const env = { COATCHECK_TARGET: target };
+  return startChild("server/src/cli/coatcheck.ts", { args, env });
+}

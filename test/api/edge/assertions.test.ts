@@ -1,0 +1,256 @@
+import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+
+import { identityOf } from "#server/edge/identity.js";
+import { Signer } from "#server/edge/signer.js";
+import { systemClock } from "@coatcheck/client";
+import { createAssertionVerifier, type VerifierOptions } from "@coatcheck/client/assertions";
+import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { listeningPort } from "../../kit/free-port.js";
+import { runOperator } from "../../kit/operator.js";
+import { BOUND_MS, ISSUER, startWorld, verdict, type World } from "./world.js";
+
+function verifierOf({ url }: Pick<World, "url">, options: Partial<VerifierOptions> = {}) {
+  return createAssertionVerifier({
+    jwksUrl: `${url}/.well-known/jwks.json`,
+    issuer: ISSUER,
+    audience: "orders",
+    ...options,
+  });
+}
+
+function at(wallMs: number): Pick<VerifierOptions, "clock"> {
+  return { clock: { ...systemClock, wallMs: () => wallMs } };
+}
+
+async function mint({ ask }: World, token: string, rule = "orders"): Promise<string> {
+  return (await ask(rule, token)).headers.get("x-session-assertion") ?? expect.fail("refused");
+}
+
+function expiryOf(assertion: string): number {
+  return Math.round((decodeJwt(assertion).exp ?? NaN) * 1_000);
+}
+
+describe("a signed assertion from the edge (S-63)", () => {
+  it.for([
+    { entry: "fresh", ageMs: 0, clockToleranceMs: 0 },
+    { entry: "old", ageMs: 20_000, clockToleranceMs: 0 },
+    { entry: "old", ageMs: 20_000, clockToleranceMs: 1_000 },
+  ])(
+    "is rejected for a revoked session after the staleness bound plus the clock tolerance: $entry cache entry, $clockToleranceMs ms",
+    async ({ ageMs, clockToleranceMs }) => {
+      const world = await startWorld();
+      const token = await world.logIn();
+      await world.ask("user", token);
+      world.line.cut();
+      await world.sessions.revoke({ token });
+      const refusedAtMs = Date.now() + BOUND_MS + clockToleranceMs;
+      world.clock.shiftMs += ageMs;
+
+      const assertion = await mint(world, token);
+
+      expect(await verifierOf(world, { clock: world.clock })(assertion)).toMatchObject({
+        claims: { sub: "ada", sid: token.slice(4, 28) },
+      });
+      expect(await verifierOf(world, { ...at(refusedAtMs), clockToleranceMs })(assertion)).toEqual({
+        kind: "invalid",
+        outcome: "expired",
+      });
+    },
+  );
+
+  it.for([{ cache_entries_max: 100 }, { cache_entries_max: 0 }])(
+    "expires no later than its session, with the edge setting %j",
+    async (keys) => {
+      const world = await startWorld(keys);
+      const { token, session } = await world.sessions.create({
+        subject: "ada",
+        absoluteTimeoutMs: 20_000,
+      });
+
+      expect(expiryOf(await mint(world, token.reveal()))).toBeLessThanOrEqual(
+        session.absoluteExpiresAtMs,
+      );
+    },
+  );
+
+  it("is not issued if the validation result may not be cached", async () => {
+    const { ask, logIn, authority, clock, complaints } = await startWorld();
+    const token = await logIn();
+    expect(await verdict(ask("orders", token))).toBe("200 ada");
+
+    await runOperator([
+      "--target",
+      authority.address,
+      "incident",
+      "set",
+      "--lasts",
+      "1h",
+      "--stop-caching",
+    ]);
+
+    // The authority may grant one more lease before it learns that incident mode is on.
+    await eventually(async () => {
+      clock.shiftMs += BOUND_MS;
+      return (await verdict(ask("orders", token))) === "503 unavailable";
+    });
+    expect(complaints).toContainEqual(
+      expect.stringContaining("validation result is not cacheable"),
+    );
+    expect(await verdict(ask("user", token))).toBe("200 ada");
+  });
+
+  it("is issued per rule, and is reissued with a later expiry if the lease is about to end", async () => {
+    const world = await startWorld({
+      rules: { orders: { audience: "orders" }, mail: { audience: "mail" } },
+    });
+    const token = await world.logIn();
+    const endMs = expiryOf(await mint(world, token));
+    expect(decodeJwt(await mint(world, token, "mail")).aud).toBe("mail");
+
+    world.clock.shiftMs = endMs - 200 - Date.now();
+
+    expect(expiryOf(await mint(world, token))).toBeGreaterThan(endMs + 1_000);
+  });
+
+  it("is signed once per lease and reused, then signed again for the next lease", async () => {
+    const { session } = await (await startWorld()).sessions.create({ subject: "ada" });
+    const signer = new Signer(ISSUER, [generateKeyPairSync("ed25519").privateKey]);
+    const statement = {
+      rule: "orders",
+      audience: "orders",
+      identity: identityOf(session, []),
+      issuedAtMs: 0,
+    };
+
+    const signed = [3_000, 3_001, 4_000, 2_000].map((expiresAtMs) =>
+      signer.sign(session, { ...statement, expiresAtMs }),
+    );
+
+    expect((await Promise.all(signed)).map(expiryOf)).toEqual([3_000, 3_000, 4_000, 2_000]);
+  });
+
+  it("stays verifiable while the signing key is rotated under load, until its key is removed", async () => {
+    const world = await startWorld();
+    const token = await world.logIn();
+    const verify = verifierOf(world, { keysMaxAgeMs: 100 });
+    const old = await mint(world, token);
+    const seen = { kinds: new Set<string>(), keys: new Set<unknown>(), calls: 0, isOver: false };
+    const load = Array.from({ length: 8 }, async () => {
+      while (!seen.isOver) {
+        const assertion = await mint(world, token);
+        seen.kinds.add((await verify(assertion)).kind);
+        seen.keys.add(decodeProtectedHeader(assertion).kid);
+        seen.calls += 1;
+      }
+    });
+
+    for (const files of [["a.pem", "b.pem"], ["b.pem", "a.pem"], ["b.pem"]]) {
+      world.configure({ assertions: { issuer: ISSUER, key_files: files } });
+      // The JWT library expires its cached keys by the system clock, so real time has to pass.
+      const [sinceMs, calls] = [Date.now(), seen.calls];
+      await eventually(() => seen.calls > calls + 200 && Date.now() > sinceMs + 500);
+    }
+    seen.isOver = true;
+    await Promise.all(load);
+
+    expect([[...seen.kinds], seen.keys.size]).toEqual([["valid"], 2]);
+    expect(await verify(old)).toEqual({ kind: "invalid", outcome: "refused" });
+  });
+});
+
+describe("the assertion verifier (S-63)", () => {
+  it("rejects a JWT with alg none, an HMAC signature, no expiry, or the wrong audience, issuer, type or key", async () => {
+    const world = await startWorld();
+    const genuine = await mint(world, await world.logIn());
+    const own = createPrivateKey(readFileSync(join(world.folder, "a.pem")));
+    const other = createPrivateKey(readFileSync(join(world.folder, "b.pem")));
+    const published = Buffer.from(
+      createPublicKey(own).export({ format: "jwk" }).x ?? "",
+      "base64url",
+    );
+    async function sign(
+      claims: object,
+      header = {},
+      key: typeof own | Buffer = own,
+    ): Promise<string> {
+      return await new SignJWT(Object.assign(decodeJwt(genuine), claims))
+        .setProtectedHeader({ ...decodeProtectedHeader(genuine), alg: "EdDSA", ...header })
+        .sign(key);
+    }
+    const verify = verifierOf(world);
+    const forged = {
+      none: new UnsecuredJWT(decodeJwt(genuine)).encode(),
+      hmac: await sign({}, { alg: "HS256" }, published),
+      audience: await sign({ aud: "mail" }),
+      issuer: await sign({ iss: "https://evil.example" }),
+      type: await sign({}, { typ: "JWT" }),
+      key: await sign({}, { jwk: createPublicKey(other).export({ format: "jwk" }) }, other),
+      expiry: await sign({ exp: undefined }),
+    };
+
+    expect((await verify(await sign({}))).kind).toBe("valid");
+    for (const [what, assertion] of Object.entries(forged)) {
+      expect(await verify(assertion), what).toEqual({ kind: "invalid", outcome: "refused" });
+    }
+    expect(await (await fetch(`${world.url}/.well-known/jwks.json`)).text()).not.toContain('"d"');
+  });
+
+  it("checks expiry to the millisecond, and returns unavailable if it has no keys or its clock is behind", async () => {
+    const world = await startWorld();
+    const assertion = await mint(world, await world.logIn());
+    const endMs = expiryOf(assertion);
+
+    expect((await verifierOf(world, at(endMs - 1))(assertion)).kind).toBe("valid");
+    expect((await verifierOf(world, at(endMs + 1))(assertion)).kind).toBe("invalid");
+    expect(
+      (await verifierOf(world, { ...at(endMs + 999), clockToleranceMs: 1_000 })(assertion)).kind,
+    ).toBe("valid");
+    expect(await verifierOf(world, at(endMs - 2 * BOUND_MS))(assertion)).toEqual({
+      kind: "unavailable",
+      reason: "clock",
+    });
+    await world.edge.close();
+    expect(await verifierOf(world)(assertion)).toEqual({ kind: "unavailable", reason: "keys" });
+  });
+
+  it("fetches an unavailable key set at most once per second, however many assertions arrive", async () => {
+    let [fetches, nowMs] = [0, 0];
+    const down = createServer((_, response) => {
+      fetches += 1;
+      response.writeHead(503, { connection: "close" }).end();
+    });
+    await once(down.listen(0, "127.0.0.1"), "listening");
+    onTestFinished(() => {
+      down.close();
+    });
+    const url = `http://127.0.0.1:${listeningPort(down.address())}`;
+    const verify = verifierOf({ url }, { clock: { ...systemClock, monotonicMs: () => nowMs } });
+
+    for (; nowMs < 2_000; nowMs += 100) {
+      expect(await verify(`${btoa('{"alg":"EdDSA"}')}.e30.AAAA`)).toEqual({
+        kind: "unavailable",
+        reason: "keys",
+      });
+    }
+
+    expect(fetches).toBe(2);
+  });
+
+  it.for([
+    { clockToleranceMs: 1_001 },
+    { audience: undefined },
+    { issuer: undefined },
+    { jwksUrl: "http://edge.internal/keys" },
+  ])("rejects the invalid option %o", (options) => {
+    expect(() => verifierOf({ url: ISSUER }, options as never)).toThrow(
+      `Invalid ${Object.keys(options).join()}: expected`,
+    );
+  });
+});

@@ -1,0 +1,111 @@
+import { promisify } from "node:util";
+
+import { Client, credentials, status } from "@grpc/grpc-js";
+import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { ROOT } from "../../kit/child.js";
+import { startWorld } from "./world.js";
+
+interface Checked {
+  readonly status: { readonly code: number };
+  readonly okResponse?: {
+    readonly headers: object[];
+    readonly headersToRemove: string[];
+    readonly responseHeadersToAdd: object[];
+  };
+  readonly deniedResponse?: { readonly headers: object[] };
+}
+
+const contract = loadSync("envoy/service/auth/v3/external_auth.proto", {
+  includeDirs: [`${ROOT}server/edge/proto`],
+  defaults: true,
+});
+const { Check } = contract["envoy.service.auth.v3.Authorization"] as {
+  Check: MethodDefinition<object, Checked>;
+};
+
+async function start() {
+  const any = { host: "127.0.0.1", port: 0 };
+  const { edge, logIn } = await startWorld({}, { listen: { grpc: any, metrics: any } });
+  const client = new Client(edge.addresses.grpc ?? "", credentials.createInsecure());
+  onTestFinished(client.close.bind(client));
+  const check = promisify(
+    (
+      contextExtensions: object,
+      headers: object,
+      done: (error: unknown, checked?: Checked) => void,
+    ) => {
+      const attributes = { contextExtensions, request: { http: { method: "POST", headers } } };
+      client.makeUnaryRequest(
+        Check.path,
+        Check.requestSerialize,
+        Check.responseDeserialize,
+        { attributes },
+        done,
+      );
+    },
+  );
+  return { check, cookie: `__Host-session=${await logIn()}` };
+}
+
+describe("ext_authz", () => {
+  it("overwrites or removes the client's identity headers, in any spelling (S-62)", async () => {
+    const { check, cookie } = await start();
+    const forged = { "x-session-subject": "root", x_session_id: "1", "x-session-role": "admin" };
+
+    const user = (await check({ rule: "public" }, { ...forged, cookie }))?.okResponse;
+    const nobody = (await check({ rule: "public" }, forged))?.okResponse;
+
+    expect(user?.headers).toContainEqual({
+      header: { key: "x-session-subject", value: "ada" },
+      appendAction: 2,
+    });
+    expect(user?.headersToRemove).not.toContain("x-session-subject");
+    expect(nobody?.headers).toEqual([]);
+    expect(nobody?.headersToRemove).toEqual(expect.arrayContaining(Object.keys(forged)));
+  });
+
+  it("overrides a service's CDN caching headers if it sets a cookie", async () => {
+    const { check } = await start();
+    const { logIn } = await startWorld();
+
+    const checked = await check({ rule: "public" }, { cookie: `__Host-session=${await logIn()}` });
+
+    expect(checked?.okResponse?.responseHeadersToAdd).toEqual(
+      expect.arrayContaining(
+        ["cache-control", "cdn-cache-control", "surrogate-control"].map((key) => ({
+          header: { key, value: "no-store" },
+          appendAction: 2,
+        })),
+      ),
+    );
+  });
+
+  it("names a rejected bearer token in its challenge", async () => {
+    const { check } = await start();
+
+    const checked = await check({ rule: "user" }, { authorization: "Bearer cc1_x" });
+
+    expect(checked?.deniedResponse?.headers).toContainEqual({
+      header: { key: "www-authenticate", value: 'Bearer error="invalid_token"' },
+      appendAction: 2,
+    });
+  });
+
+  it("refuses by the status that Envoy goes by, also where no rule is named", async () => {
+    const { check, cookie } = await start();
+    const rows = [
+      [{ rule: "user" }, {}, status.UNAUTHENTICATED, 401],
+      [{ rule: "user" }, { cookie, origin: "https://evil.example" }, status.PERMISSION_DENIED, 403],
+      [{}, { cookie }, status.UNAVAILABLE, 503],
+    ] as const;
+
+    for (const [context, headers, code, http] of rows) {
+      expect(await check(context, headers)).toMatchObject({
+        status: { code },
+        deniedResponse: { status: { code: http } },
+      });
+    }
+  });
+});

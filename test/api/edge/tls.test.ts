@@ -1,0 +1,155 @@
+import { X509Certificate } from "node:crypto";
+import { copyFileSync } from "node:fs";
+import { Agent, get, type RequestOptions } from "node:https";
+import { join } from "node:path";
+import { TLSSocket } from "node:tls";
+
+import { silentLog } from "#server/base/log.js";
+import { startEdge } from "#server/edge/edge.js";
+import { omitIpServerName } from "@coatcheck/proto";
+import { Client, credentials, status } from "@grpc/grpc-js";
+import { afterAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { type Certificate, TestCa } from "../../kit/certificates.js";
+import { eventually } from "../../kit/eventually.js";
+import { runOperator } from "../../kit/operator.js";
+import { startWorld } from "./world.js";
+
+const ANY = { host: "127.0.0.1", port: 0 };
+const listen = { http: ANY, grpc: ANY, metrics: ANY, health: ANY };
+const SERVER = { names: "IP:127.0.0.1" };
+
+const ca = new TestCa();
+const proxy = ca.issue({ names: "DNS:proxy" });
+afterAll(() => {
+  ca.remove();
+});
+
+/** Requests /livez, and returns the serial number of the edge's certificate or "refused". */
+async function overHttps(address = "", options: RequestOptions = {}): Promise<string> {
+  return await new Promise((resolve) => {
+    get(`https://${address}/livez`, { ca: ca.cert, agent: false, ...options }, (response) => {
+      const { socket } = response;
+      const serialNumber =
+        socket instanceof TLSSocket ? socket.getPeerCertificate().serialNumber : "";
+      response.resume().on("end", () => {
+        resolve(serialNumber);
+      });
+    }).on("error", () => {
+      resolve("refused");
+    });
+  });
+}
+
+/** Sends an empty Check request, and returns the call's status. */
+async function overGrpc(address = "", identity?: Certificate): Promise<status> {
+  const tls = omitIpServerName(credentials.createSsl(ca.cert, identity?.key, identity?.cert));
+  const client = new Client(address, tls);
+  onTestFinished(client.close.bind(client));
+  const path = "/envoy.service.auth.v3.Authorization/Check";
+  return await new Promise((resolve) => {
+    client.makeUnaryRequest(path, Buffer.from.bind(Buffer), String, "", (error) => {
+      resolve(error?.code ?? status.OK);
+    });
+  });
+}
+
+function serialOf({ cert }: Certificate): string {
+  return new X509Certificate(cert).serialNumber;
+}
+
+describe("an edge with TLS", () => {
+  it("serves HTTP and gRPC to any client without a client CA", async () => {
+    const tls = ca.issue(SERVER);
+    const { edge } = await startWorld({}, { listen, tls });
+
+    expect(await overHttps(edge.addresses.http)).toBe(serialOf(tls));
+    expect(await overGrpc(edge.addresses.grpc)).toBe(status.OK);
+  });
+
+  it("serves only clients of the client CA, except on the health port (S-62)", async () => {
+    const own = ca.issue(SERVER);
+    const { edge } = await startWorld({}, { listen, tls: { ...own, clientCaPath: ca.path } });
+    const { http, grpc, health = "" } = edge.addresses;
+    const other = ca.selfSigned({ names: "DNS:proxy" });
+
+    expect(await overHttps(http, proxy)).toBe(serialOf(own));
+    expect(await overGrpc(grpc, proxy)).toBe(status.OK);
+    for (const identity of [undefined, other]) {
+      expect(await overHttps(http, identity)).toBe("refused");
+      expect(await overGrpc(grpc, identity)).toBe(status.UNAVAILABLE);
+    }
+    expect((await fetch(`http://${health}/readyz`)).status).toBe(200);
+  });
+
+  it("moves a kept-alive connection to a renewed certificate", async () => {
+    const [first, second] = [ca.issue(SERVER), ca.issue(SERVER)];
+    const { edge } = await startWorld({}, { listen, tls: first });
+    const agent = new Agent({ keepAlive: true });
+    onTestFinished(agent.destroy.bind(agent));
+    const seen = new Set([await overHttps(edge.addresses.http, { agent })]);
+
+    copyFileSync(second.certPath, first.certPath);
+    copyFileSync(second.keyPath, first.keyPath);
+
+    await eventually(
+      async () => seen.add(await overHttps(edge.addresses.http, { agent })).size > 1,
+    );
+    expect([...seen]).toEqual([serialOf(first), serialOf(second)]);
+  });
+
+  it("is not ready once its certificate has expired", async () => {
+    const { edge, clock } = await startWorld({}, { listen, tls: ca.issue(SERVER) });
+
+    clock.shiftMs += 2 * 86_400_000;
+
+    const response = await fetch(`http://${edge.addresses.health ?? ""}/readyz`);
+    expect(await response.text()).toBe("the certificate in --tls-cert has expired\n");
+  });
+
+  it("may listen on other addresses with a client CA, which then protects the metrics too", async () => {
+    // This spelling of 127.0.0.1 does not count as loopback.
+    const exposed = { host: "127.1", port: 0 };
+    const own = ca.issue(SERVER);
+    const { folder, line } = await startWorld();
+    const edge = await startEdge({
+      configurationPath: join(folder, "edge.yaml"),
+      authority: { target: line.address, credentials: "plaintext" },
+      listen: { http: exposed, metrics: exposed, health: exposed },
+      tls: { ...own, clientCaPath: ca.path },
+      log: silentLog,
+    });
+    onTestFinished(() => edge.close());
+
+    for (const address of [edge.addresses.http, edge.addresses.metrics]) {
+      expect(await overHttps(address, proxy)).toBe(serialOf(own));
+      expect(await overHttps(address)).toBe("refused");
+    }
+  });
+
+  it.each(["http", "grpc", "metrics"])(
+    "refuses a non-loopback --%s without a client CA (S-62)",
+    async (protocol) => {
+      const exposed = { [protocol]: { host: "127.1", port: 0 } };
+
+      await expect(startWorld({}, { listen: exposed, tls: ca.issue(SERVER) })).rejects.toThrow(
+        "Require client certificates with --tls-cert, --tls-key and --tls-client-ca",
+      );
+    },
+  );
+
+  it.each([
+    [[`--tls-client-ca=${ca.path}`], "pass both --tls-cert and --tls-key"],
+    [[`--tls-cert=${ca.path}`, `--tls-key=${proxy.keyPath}`], "does not match the certificate"],
+  ])("names the mistake in its TLS options (%#)", async (flags, message) => {
+    const { code, stderr } = await runOperator([
+      "edge",
+      "--check",
+      ...flags,
+      "server/edge/edge.yaml",
+    ]);
+
+    expect(stderr).toContain(message);
+    expect(code).toBe(2);
+  });
+});

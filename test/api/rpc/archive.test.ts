@@ -1,0 +1,46 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect, it, onTestFinished } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { startKeyedAuthority } from "../../kit/keyed-authority.js";
+import { runOperator } from "../../kit/operator.js";
+
+it("keeps attributes encrypted in the archive, and decrypts them only with their key (S-58)", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
+  const archivePath = join(folder, "ended.jsonl");
+  const authority = await startKeyedAuthority({ ids: ["one"], write: "one" }, { archivePath });
+  onTestFinished(async () => {
+    await authority.close();
+    rmSync(folder, { recursive: true });
+  });
+  await authority.api.create({ attributes: new Map([["diagnosis", "hay fever"]]) });
+  await authority.api.revokeSubject();
+  const line = await eventually(() => {
+    const text = existsSync(archivePath) ? readFileSync(archivePath, "utf8") : "";
+    return text.endsWith("\n") && text;
+  });
+  const decrypt = ["archive", "decrypt", authority.configurationPath];
+
+  const opened = await runOperator(decrypt, {}, line);
+  const resaved = await runOperator(decrypt, {}, `\ufeff${line.trim()}\r\n\r\n`);
+  const endless = await runOperator(decrypt, {}, `${line}${"[".repeat(1024 * 1024 + 1)}`);
+  authority.useKeys({ ids: ["two"] });
+  const closed = await runOperator(decrypt, {}, line);
+
+  const { encrypted } = JSON.parse(line) as { readonly encrypted: string };
+  expect(line + Buffer.from(encrypted, "base64").toString()).not.toMatch(/diagnosis|hay fever/);
+  expect(JSON.parse(opened.stdout)).toMatchObject({
+    subject: "alice",
+    attributes: { diagnosis: "hay fever" },
+  });
+  expect(resaved).toEqual(opened);
+  expect(endless).toMatchObject({ code: 2, stdout: opened.stdout });
+  expect(endless.stderr).toContain("line 2 is longer than 1048576 characters");
+  expect(closed).toMatchObject({ code: 1, stdout: line });
+  expect(closed.stderr).toContain(
+    "Could not decrypt 1 of 1 lines, which were printed unchanged. The first is line 1.",
+  );
+});

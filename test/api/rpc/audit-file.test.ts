@@ -1,0 +1,76 @@
+// The audit trail's file as the operator's page shows it.
+
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import type { Authority } from "#server/authority/create-authority.js";
+import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
+import { afterEach, beforeEach, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { ROOT } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { SessionApi } from "../../kit/session-api.js";
+import { storeUnderTest } from "../../kit/wrapped-store.js";
+
+const PAGE = readFileSync(`${ROOT}docs/operations/audit.md`, "utf8");
+const MARKED = /<!-- test: audit line -->\n\n```json\n([\s\S]*?)```/;
+
+let folder: string;
+let path: string;
+let authority: Authority;
+let api: SessionApi;
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), "coatcheck-audit-"));
+  path = join(folder, "audit.jsonl");
+  authority = await createAuthority({ createStore: storeUnderTest.create, auditPath: path });
+  api = new SessionApi(authority.address);
+});
+
+afterEach(async () => {
+  api.close();
+  await authority.close();
+  rmSync(folder, { recursive: true });
+});
+
+it("has the line that the operator's page shows, while the authority runs", async () => {
+  const shown = JSON.parse(MARKED.exec(PAGE)?.[1] ?? "") as Readonly<Record<string, string>>;
+  const { token, session } = await api.create({ tenantId: "acme", subject: "ada" });
+
+  await api.revoke({
+    target: { $case: "token", value: token },
+    reason: RevocationReason.USER_LOGOUT,
+    initiatingEntity: InitiatingEntity.USER,
+    reasonAdmin: "ticket 4711",
+  });
+
+  const line = await eventually(() => lines().find((text) => text.includes("RevokeSession")));
+  const written = JSON.parse(line) as Readonly<Record<string, string>>;
+  // The values that differ from one session to the next have the same shape.
+  const changing = ["at", "event_id", "session_id", "revision"];
+  expect(Object.keys(written)).toEqual(Object.keys(shown));
+  expect(written).toMatchObject({
+    ...Object.fromEntries(Object.entries(shown).filter(([name]) => !changing.includes(name))),
+    session_id: session?.sessionId,
+  });
+  for (const name of changing) expect(shapeOf(written[name])).toBe(shapeOf(shown[name]));
+});
+
+it("has at its end what the last calls did", async () => {
+  const { session } = await api.create({ tenantId: "acme" });
+
+  await authority.close();
+
+  expect(lines().join("\n")).toContain(session?.sessionId);
+});
+
+function lines(): readonly string[] {
+  return readFileSync(path, "utf8").split("\n");
+}
+
+/** A text with each run of letters and digits as one sign. */
+function shapeOf(text = ""): string {
+  return text.replaceAll(/\w+/g, "x");
+}

@@ -1,0 +1,198 @@
+import { writeFileSync } from "node:fs";
+
+import { silentLog } from "#server/base/log.js";
+import { call, connect } from "#server/cli/operator/connection.js";
+import { startEdge } from "#server/edge/edge.js";
+import { createSessionClient } from "@coatcheck/client";
+import { ListSessionsRequest } from "@coatcheck/proto";
+import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
+import { RenewedFiles, TestCa } from "../../kit/certificates.js";
+import { ROOT } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { runOperator } from "../../kit/operator.js";
+import { createService } from "../../kit/services.js";
+
+const EXPIRED = "this client's certificate has expired";
+
+const ca = new TestCa();
+const server = ca.issue({ names: "IP:127.0.0.1" });
+const expired = ca.issue({ names: "DNS:orders", days: -1 });
+afterAll(() => {
+  ca.remove();
+});
+
+async function start(isMutual = true) {
+  const authority = await createAuthority({
+    tls: { ...server, clientCaPath: isMutual ? ca.path : undefined },
+  });
+  onTestFinished(() => authority.close());
+  const files = new RenewedFiles(ca.folder, "rename", { ca: ca.cert, ...expired });
+  return { target: authority.address, files };
+}
+
+/** Opens the connection of a command, and returns a function that makes a call on it. */
+function command(options: Parameters<typeof connect>[0]): () => Promise<unknown> {
+  const connection = connect(options);
+  onTestFinished(connection.close.bind(connection));
+  const { sessions } = connection;
+  const request = ListSessionsRequest.create({ tenantId: "acme", subject: "ada" });
+  return () => call(connection, sessions.listSessions.bind(sessions), request);
+}
+
+describe("an expired client certificate", () => {
+  it("is named by the SDK, which recovers once the files are renewed", async () => {
+    const { target, files } = await start();
+    await using client = createService(target, { credentials: files.credentials });
+
+    await expect(client.ready()).rejects.toThrow(EXPIRED);
+    expect(client.status().lastFailure?.cause).toBe("client-certificate-refused");
+
+    files.renew(ca.issue({ names: "DNS:orders" }));
+    await eventually(() => client.create({ subject: "ada" }));
+  });
+
+  it.each([true, false])(
+    "in a Buffer fails only if the authority asks for it (%s)",
+    async (isMutual) => {
+      const { target } = await start(isMutual);
+      const credentials = {
+        rootCertificates: ca.cert,
+        certificateChain: expired.cert,
+        privateKey: expired.key,
+      };
+      await using client = createService(target, { credentials });
+
+      const outcome = await client.create({ subject: "ada" }).then(() => "created", String);
+
+      expect(outcome).toContain(isMutual ? EXPIRED : "created");
+    },
+  );
+
+  it("is named by a command's connection, which recovers once the files are renewed", async () => {
+    const { target, files } = await start();
+    const list = command({ target, ca: files.caPath, cert: files.certPath, key: files.keyPath });
+
+    await expect(list()).rejects.toThrow(EXPIRED);
+
+    files.renew(ca.issue({ names: "DNS:orders" }));
+    await eventually(list);
+  });
+
+  it.each([[["watch"]], [["probe", "--rounds=1", "--instances=1"]]])(
+    "is named by %j",
+    async (args) => {
+      const { target, files } = await start();
+
+      const { code, stdout, stderr } = await runOperator([
+        `--target=${target}`,
+        ...files.flags,
+        ...args,
+      ]);
+
+      expect(stdout + stderr).toContain(EXPIRED);
+      expect(code).toBe(3);
+    },
+  );
+});
+
+it("logs an edge's expired client certificate as the cause of a 503, and the recovery", async () => {
+  const { target, files } = await start();
+  const { cert: certificateChain, key: privateKey } = ca.issue({ names: "DNS:login" });
+  const credentials = { rootCertificates: ca.cert, certificateChain, privateKey };
+  await using login = createService(target, { credentials });
+  const { token } = await login.create({ subject: "ada" });
+  const lines: Record<string, unknown>[] = [];
+  const edge = await startEdge({
+    configurationPath: `${ROOT}server/edge/edge.yaml`,
+    authority: { target, credentials: files.credentials, deadlineMs: 30_000 },
+    listen: { http: { host: "127.0.0.1", port: 0 } },
+    log: { ...silentLog, info: (line) => lines.push(line), warn: (line) => lines.push(line) },
+  });
+  onTestFinished(() => edge.close());
+  await eventually(() => lines.some(({ why }) => String(why).includes("tls.crt expired at")));
+  await eventually(() => lines.some(({ cause }) => cause === "client-certificate-refused"));
+
+  const { status } = await fetch(`http://${String(edge.addresses.http)}/v1/auth/user`, {
+    headers: { "x-forwarded-method": "GET", authorization: `Bearer ${token.reveal()}` },
+  });
+
+  expect(status).toBe(503);
+  expect(lines.find(({ rule }) => rule === "user")?.["why"]).toBe("client-certificate-refused");
+  files.renew(ca.issue({ names: "DNS:orders" }));
+  await eventually(() => lines.some(({ afterMs }) => typeof afterMs === "number"));
+});
+
+it.each(["stats", "watch"])("%s says that it used no TLS if the authority does", async (name) => {
+  const { target } = await start();
+
+  const { stderr } = await runOperator([`--target=${target}`, name]);
+
+  expect(stderr).toMatch(/used no TLS.*--env.*--ca/);
+});
+
+describe("an open connection", () => {
+  it("moves to a renewed certificate at its maximum age, without a failed call", async () => {
+    const callers = [
+      { name: "before", roles: ["issuer"], tenants: ["acme"], dnsNames: ["before"] },
+      { name: "after", roles: ["issuer"], tenants: ["acme", "globex"], dnsNames: ["after"] },
+    ];
+    const file = new ConfigurationOnDisk(callersSection(callers));
+    onTestFinished(file.remove.bind(file));
+    const authority = await createAuthority({
+      configurationPath: file.path,
+      tls: { ...server, clientCaPath: ca.path },
+      connections: { ageMs: 1000 },
+    });
+    onTestFinished(() => authority.close());
+    const files = new RenewedFiles(ca.folder, "symlink", {
+      ca: ca.cert,
+      ...ca.issue({ names: "DNS:before" }),
+    });
+    await using client = createSessionClient({
+      ...{ target: authority.address, credentials: files.credentials, deadlineMs: 30_000 },
+      ...{ tenantIds: ["acme", "globex"], clientName: "test" },
+    });
+    const failures: unknown[] = [];
+    await expect(client.tenant("globex").create({})).rejects.toMatchObject({
+      reason: "caller-not-allowed",
+    });
+
+    files.renew(ca.issue({ names: "DNS:after" }));
+
+    await eventually(async () => {
+      await client
+        .tenant("acme")
+        .create({})
+        .catch((error: unknown) => failures.push(error));
+      return await client.tenant("globex").create({});
+    });
+    expect(failures).toEqual([]);
+  });
+});
+
+describe("a command's connection", () => {
+  it("follows the service key's file", async () => {
+    const key = newServiceKey();
+    const file = new ConfigurationOnDisk(
+      callersSection([{ name: "support", roles: ["revoker", "issuer"], tenants: "*", key }]),
+    );
+    const authority = await createAuthority({ configurationPath: file.path });
+    const keyPath = `${file.path}.key`;
+    writeFileSync(keyPath, newServiceKey());
+    vi.stubEnv("COATCHECK_SERVICE_KEY_FILE", keyPath);
+    onTestFinished(async () => {
+      vi.unstubAllEnvs();
+      await authority.close();
+      file.remove();
+    });
+    const list = command({ target: authority.address });
+
+    await expect(list()).rejects.toThrow("CALLER_UNKNOWN");
+
+    writeFileSync(keyPath, key);
+    await eventually(list);
+  });
+});

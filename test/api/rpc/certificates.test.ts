@@ -1,0 +1,541 @@
+import { appendFileSync, copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect, type ConnectionOptions } from "node:tls";
+
+import type { Authority } from "#server/authority/create-authority.js";
+import { createLog } from "#server/telemetry/logging.js";
+import { WatchRevocationsRequest } from "@coatcheck/proto";
+import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+  type TestCaller,
+} from "../../kit/callers.js";
+import { type Certificate, TestCa } from "../../kit/certificates.js";
+import { type Child, startChild } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { failure, SessionApi } from "../../kit/session-api.js";
+import { rawNames } from "../../kit/x509.js";
+import { TestWatch } from "./watch-client.js";
+
+const LOGIN = "spiffe://example.org/login";
+const SERVER_NAMES = "DNS:localhost,IP:127.0.0.1";
+const CALLERS: TestCaller[] = [
+  { name: "login", roles: ["issuer", "validator"], tenants: ["acme"], uris: [LOGIN] },
+  { name: "edge", roles: ["issuer"], tenants: ["acme"], dnsNames: ["edge.example"] },
+  { name: "operator", roles: ["admin"], tenants: "*", key: newServiceKey() },
+];
+
+let ca: TestCa;
+let otherCa: TestCa;
+let server: Certificate;
+let right: Certificate;
+let configuration: ConfigurationOnDisk;
+const closing: (() => void | Promise<void>)[] = [];
+
+beforeAll(() => {
+  ca = new TestCa();
+  otherCa = new TestCa("another authority");
+  server = ca.issue({ names: SERVER_NAMES });
+  right = ca.issue({ names: `URI:${LOGIN}` });
+  configuration = new ConfigurationOnDisk(callersSection(CALLERS));
+});
+
+afterEach(async () => {
+  for (const close of closing.splice(0).reverse()) await close();
+});
+
+afterAll(() => {
+  for (const made of [ca, otherCa, configuration]) made.remove();
+});
+
+/** Creates TLS credentials that trust a CA. Without `own`, they have no client certificate. */
+function trusting(trusted: TestCa, own?: Certificate): ChannelCredentials {
+  return credentials.createSsl(trusted.cert, own?.key ?? null, own?.cert ?? null);
+}
+
+function callAs(address: string, security: ChannelCredentials): SessionApi {
+  const api = new SessionApi(address, { security });
+  closing.push(() => {
+    api.close();
+  });
+  return api;
+}
+
+/** Copies of the server's TLS files, which a test may overwrite. */
+class Files {
+  readonly certPath: string;
+  readonly keyPath: string;
+  readonly clientCaPath: string;
+
+  constructor(name: string) {
+    [this.certPath, this.keyPath, this.clientCaPath] = ["cert", "key", "ca"].map((part) =>
+      join(ca.folder, `${name}-${part}.pem`),
+    ) as [string, string, string];
+    this.present(server);
+    copyFileSync(ca.path, this.clientCaPath);
+  }
+
+  present({ certPath, keyPath }: Certificate): void {
+    copyFileSync(certPath, this.certPath);
+    copyFileSync(keyPath, this.keyPath);
+  }
+}
+
+interface Running {
+  readonly authority: Authority;
+  readonly files: Files;
+  readonly errors: () => string[];
+}
+
+async function startMutual(name: string): Promise<Running> {
+  const files = new Files(name);
+  const lines: string[] = [];
+  const authority = await createAuthority({
+    tls: files,
+    configurationPath: configuration.path,
+    log: createLog("info", { write: (line: string) => void lines.push(line) }),
+  });
+  closing.push(() => authority.close());
+  return { authority, files, errors: () => lines.filter((line) => line.includes('"error"')) };
+}
+
+describe("a client certificate", () => {
+  let running: Running;
+
+  const zoo: [string, () => ChannelCredentials, object][] = [
+    ["that is missing", () => trusting(ca), { code: "UNAVAILABLE" }],
+    [
+      "that is self-signed",
+      () => trusting(ca, ca.selfSigned({ names: `URI:${LOGIN}` })),
+      { code: "UNAVAILABLE" },
+    ],
+    [
+      "that has expired",
+      () => trusting(ca, ca.issue({ names: `URI:${LOGIN}`, days: -1 })),
+      { code: "UNAVAILABLE" },
+    ],
+    [
+      "from an untrusted CA",
+      () => trusting(ca, otherCa.issue({ names: `URI:${LOGIN}` })),
+      { code: "UNAVAILABLE" },
+    ],
+    [
+      "with a name that belongs to no caller",
+      () => trusting(ca, ca.issue({ names: "URI:spiffe://example.org/intruder" })),
+      { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
+    ],
+    [
+      "with a caller's DNS name as an email address",
+      () => trusting(ca, ca.issue({ names: "DNS:localhost,email:edge.example" })),
+      { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
+    ],
+    [
+      "with the names of two callers",
+      () => trusting(ca, ca.issue({ names: `URI:${LOGIN},DNS:edge.example` })),
+      { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
+    ],
+  ];
+
+  it.each(zoo)(
+    "%s is rejected for Watch, Sync and CreateSession (S-26)",
+    async (_, security, refusal) => {
+      running = await startMutual("zoo");
+      const api = callAs(running.authority.address, security());
+      const watch = new TestWatch(
+        api.revocations.watchRevocations(WatchRevocationsRequest.fromPartial({})),
+      );
+
+      await watch.ended;
+
+      expect(watch.refusal).toMatchObject(refusal);
+      expect(watch.messages).toEqual([]);
+      expect(await failure(api.sync())).toMatchObject(refusal);
+      expect(await failure(api.create())).toMatchObject(refusal);
+      expect(running.authority.stats().sessionsCreated).toBe(0);
+    },
+  );
+
+  const strangers: [string, () => string][] = [
+    ["a caller's URI in different letter case", () => "URI:spiffe://example.org/Login"],
+    ["a caller's URI plus a trailing slash", () => `URI:${LOGIN}/`],
+    [
+      "a wildcard or an extension of a caller's DNS name",
+      () => "DNS:*.example,DNS:edge.example.evil.example",
+    ],
+    [
+      "a separator in a name (CVE-2021-44532)",
+      () => rawNames([["URI", `spiffe://evil.example/x, URI:${LOGIN}`]]),
+    ],
+    ["a quote in a name", () => rawNames([["DNS", 'x", DNS:edge.example, URI:"']])],
+    ["a NUL in a name", () => rawNames([["DNS", "edge.example\0.evil.example"]])],
+    ["a newline in a name", () => rawNames([["DNS", "edge.example\n"]])],
+    [
+      "the raw-encoded names of two different callers",
+      () => rawNames([["DNS", "edge.example"], ["URI", LOGIN]]), // prettier-ignore
+    ],
+  ];
+
+  it.each(strangers)("with %s is rejected as CALLER_UNKNOWN", async (_, names) => {
+    running = await startMutual("stranger");
+    const api = callAs(running.authority.address, trusting(ca, ca.issue({ names: names() })));
+
+    expect(await failure(api.create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
+    expect(await failure(api.sync())).toMatchObject({ reason: "CALLER_UNKNOWN" });
+  });
+
+  it("takes precedence over a service key, unless it matches no caller", async () => {
+    running = await startMutual("decides");
+    const serviceKey = String(CALLERS[2]?.key);
+    const [login, nobody] = [right, ca.issue({ names: "DNS:sidecar.example" })].map((own) => {
+      const api = new SessionApi(running.authority.address, {
+        security: trusting(ca, own),
+        serviceKey,
+      });
+      closing.push(() => {
+        api.close();
+      });
+      return api;
+    });
+
+    expect((await login?.create())?.token).not.toBe("");
+    expect(await failure(Promise.resolve(login?.stats()))).toMatchObject({
+      reason: "CALLER_NOT_ALLOWED",
+    });
+    expect((await nobody?.stats())?.sessionsCreated).toBe(1n);
+  });
+
+  it("identifies a caller even if it lists the caller's name twice or also lists an unknown name", async () => {
+    running = await startMutual("twice");
+
+    for (const names of ["DNS:edge.example,DNS:EDGE.example", `DNS:*.example,URI:${LOGIN}`]) {
+      const api = callAs(running.authority.address, trusting(ca, ca.issue({ names })));
+      expect((await api.create()).token).not.toBe("");
+    }
+  });
+
+  it("with a caller's URI or DNS name gets exactly that caller's permissions", async () => {
+    running = await startMutual("right");
+    const login = callAs(running.authority.address, trusting(ca, right));
+    const edge = callAs(
+      running.authority.address,
+      trusting(ca, ca.issue({ names: "DNS:Edge.Example" })),
+    );
+
+    const { token } = await login.create();
+
+    expect((await login.validate(token)).session?.subject).toBe("alice");
+    expect((await edge.create()).token).not.toBe("");
+    expect(await failure(edge.validate(token))).toMatchObject({ reason: "CALLER_NOT_ALLOWED" });
+  });
+});
+
+describe("the authority's TLS listener", () => {
+  it("cannot be called in plaintext, or by a client that does not trust the server's CA", async () => {
+    const { authority } = await startMutual("plaintext");
+
+    const plaintext = callAs(authority.address, credentials.createInsecure());
+    const suspicious = callAs(authority.address, trusting(otherCa, right));
+
+    expect(await failure(plaintext.create())).toMatchObject({ code: "UNAVAILABLE" });
+    expect(await failure(suspicious.create())).toMatchObject({ code: "UNAVAILABLE" });
+  });
+
+  it("requires no client certificate if no client CA is configured", async () => {
+    const files = new Files("one-way");
+    const authority = await createAuthority({
+      tls: { certPath: files.certPath, keyPath: files.keyPath },
+    });
+    closing.push(() => authority.close());
+
+    expect((await callAs(authority.address, trusting(ca)).create()).token).not.toBe("");
+  });
+
+  it("rejects TLS 1.0 and 1.1, even if NODE_OPTIONS enables them (S-25)", async () => {
+    const child = await startProcess({
+      // OpenSSL itself rejects old TLS versions unless its security level is lowered to 0.
+      NODE_OPTIONS: "--tls-min-v1.0 --tls-cipher-list=DEFAULT:@SECLEVEL=0",
+    });
+
+    const versions = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"] as const;
+    const spoken = await Promise.all(versions.map((version) => handshake(child.port, version)));
+
+    expect(spoken).toEqual(["refused", "refused", "TLSv1.2", "TLSv1.3"]);
+  });
+
+  it("serves the container's health check, although its certificate matches no caller", async () => {
+    const { clientCaPath, certPath, keyPath } = new Files("health");
+    const env = {
+      COATCHECK_CONFIG: configuration.path,
+      COATCHECK_TLS_CERT: certPath,
+      COATCHECK_TLS_KEY: keyPath,
+      COATCHECK_TLS_CLIENT_CA: clientCaPath,
+    };
+    const { port } = await startProcess(env);
+
+    const check = startChild("server/src/cli/health.ts", { args: ["", `127.0.0.1:${port}`], env });
+
+    expect(await check.exited).toMatchObject({ code: 0 });
+    expect(check.stdout).toContain("SERVING");
+  });
+
+  it.each(["without callers", "without TLS"])(
+    "refuses to listen on a non-loopback address %s",
+    async (what) => {
+      const files = new Files("exposed");
+      const child = startChild("server/src/main.ts", {
+        env: {
+          COATCHECK_LISTEN: "0.0.0.0:0",
+          COATCHECK_REDIS_URL: "redis://127.0.0.1:1",
+          ...(what === "without TLS"
+            ? { COATCHECK_CONFIG: configuration.path }
+            : {
+                COATCHECK_TLS_CERT: files.certPath,
+                COATCHECK_TLS_KEY: files.keyPath,
+                COATCHECK_TLS_CLIENT_CA: files.clientCaPath,
+              }),
+        },
+      });
+      closing.push(() => child.kill().then(() => undefined));
+
+      expect(await child.exited).toMatchObject({ code: 2 });
+      expect(child.stderr).toContain(
+        what === "without TLS"
+          ? "a non-loopback address needs TLS"
+          : "without configured callers, only loopback addresses are allowed",
+      );
+    },
+  );
+});
+
+describe("replaced certificate files", () => {
+  it("prevent the resumption of a TLS session that was established under the old client CA", async () => {
+    const { authority, files } = await startMutual("resumed");
+    const first = await resume(authority.port, undefined);
+    const again = await resume(authority.port, first.ticket);
+    expect([first.outcome, again.outcome]).toEqual(["handshake", "resumed"]);
+
+    copyFileSync(otherCa.path, files.clientCaPath);
+    authority.reload();
+
+    expect((await resume(authority.port, first.ticket)).outcome).toBe("refused");
+  });
+
+  it("cause no failed call under load, and an old client certificate is rejected once its CA is removed (S-29)", async () => {
+    const { authority, files } = await startMutual("rotated");
+    const both = Buffer.concat([ca.cert, otherCa.cert]);
+    const successor = otherCa.issue({ names: `URI:${LOGIN}` });
+    function trustBoth({ key, cert }: Certificate): ChannelCredentials {
+      return credentials.createSsl(both, key, cert);
+    }
+    let own = right;
+    let isLoaded = true;
+    let calls = 0;
+    const failures: unknown[] = [];
+    const { token } = await callAs(authority.address, trustBoth(right)).create();
+    const load = Array.from({ length: 8 }, async () => {
+      while (isLoaded) {
+        // Open a new connection every five calls, so that the load includes TLS handshakes.
+        const api = new SessionApi(authority.address, { security: trustBoth(own) });
+        for (let call = 0; call < 5; call += 1) {
+          calls += 1;
+          await api.validate(token).catch((error: unknown) => failures.push(error));
+        }
+        api.close();
+      }
+    });
+    async function after(count: number): Promise<void> {
+      const from = calls;
+      await eventually(() => calls >= from + count);
+    }
+
+    await after(50);
+    appendFileSync(files.clientCaPath, otherCa.cert);
+    authority.reload();
+    await after(50);
+    files.present(otherCa.issue({ names: SERVER_NAMES }));
+    authority.reload();
+    own = successor;
+    await after(100);
+    copyFileSync(otherCa.path, files.clientCaPath);
+    authority.reload();
+    await after(50);
+    isLoaded = false;
+    await Promise.all(load);
+
+    expect(failures).toEqual([]);
+    expect(calls).toBeGreaterThan(250);
+    const old = callAs(authority.address, trustBoth(right));
+    expect(await failure(old.validate(token))).toMatchObject({ code: "UNAVAILABLE" });
+  });
+
+  it("are loaded automatically, without an explicit reload", async () => {
+    const { authority, files } = await startMutual("found");
+    const successor = otherCa.issue({ names: SERVER_NAMES });
+
+    files.present(successor);
+
+    await eventually(async () => (await servedBy(authority.port)) === "another authority");
+  });
+
+  it("that are invalid leave the old ones in use and log one error each, without key material", async () => {
+    const { authority, files, errors } = await startMutual("mistaken");
+    const other = otherCa.issue({ names: SERVER_NAMES });
+    const mistakes: (() => void)[] = [
+      () => {
+        copyFileSync(other.certPath, files.certPath);
+      },
+      () => {
+        writeFileSync(
+          files.certPath,
+          "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
+        );
+      },
+      () => {
+        rmSync(files.certPath);
+      },
+      () => {
+        files.present(ca.issue({ names: SERVER_NAMES, days: -1 }));
+      },
+      () => {
+        files.present(other);
+        writeFileSync(files.clientCaPath, "nothing");
+      },
+      () => {
+        // A half-written CA bundle. Node would load the first CA and silently ignore the second.
+        const half = otherCa.cert.subarray(0, otherCa.cert.length / 2);
+        writeFileSync(files.clientCaPath, Buffer.concat([ca.cert, half]));
+      },
+      () => {
+        const text = otherCa.cert.toString().replace(/\n[^-]{20}/, "\n");
+        writeFileSync(files.clientCaPath, ca.cert.toString() + text);
+      },
+      () => {
+        rmSync(files.clientCaPath);
+        mkdirSync(files.clientCaPath);
+      },
+    ];
+
+    for (const [made, mistake] of mistakes.entries()) {
+      mistake();
+      authority.reload();
+
+      const api = new SessionApi(authority.address, { security: trusting(ca, right) });
+      expect((await api.create()).token).not.toBe("");
+      api.close();
+      expect(errors()).toHaveLength(made + 1);
+    }
+    expect(errors().map((line) => /Cannot use .*?: ([^"]*)/.exec(line)?.[1])).toEqual([
+      "the private key is unusable or does not match the certificate",
+      "it contains a truncated or invalid certificate (0 of 1 can be parsed)",
+      "it cannot be read (ENOENT): no such file or directory",
+      expect.stringMatching(/^its certificate expired at .*; renew it$/),
+      "it has no CERTIFICATE in PEM",
+      "it contains a truncated or invalid certificate (1 of 2 can be parsed)",
+      "it contains a truncated or invalid certificate (1 of 2 can be parsed)",
+      "it must be a regular file",
+    ]);
+    expect(errors().join("")).toContain("Cannot use");
+    expect(errors().join("")).not.toMatch(/BEGIN|AAAA/);
+  });
+});
+
+async function startProcess(env: Record<string, string>): Promise<{ child: Child; port: number }> {
+  const files = new Files("process");
+  const port = await freePort();
+  const child = startChild("server/src/main.ts", {
+    env: {
+      COATCHECK_LISTEN: `127.0.0.1:${port}`,
+      COATCHECK_TLS_CERT: files.certPath,
+      COATCHECK_TLS_KEY: files.keyPath,
+      ...env,
+    },
+  });
+  closing.push(() => child.kill().then(() => undefined));
+  await child.waitForLine(/listens on/);
+  return { child, port };
+}
+
+/** Tries a handshake with one TLS version, and returns the negotiated version or "refused". */
+async function handshake(
+  port: number,
+  version: NonNullable<ConnectionOptions["minVersion"]>,
+): Promise<string> {
+  const socket = connect({
+    host: "127.0.0.1",
+    port,
+    ca: ca.cert,
+    minVersion: version,
+    maxVersion: version,
+    ciphers: "DEFAULT:@SECLEVEL=0",
+    ALPNProtocols: ["h2"],
+  });
+  return await new Promise((resolve) => {
+    socket.once("secureConnect", () => {
+      resolve(String(socket.getProtocol()));
+      socket.destroy();
+    });
+    socket.once("error", () => {
+      resolve("refused");
+    });
+  });
+}
+
+/** Returns the issuer's common name of the certificate that the server currently presents. */
+async function servedBy(port: number): Promise<string> {
+  const socket = connect({
+    host: "127.0.0.1",
+    port,
+    key: right.key,
+    cert: right.cert,
+    rejectUnauthorized: false,
+    ALPNProtocols: ["h2"],
+  });
+  return await new Promise((resolve) => {
+    socket.once("secureConnect", () => {
+      resolve(String(socket.getPeerCertificate().issuer.CN));
+      socket.destroy();
+    });
+    socket.once("error", () => {
+      resolve("nobody");
+    });
+  });
+}
+
+interface Resumption {
+  readonly outcome: "handshake" | "resumed" | "refused";
+  readonly ticket: Buffer | undefined;
+}
+
+/**
+ * Connects with a valid client certificate, and tries to resume the TLS `session` if one is given.
+ */
+async function resume(port: number, session: Buffer | undefined): Promise<Resumption> {
+  const socket = connect({
+    host: "127.0.0.1",
+    port,
+    ca: ca.cert,
+    key: right.key,
+    cert: right.cert,
+    maxVersion: "TLSv1.2",
+    ALPNProtocols: ["h2"],
+    ...(session === undefined ? {} : { session }),
+  });
+  return await new Promise((resolve) => {
+    socket.once("secureConnect", () => {
+      resolve({
+        outcome: socket.isSessionReused() ? "resumed" : "handshake",
+        ticket: socket.getSession(),
+      });
+      socket.destroy();
+    });
+    socket.once("error", () => {
+      resolve({ outcome: "refused", ticket: undefined });
+    });
+  });
+}

@@ -1,0 +1,263 @@
+// Tests the limits on open connections and on the size of request metadata (S-40).
+
+import { connect as connectHttp2, type IncomingHttpHeaders } from "node:http2";
+import { connect as connectTcp } from "node:net";
+
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
+import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
+import { TestCa } from "../../kit/certificates.js";
+import { eventually } from "../../kit/eventually.js";
+import { failure, SessionApi } from "../../kit/session-api.js";
+
+const closers: (() => Promise<void> | void)[] = [];
+const key = newServiceKey();
+
+afterEach(async () => {
+  for (const close of closers.splice(0).reverse()) await close();
+});
+
+async function start(options: AuthorityOptions): Promise<Authority> {
+  const authority = await createAuthority(options);
+  closers.push(() => authority.close());
+  return authority;
+}
+
+function client(
+  { address }: Authority,
+  options: { readonly security?: ChannelCredentials; readonly serviceKey?: string } = {},
+): SessionApi {
+  const api = new SessionApi(address, options);
+  closers.push(() => {
+    api.close();
+  });
+  return api;
+}
+
+interface Stranger {
+  readonly isClosed: () => boolean;
+}
+
+/** Opens a TCP connection that never sends any data. */
+async function stranger({ port }: Authority): Promise<Stranger> {
+  const socket = connectTcp({ port, host: "127.0.0.1" });
+  let isClosed = false;
+  socket
+    .on("error", () => undefined)
+    .on("close", () => {
+      isClosed = true;
+    });
+  socket.resume();
+  closers.push(() => {
+    socket.destroy();
+  });
+  await new Promise((resolve) => socket.once("connect", resolve));
+  return { isClosed: () => isClosed };
+}
+
+describe.each(["plaintext", "TLS"])(
+  "an authority instance filled to connections_max by unauthenticated peers, over %s",
+  (transport) => {
+    it("accepts a new caller by closing the oldest unauthenticated connection", async () => {
+      const ca = new TestCa();
+      closers.push(() => {
+        ca.remove();
+      });
+      const tls = transport === "TLS" ? ca.issue({ names: "IP:127.0.0.1" }) : undefined;
+      const authority = await start({ limits: { connectionsMax: 8 }, ...(tls && { tls }) });
+      const security = tls && { security: credentials.createSsl(ca.cert) };
+      const first = client(authority, security);
+      const { token } = await first.create();
+      const strangers: Stranger[] = [];
+      for (let count = 0; count < 7; count += 1) strangers.push(await stranger(authority));
+
+      const second = client(authority, security);
+      expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+
+      await eventually(() => strangers[0]?.isClosed());
+      expect(strangers.slice(1).map(({ isClosed }) => isClosed())).not.toContain(true);
+      expect((await first.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+    });
+
+    it("closes only unauthenticated connections, however many arrive, and keeps a caller's connection open", async () => {
+      const authority = await start({ limits: { connectionsMax: 4 } });
+      const api = client(authority);
+      const { token } = await api.create();
+      const strangers: Stranger[] = [];
+      for (let count = 0; count < 20; count += 1) strangers.push(await stranger(authority));
+
+      await eventually(() => strangers.filter(({ isClosed }) => isClosed()).length === 17);
+      expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+    });
+  },
+);
+
+describe("a connection whose call fails authentication", () => {
+  it("does not keep known callers out when connections_max is reached", async () => {
+    const edge = { name: "edge", roles: ["issuer", "validator"], tenants: "*" as const, key };
+    const file = new ConfigurationOnDisk(callersSection([edge]));
+    closers.push(() => {
+      file.remove();
+    });
+    const authority = await start({ configurationPath: file.path, limits: { connectionsMax: 2 } });
+    const unknown = client(authority, { serviceKey: newServiceKey() });
+    expect(await failure(unknown.create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
+    const known = client(authority, { serviceKey: key });
+    const { token } = await known.create();
+
+    const another = client(authority, { serviceKey: key });
+    expect((await another.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+    expect((await known.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+  });
+});
+
+describe("the connections of one caller", () => {
+  const other = newServiceKey();
+  let authority: Authority;
+
+  beforeEach(async () => {
+    const all = { roles: ["issuer", "validator"], tenants: "*" as const };
+    const file = new ConfigurationOnDisk(
+      callersSection([
+        { ...all, name: "edge", key },
+        { ...all, name: "shop", key: other },
+      ]),
+    );
+    closers.push(() => {
+      file.remove();
+    });
+    authority = await start({
+      configurationPath: file.path,
+      limits: { connectionsPerCallerMax: 2 },
+    });
+  });
+
+  it("are rejected above connections_per_caller_max, without affecting other callers", async () => {
+    const [first, second] = [
+      client(authority, { serviceKey: key }),
+      client(authority, { serviceKey: key }),
+    ];
+    const { token } = await first.create();
+    await second.validate(token);
+    const third = client(authority, { serviceKey: key });
+
+    expect(await failure(third.validate(token))).toMatchObject({
+      code: "RESOURCE_EXHAUSTED",
+      reason: "RATE_LIMITED",
+      metadata: { limit: "connections_per_caller_max", bound: "2" },
+    });
+    const shop = client(authority, { serviceKey: other });
+    expect((await shop.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+    expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+
+    // Closing one of the caller's connections makes room for the rejected client.
+    first.close();
+    await eventually(async () => (await third.validate(token)).outcome === ValidationOutcome.VALID);
+  });
+
+  it("get RESOURCE_EXHAUSTED and are then closed if they exceed the per-caller limit", async () => {
+    for (let count = 0; count < 2; count += 1) {
+      await client(authority, { serviceKey: key }).create();
+    }
+    const connection = connectHttp2(`http://${authority.address}`);
+    connection.on("error", () => undefined);
+    const { stream, answered } = call(connection, "/coatcheck.v1.SessionService/ListSessions", {
+      authorization: `Bearer ${key}`,
+    });
+
+    expect((await answered)["grpc-status"]).toBe("8");
+    stream.destroy();
+    await new Promise((resolve) => connection.once("close", resolve));
+  });
+});
+
+describe("request metadata larger than 8 KiB", () => {
+  let authority: Authority;
+
+  beforeEach(async () => {
+    authority = await start({ reflection: true });
+  });
+
+  it.each([
+    "/coatcheck.v1.SessionService/ValidateSession",
+    "/coatcheck.v1.RevocationService/WatchRevocations",
+    "/coatcheck.v1.AdminService/GetStats",
+    "/grpc.health.v1.Health/Check",
+    "/grpc.health.v1.Health/Watch",
+    "/grpc.health.v1.Health/List",
+    "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+    "/no.such.Service/Method",
+  ])("is rejected with its size and the limit before any message arrives: %s", async (path) => {
+    const connection = connectHttp2(`http://${authority.address}`);
+    closers.push(() => {
+      connection.destroy();
+    });
+    const { stream, answered } = call(connection, path, { "x-large": "<".repeat(9000) });
+    const headers = await answered;
+
+    expect(headers["grpc-status"]).toBe("8");
+    expect(decodeURI(String(headers["grpc-message"]))).toMatch(
+      /^The request metadata has 9\d{3} bytes, but metadata_bytes_max allows 8192; send less/,
+    );
+    const details = Buffer.from(String(headers["grpc-status-details-bin"]), "base64");
+    const [info] = Status.decode(details).details;
+    expect(ErrorInfo.decode(info?.value ?? Buffer.alloc(0)).reason).toBe("OVERLOADED");
+    if (!stream.closed) await new Promise((resolve) => stream.once("close", resolve));
+  });
+
+  it("has a hard limit of 16 KiB, which the server announces in its HTTP/2 settings", async () => {
+    const connection = connectHttp2(`http://${authority.address}`);
+    closers.push(() => {
+      connection.destroy();
+    });
+    const settings = await new Promise((resolve) => connection.once("remoteSettings", resolve));
+
+    expect(settings).toMatchObject({ maxHeaderListSize: 16_384, maxConcurrentStreams: 256 });
+  });
+
+  it.each([17_000, 70_000, 120_000])(
+    "causes an immediate stream reset at %d bytes, and the server keeps serving",
+    async (bytes) => {
+      const api = client(authority);
+      const connection = connectHttp2(`http://${authority.address}`, {
+        maxSendHeaderBlockLength: 1_000_000,
+      });
+      closers.push(() => {
+        connection.destroy();
+      });
+      connection.on("error", () => undefined);
+      await new Promise((resolve) => connection.once("remoteSettings", resolve));
+      const { stream } = call(connection, "/grpc.health.v1.Health/List", {
+        "x-large": "<".repeat(bytes),
+      });
+      if (!stream.closed) await new Promise((resolve) => stream.once("close", resolve));
+
+      expect(stream.rstCode).not.toBe(0);
+      expect((await api.create()).token).not.toBe("");
+    },
+  );
+});
+
+/** Starts a gRPC call by sending its headers, but sends no request message. */
+function call(
+  connection: ReturnType<typeof connectHttp2>,
+  path: string,
+  extra: Readonly<Record<string, string>>,
+) {
+  const stream = connection.request({
+    ":method": "POST",
+    ":path": path,
+    "content-type": "application/grpc",
+    te: "trailers",
+    ...extra,
+  });
+  stream.on("error", () => undefined);
+  const answered = new Promise<IncomingHttpHeaders>((resolve) => {
+    stream.once("response", resolve);
+  });
+  return { stream, answered };
+}

@@ -1,0 +1,216 @@
+// No work for who has stopped waiting, S-41, R7.
+
+import { systemClock } from "#server/base/clock.js";
+import { createAdminService } from "#server/rpc/admin/admin-service.js";
+import { createMigrationHandlers } from "#server/rpc/migration/migration-handlers.js";
+import { createRevocationService } from "#server/rpc/revocation/revocation-service.js";
+import { createSessionService } from "#server/rpc/session/session-service.js";
+import {
+  AdminServiceService,
+  CreateSessionRequest,
+  RevocationServiceService,
+  RotateSessionRequest,
+  RotationTrigger,
+  SessionServiceService,
+} from "@coatcheck/proto";
+import {
+  Client,
+  credentials,
+  Server,
+  ServerCredentials,
+  type ServiceError,
+  status,
+} from "@grpc/grpc-js";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { callEnvironment } from "../../kit/call-environment.js";
+import { eventually } from "../../kit/eventually.js";
+import { readFailure, SessionApi } from "../../kit/session-api.js";
+import { wrappedStore } from "../../kit/wrapped-store.js";
+
+const UNARY = [
+  ...Object.values(SessionServiceService),
+  ...Object.values(RevocationServiceService),
+  ...Object.values(AdminServiceService),
+].filter(({ responseStream }) => !responseStream);
+
+describe("a call whose deadline passed while it waited for its turn", () => {
+  let server: Server;
+  let client: Client;
+  let reached: string[];
+
+  /** Stands for everything a handler could work with, and tells what was reached for. */
+  function untouchable(path: string): never {
+    return new Proxy(() => undefined, {
+      get: (_, name) => {
+        reached.push(`${path}.${String(name)}`);
+        return untouchable(`${path}.${String(name)}`);
+      },
+    }) as never;
+  }
+
+  beforeEach(async () => {
+    reached = [];
+    const calls = callEnvironment({
+      // Of the handlers alone: grpc-js, which cuts calls off as well, thinks it is in time.
+      clock: { ...systemClock, wallMs: () => systemClock.wallMs() + 60_000 },
+    });
+    server = new Server();
+    server.addService(SessionServiceService, {
+      ...createSessionService(untouchable("sessions"), calls),
+      ...createMigrationHandlers(untouchable("sessions"), calls),
+    });
+    server.addService(
+      RevocationServiceService,
+      createRevocationService(untouchable("revocations"), calls),
+    );
+    server.addService(AdminServiceService, createAdminService(untouchable("admin"), calls));
+    const port = await new Promise<number>((resolve, reject) => {
+      server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, bound) => {
+        if (error === null) resolve(bound);
+        else reject(error);
+      });
+    });
+    client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
+    reached = [];
+  });
+
+  afterEach(() => {
+    client.close();
+    server.forceShutdown();
+  });
+
+  it.each(UNARY.map(({ path }) => path))("is not begun: %s", async (path) => {
+    const error = await new Promise<ServiceError | null>((resolve) => {
+      client.makeUnaryRequest(
+        path,
+        () => Buffer.alloc(0),
+        (bytes: Buffer) => bytes,
+        undefined,
+        { deadline: Date.now() + 30_000 },
+        resolve,
+      );
+    });
+
+    expect(error === null ? error : readFailure(error)).toMatchObject({
+      code: "DEADLINE_EXCEEDED",
+      reason: "NOT_STARTED",
+    });
+    expect(reached).toEqual([]);
+  });
+});
+
+describe("a creation that has to end many sessions first", () => {
+  it.each(["CreateSession", "a login"])("ends no more of them once %s is cancelled", async (by) => {
+    let reached: (() => void) | undefined;
+    let release: () => void = () => undefined;
+    const held = new Promise<void>((resolve) => (release = resolve));
+    const authority = await createAuthority({
+      policies: { endless: { maxSessionsPerSubject: 0 } },
+      createStore: wrappedStore({
+        before: async (method) => {
+          if (method !== "create" || reached === undefined) return;
+          reached();
+          await held;
+        },
+      }),
+    });
+    const api = new SessionApi(authority.address);
+    for (let count = 0; count < 40; count += 1) {
+      await api.create({ subject: "alice", policy: "endless" });
+    }
+    const { token } = await api.create({ subject: "" });
+    const isReached = new Promise<void>((resolve) => (reached = resolve));
+
+    const told = new Promise<ServiceError | null>((resolve) => {
+      const call =
+        by === "CreateSession"
+          ? api.client.createSession(
+              CreateSessionRequest.create({ tenantId: "acme", subject: "alice" }),
+              resolve,
+            )
+          : api.client.rotateSession(
+              RotateSessionRequest.create({
+                token,
+                trigger: RotationTrigger.LOGIN,
+                bindSubject: "alice",
+              }),
+              resolve,
+            );
+      isReached
+        .then(() => {
+          call.cancel();
+        })
+        .catch(resolve);
+    });
+    expect((await told)?.code).toBe(status.CANCELLED);
+    await api.validate(token);
+    release();
+
+    // Each answer comes after the step that was let go.
+    const left = (await api.list({ subject: "alice" })).sessions.length;
+    expect(left).toBe(30);
+    api.close();
+    await authority.close();
+  });
+});
+
+describe("a change that waits for another change of its session", () => {
+  const changes = [
+    ["an update", "update"],
+    ["a rotation that raises facts", "rotate"],
+  ] as const;
+
+  it.each(changes)("%s reads nothing once its caller has hung up", async (_, kind) => {
+    let release: () => void = () => undefined;
+    const held = new Promise<void>((resolve) => (release = resolve));
+    const reads: string[] = [];
+    const authority = await createAuthority({
+      createStore: wrappedStore({
+        before: async (method) => {
+          if (method !== "read") return;
+          reads.push(method);
+          await held;
+        },
+      }),
+    });
+    const api = new SessionApi(authority.address);
+    const { token, session } = await api.create();
+    const sessionId = session?.sessionId ?? "";
+    const set = new Map([["a", "1"]]);
+    const first = api.update({ sessionId, set });
+    await eventually(() => reads.length === 1);
+
+    const second = new Promise<ServiceError | null>((resolve) => {
+      const shared = { sessionId, requestId: "", tenantId: "" };
+      const call =
+        kind === "update"
+          ? api.client.updateSession(
+              { ...shared, ownedSessionId: "", set, remove: [], invalidateCaches: false },
+              resolve,
+            )
+          : api.client.rotateSession(
+              RotateSessionRequest.create({
+                token,
+                trigger: RotationTrigger.REAUTHENTICATION,
+                aal: 2,
+              }),
+              resolve,
+            );
+      // An answer on the same connection: what was sent before has arrived.
+      api.validate(token).then(() => {
+        call.cancel();
+      }, resolve);
+    });
+    await second;
+    await api.validate(token);
+    release();
+    await first;
+    await api.validate(token);
+
+    expect(reads).toHaveLength(1);
+    api.close();
+    await authority.close();
+  });
+});

@@ -1,0 +1,148 @@
+import { systemRandomness } from "#client/base/random.js";
+import type { Authority } from "#server/authority/create-authority.js";
+import { parseToken } from "#server/session/token.js";
+import { RotationTrigger } from "@coatcheck/proto";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { changingBits, secretBytes } from "../../kit/bits.js";
+import { SessionApi } from "../../kit/session-api.js";
+import { wrappedStore } from "../../kit/wrapped-store.js";
+
+// Everything secret is as random as it says (S-01). A generator that fills 8 bytes of 32 makes
+// tokens that look right and can be guessed: each bit has to be seen both set and clear.
+
+const SAMPLES = 64;
+/** Bytes of the nonce of a creation, and of a rotation. */
+const CREATION_NONCE = 32;
+const ROTATION_NONCE = 16;
+
+let authority: Authority;
+let api: SessionApi;
+/** The nonces and event ids that the store was handed. */
+let handed: { nonce: string; eventId: string }[] = [];
+
+beforeAll(async () => {
+  authority = await createAuthority({
+    createStore: wrappedStore({
+      before: (_method, command) => {
+        const { nonce = "", eventId = "" } = command as { nonce?: string; eventId?: string };
+        handed.push({ nonce, eventId });
+      },
+    }),
+    policies: { default: { maxSessionsPerSubject: 0, recoveryWindowMs: 60_000 } },
+    limits: { createsPerSubjectMax: 0 },
+  });
+  api = new SessionApi(authority.address);
+});
+
+afterAll(async () => {
+  api.close();
+  await authority.close();
+});
+
+describe("the random parts (S-01)", () => {
+  it("of a creation: 256 bits of token, of recovery token and of nonce", async () => {
+    const made = await sample(() => api.create({ subject: "alice" }));
+
+    expect(changingBits(made.map(({ token }) => sessionSecret(token)))).toBe(256);
+    expect(changingBits(made.map(({ recoveryToken }) => recoverySecret(recoveryToken)))).toBe(256);
+    expectNonces(CREATION_NONCE);
+    expectCharacters(handed.map(({ eventId }) => eventId));
+    // Two characters are the partition, which is the subject's.
+    expectCharacters(made.map(({ session }) => session?.sessionId.slice(2) ?? ""));
+  });
+
+  it("of a creation that can be repeated: the nonce beside the caller's secret", async () => {
+    const retrySecret = systemRandomness.secret();
+
+    const made = await sample((index) =>
+      api.create({ subject: "bob", requestId: `request ${index}`, retrySecret }),
+    );
+
+    expectNonces(CREATION_NONCE);
+    expect(changingBits(made.map(({ token }) => sessionSecret(token)))).toBe(256);
+  });
+
+  it("of a rotation: the nonce beside the secret that was presented", async () => {
+    const { token } = await api.create({ subject: "carol" });
+    let presented = token;
+
+    const made = await sample(async () => {
+      const rotated = await api.rotate({ token: presented, trigger: RotationTrigger.LOGIN });
+      presented = rotated.token;
+      return rotated;
+    });
+
+    expect(changingBits(made.map((rotated) => sessionSecret(rotated.token)))).toBe(256);
+    expectNonces(ROTATION_NONCE);
+    expectCharacters(handed.map(({ eventId }) => eventId));
+  });
+
+  it("of a login: the nonce, and an id that is new", async () => {
+    const made = await sample(async () => {
+      const anonymous = await api.create({ subject: "" });
+      handed = [];
+      const { token, session } = await api.rotate({
+        token: anonymous.token,
+        trigger: RotationTrigger.LOGIN,
+        bindSubject: "dave",
+      });
+      return { token, session, nonce: handed.find(({ nonce }) => nonce !== "")?.nonce ?? "" };
+    });
+
+    expect(changingBits(made.map(({ token }) => sessionSecret(token)))).toBe(256);
+    expect(changingBits(made.map(({ nonce }) => Buffer.from(nonce, "hex")))).toBe(
+      ROTATION_NONCE * 8,
+    );
+    expectCharacters(made.map(({ session }) => session?.sessionId.slice(2) ?? ""));
+  });
+
+  it("of the SDK: 256 bits of secret, and request ids that differ", () => {
+    const secrets = Array.from({ length: SAMPLES }, () => systemRandomness.secret());
+    const requestIds = Array.from({ length: SAMPLES }, () => systemRandomness.requestId());
+
+    expect(changingBits(secrets)).toBe(256);
+    expect(secrets.every((secret) => secret.length === 32)).toBe(true);
+    // A UUID of version 4: 6 of its 128 bits say so.
+    expect(changingBits(requestIds.map((id) => Buffer.from(id.replaceAll("-", ""), "hex")))).toBe(
+      122,
+    );
+  });
+});
+
+/** Runs a call so often that every bit is expected to change, and forgets what was handed before. */
+async function sample<T>(call: (index: number) => Promise<T>): Promise<T[]> {
+  handed = [];
+  const made: T[] = [];
+  for (let index = 0; index < SAMPLES; index += 1) made.push(await call(index));
+  return made;
+}
+
+function sessionSecret(token: string): Buffer {
+  return secretBytes(parseToken(token)?.secret ?? "");
+}
+
+function recoverySecret(token: string): Buffer {
+  // `ccr1_`, the session id, 43 characters of secret, 6 of checksum.
+  return secretBytes(
+    /^ccr1_[0-9A-Za-z]{24}([0-9A-Za-z]{43})[0-9A-Za-z]{6}$/.exec(token)?.[1] ?? "",
+  );
+}
+
+function expectNonces(bytes: number): void {
+  const nonces = handed.filter(({ nonce }) => nonce !== "").map(({ nonce }) => nonce);
+  expect(nonces).toHaveLength(SAMPLES);
+  expect(nonces.every((nonce) => nonce.length === bytes * 2)).toBe(true);
+  expect(changingBits(nonces.map((nonce) => Buffer.from(nonce, "hex")))).toBe(bytes * 8);
+}
+
+/** Expects 22 base62 characters (131 bits) that are other ones in each place. */
+function expectCharacters(texts: readonly string[]): void {
+  expect(texts.length).toBeGreaterThanOrEqual(SAMPLES);
+  expect(texts.every((text) => /^[0-9A-Za-z]{22}$/.test(text))).toBe(true);
+  for (let place = 0; place < 22; place += 1) {
+    // 64 draws of 62 show 40 of them on average; fewer than 20 is no accident.
+    expect(new Set(texts.map((text) => text[place])).size).toBeGreaterThanOrEqual(20);
+  }
+}

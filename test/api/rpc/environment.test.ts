@@ -1,0 +1,96 @@
+import { createServer, type Server } from "node:net";
+
+import type { Authority } from "#server/authority/create-authority.js";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { startChild } from "../../kit/child.js";
+import { freePort } from "../../kit/free-port.js";
+import { runOperator } from "../../kit/operator.js";
+import { createService } from "../../kit/services.js";
+
+// The environment that a process finds itself in, and that nobody wrote for it.
+
+describe("a proxy of the environment", () => {
+  const NAMES = ["http_proxy", "https_proxy", "grpc_proxy", "HTTP_PROXY", "HTTPS_PROXY"];
+  let authority: Authority;
+  let proxy: Server;
+  let proxied = 0;
+  let env: Record<string, string>;
+
+  beforeAll(async () => {
+    authority = await createAuthority();
+    proxy = createServer((socket) => {
+      proxied += 1;
+      socket.destroy();
+    });
+    const port = await freePort();
+    await new Promise<void>((resolve) => proxy.listen(port, "127.0.0.1", resolve));
+    env = Object.fromEntries(NAMES.map((name) => [name, `http://127.0.0.1:${port}`]));
+  });
+
+  beforeEach(() => {
+    proxied = 0;
+  });
+
+  afterEach(() => {
+    vi.unstubAllEnvs();
+  });
+
+  afterAll(async () => {
+    proxy.close();
+    await authority.close();
+  });
+
+  it("gets no call of the SDK, and so no token", async () => {
+    for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+    const service = createService(authority.address);
+
+    await service.ready({ signal: AbortSignal.timeout(60_000) });
+    const { token } = await service.create({ subject: "alice" });
+
+    expect((await service.validate(token)).kind).toBe("valid");
+    expect(proxied).toBe(0);
+    await service.close();
+  });
+
+  it("gets no call of the operator's command, and so no service key", async () => {
+    const told = await runOperator(["--target", authority.address, "stats"], {
+      ...env,
+      COATCHECK_SERVICE_KEY: "a key that is at least forty-three characters",
+    });
+
+    expect([told.code, told.stderr, proxied]).toEqual([0, "", 0]);
+  });
+
+  it("gets no question of the container's health check", async () => {
+    const check = startChild("server/src/cli/health.ts", { args: ["", authority.address], env });
+
+    expect(await check.exited, check.stdout).toMatchObject({ code: 0 });
+    expect(proxied).toBe(0);
+  });
+});
+
+describe("a Service of Kubernetes that is called coatcheck", () => {
+  it("does not keep the authority from starting, nor its health check from asking", async () => {
+    const env = {
+      COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
+      COATCHECK_SERVICE_HOST: "10.3.104.46",
+      COATCHECK_SERVICE_PORT: "7443",
+      COATCHECK_SERVICE_PORT_GRPC: "7443",
+      COATCHECK_PORT: "tcp://10.3.104.46:7443",
+      COATCHECK_PORT_7443_TCP: "tcp://10.3.104.46:7443",
+      COATCHECK_PORT_7443_TCP_PROTO: "tcp",
+      COATCHECK_PORT_7443_TCP_PORT: "7443",
+      COATCHECK_PORT_7443_TCP_ADDR: "10.3.104.46",
+    };
+    const child = startChild("server/src/main.ts", { env });
+    await child.waitForLine(/coatcheck serve/);
+
+    // It asks where the authority listens: no argument names the port.
+    const check = startChild("server/src/cli/health.ts", { env });
+
+    expect(await check.exited, check.stdout).toMatchObject({ code: 0 });
+    await child.kill();
+  });
+});

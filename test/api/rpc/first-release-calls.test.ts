@@ -1,0 +1,126 @@
+// Calls that programs written for the first release make, against a real authority.
+
+import type { Authority } from "#server/authority/create-authority.js";
+import type { CreateOptions, SessionClient } from "@coatcheck/client";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { createService, say } from "../../kit/services.js";
+
+let authority: Authority;
+let client: SessionClient;
+let warnings: string[];
+
+beforeAll(async () => {
+  authority = await createAuthority();
+});
+
+afterAll(async () => {
+  await authority.close();
+});
+
+beforeEach(() => {
+  warnings = [];
+  const logger = { info: () => undefined, warn: (message: string) => warnings.push(message) };
+  client = createService(authority.address, { logger, deadlineMs: 30_000 });
+});
+
+afterEach(async () => {
+  await client.close();
+});
+
+describe("create", () => {
+  it.each<CreateOptions | undefined>([undefined, {}, { attributes: { cart: "7" } }])(
+    "makes an anonymous session if there is no subject: %j",
+    async (options) => {
+      const { session, token } = await client.create(options);
+
+      expect(session.subject).toBe("");
+      expect(Object.fromEntries(session.attributes)).toEqual(options?.attributes ?? {});
+      expect(await say(client, token.reveal())).toBe("valid");
+    },
+  );
+});
+
+describe("revoke", () => {
+  it("accepts a session, and the result of a creation or a rotation", async () => {
+    const first = await client.create({ subject: "ada" });
+    const second = await client.create({ subject: "ada" });
+    const { token } = await client.create({ subject: "ada" });
+    const third = await client.rotate(token, { trigger: "periodic" });
+    if (third.kind !== "rotated") throw new Error("The rotation was refused");
+
+    for (const target of [first.session, second, third]) {
+      expect(await client.revoke(target)).toMatchObject({ found: true, alreadyRevoked: false });
+    }
+
+    for (const ended of [first, second, third]) {
+      expect(await say(client, ended.token.reveal())).toBe("revoked");
+    }
+  });
+
+  it("does not find the session of another tenant", async () => {
+    await using other = createService(authority.address, {
+      tenantId: "globex",
+      deadlineMs: 30_000,
+    });
+    const { session } = await other.create({ subject: "ada" });
+
+    expect(await client.revoke(session)).toMatchObject({ found: false });
+  });
+
+  it("still refuses an owner condition that is misplaced in the target", async () => {
+    const { session } = await client.create({ subject: "ada" });
+    const target = { sessionId: session.sessionId, subject: "eve" };
+
+    await expect(client.revoke(target)).rejects.toMatchObject({ option: "target.subject" });
+  });
+});
+
+describe("an option that is explicitly undefined", () => {
+  it("checks no version as expectedVersion, and logs one warning", async () => {
+    const { sessionId, version } = (await client.create({ subject: "ada" })).session;
+    await client.update(sessionId, { set: { step: "1" } });
+    expect(warnings).toEqual([]);
+
+    await client.update(sessionId, { set: { step: "2" }, expectedVersion: undefined });
+    const { session } = await client
+      .tenant("acme")
+      .update(sessionId, { set: { step: "3" }, expectedVersion: undefined });
+
+    expect(session.version).toBe(version + 3);
+    expect(warnings).toEqual([expect.stringMatching(/^expectedVersion is undefined/)]);
+  });
+
+  it("exempts no session as exceptSessionId, and logs one warning", async () => {
+    const phone = await client.create({ subject: "bob", device: { id: "phone" } });
+    const laptop = await client.create({ subject: "bob", device: { id: "laptop" } });
+
+    await client.revokeSubject("bob", { exceptSessionId: undefined, deviceId: "phone" });
+    expect(await say(client, phone.token.reveal())).toBe("revoked");
+    expect(await say(client, laptop.token.reveal())).toBe("valid");
+    await client.revokeSubject("bob", { exceptSessionId: undefined });
+
+    expect(await say(client, laptop.token.reveal())).toBe("revoked");
+    expect(warnings).toEqual([expect.stringMatching(/^exceptSessionId is undefined/)]);
+  });
+});
+
+describe("an empty requestId", () => {
+  it("makes each call a new one, in every method", async () => {
+    const none = { requestId: "" };
+    const first = await client.create({ subject: "cy", ...none });
+    const second = await client.create({ subject: "cy", ...none });
+    await client.update(first.session.sessionId, { set: { a: "1" }, ...none });
+    const { session } = await client.update(first.session.sessionId, { set: { a: "2" }, ...none });
+
+    expect(second.session.sessionId).not.toBe(first.session.sessionId);
+    expect(session.attributes.get("a")).toBe("2");
+    expect((await client.rotate(first.token, { trigger: "periodic", ...none })).kind).toBe(
+      "rotated",
+    );
+    expect((await client.revoke(first, none)).found).toBe(true);
+    await client.revokeSubject("cy", none);
+    expect(await say(client, second.token.reveal())).toBe("revoked");
+  });
+});

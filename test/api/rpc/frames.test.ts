@@ -1,0 +1,169 @@
+// Frames of HTTP/2 that are cheap to send and of no use, S-41, B-09.
+
+import { once } from "node:events";
+import { connect, constants } from "node:http2";
+import { connect as connectTcp, type Socket } from "node:net";
+
+import type { Authority } from "#server/authority/create-authority.js";
+import { ValidateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { eventually } from "../../kit/eventually.js";
+import {
+  callHead,
+  FLAGS,
+  frame,
+  grpcMessage,
+  headerBlock,
+  PREFACE,
+  settings,
+  WINDOW_MAX,
+  windowUpdate,
+} from "../../kit/http2-frames.js";
+import { SessionApi } from "../../kit/session-api.js";
+
+const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
+
+let authority: Authority;
+let api: SessionApi;
+let token: string;
+let socket: Socket;
+let isEnded: boolean;
+
+beforeEach(async () => {
+  authority = await createAuthority();
+  api = new SessionApi(authority.address);
+  ({ token } = await api.create());
+  isEnded = false;
+  socket = connectTcp({ port: authority.port, host: "127.0.0.1" });
+  for (const end of ["error", "close", "end"]) {
+    socket.on(end, () => {
+      isEnded = true;
+    });
+  }
+  socket.resume();
+  socket.write(Buffer.concat([PREFACE, settings([])]));
+});
+
+afterEach(async () => {
+  socket.destroy();
+  api.close();
+  await authority.close();
+});
+
+/** Sends frames until the connection has ended, and returns the number that were sent. */
+async function sendUntilEnd(one: Buffer, max: number): Promise<number> {
+  const many = Buffer.concat(Array.from({ length: 100 }, () => one));
+  let sent = 0;
+  while (!isEnded && sent < max) {
+    socket.write(many);
+    sent += 100;
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  return sent;
+}
+
+async function expectAlive(): Promise<void> {
+  expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+}
+
+describe("a flood of frames", () => {
+  const { END_HEADERS } = FLAGS;
+
+  it("of CONTINUATION ends its connection before the headers are 64 kB (CVE-2024-27983)", async () => {
+    socket.write(frame("HEADERS", { stream: 1, payload: callHead(VALIDATE) }));
+    const payload = headerBlock({ "x-large": "x".repeat(4000) });
+
+    await sendUntilEnd(frame("CONTINUATION", { stream: 1, payload }), 10_000);
+
+    await eventually(() => isEnded);
+    await expectAlive();
+  });
+
+  it("of empty CONTINUATION ends its connection, too", async () => {
+    socket.write(frame("HEADERS", { stream: 1, payload: callHead(VALIDATE) }));
+
+    await sendUntilEnd(frame("CONTINUATION", { stream: 1 }), 10_000);
+
+    await eventually(() => isEnded);
+    await expectAlive();
+  });
+
+  it("of an overflowing WINDOW_UPDATE ends its connection (CVE-2026-21714)", async () => {
+    socket.write(Buffer.concat([windowUpdate(0, WINDOW_MAX), windowUpdate(0, WINDOW_MAX)]));
+
+    await eventually(() => isEnded);
+    await expectAlive();
+  });
+
+  it.each([
+    ["PING", frame("PING", { payload: Buffer.alloc(8) })],
+    ["SETTINGS", settings([])],
+  ])("of %s whose answers nobody reads ends its connection", async (_type, one) => {
+    // Bytes that have come stay in the system: nothing reads them from here on.
+    socket.pause();
+    // More at once than the server lets wait for their answers.
+    const burst = Buffer.concat(Array.from({ length: 100 }, () => one));
+    await sendUntilEnd(burst, 100_000);
+
+    expect(isEnded).toBe(true);
+    await expectAlive();
+  });
+
+  it("of malformed calls ends its connection", async () => {
+    const payload = headerBlock({ ":method": "POST" });
+    const calls = Array.from({ length: 1100 }, (_, index) =>
+      frame("HEADERS", { stream: 2 * index + 1, flags: END_HEADERS, payload }),
+    );
+
+    socket.write(Buffer.concat(calls));
+
+    await eventually(() => isEnded);
+    await expectAlive();
+  });
+
+  it("of cancelled calls closes its connection after the open calls (CVE-2023-44487)", async () => {
+    const connection = connect(`http://${authority.address}`).on("error", () => undefined);
+    const codes: number[] = [];
+    connection.on("goaway", (code: number) => codes.push(code));
+    await once(connection, "remoteSettings");
+    const headers = { ":method": "POST", ":path": VALIDATE, "content-type": "application/grpc" };
+    const open = connection.request(headers).on("error", () => undefined);
+
+    for (let round = 0; round < 100 && !connection.closed && !connection.destroyed; round += 1) {
+      const calls = Array.from({ length: 100 }, () =>
+        connection.request(headers).on("error", () => undefined),
+      );
+      await new Promise((resolve) => connection.ping(resolve));
+      for (const call of calls) call.close(constants.NGHTTP2_CANCEL);
+    }
+
+    expect(codes[0]).toBe(constants.NGHTTP2_NO_ERROR);
+    const request = ValidateSessionRequest.create({ tenantId: "acme", token });
+    open.resume().end(grpcMessage(ValidateSessionRequest.encode(request).finish()));
+    expect(await once(open, "trailers")).toContainEqual(
+      expect.objectContaining({ "grpc-status": "0" }),
+    );
+    await eventually(() => connection.destroyed);
+  });
+
+  it("of empty DATA in a request that never ends is over with the request's time", async () => {
+    const own = await createAuthority({ limits: { transferWaitMaxMs: 1000 } });
+    const line = connectTcp({ port: own.port, host: "127.0.0.1" });
+    const received: Buffer[] = [];
+    line.on("data", (bytes: Buffer) => received.push(bytes)).on("error", () => undefined);
+    line.write(Buffer.concat([PREFACE, settings([])]));
+    line.write(frame("HEADERS", { stream: 1, flags: END_HEADERS, payload: callHead(VALIDATE) }));
+    const empty = frame("DATA", { stream: 1 });
+    // RST_STREAM of stream 1 with ENHANCE_YOUR_CALM.
+    const reset = frame("RST_STREAM", { stream: 1, payload: Buffer.from([0, 0, 0, 11]) });
+
+    await eventually(() => {
+      line.write(empty);
+      return Buffer.concat(received).includes(reset);
+    });
+    line.destroy();
+    await own.close();
+  });
+});

@@ -1,0 +1,43 @@
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect, it, onTestFinished } from "vitest";
+
+import { startChild } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { createService } from "../../kit/services.js";
+
+const OVERSIZED = [
+  [`policies: ${"[".repeat(2_000_000)}`, "limit of 32 levels"],
+  [`policies: [${"a,".repeat(2_000_000)}]`, "limit of 350000 entries"],
+  [`policies: [${`"${"\\q".repeat(8000)}",`.repeat(240)}]`, "BAD_DQ_ESCAPE"],
+] as const;
+
+it("an authority with a 512 MB heap keeps its configuration through oversized reloads", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-oversized-"));
+  const [path, address] = [join(folder, "coatcheck.yaml"), `127.0.0.1:${await freePort()}`];
+  writeFileSync(path, "policies: { own: {} }\nlimits: { event_loop_delay_max: 0s }");
+  const child = startChild("server/src/main.ts", {
+    nodeArgs: ["--max-old-space-size=512"],
+    env: { COATCHECK_CONFIG: path, COATCHECK_LISTEN: address },
+  });
+  onTestFinished(async () => {
+    await child.kill();
+    rmSync(folder, { recursive: true });
+  });
+  await child.waitForLine(/listens on/);
+
+  for (const [text, cause] of OVERSIZED) {
+    writeFileSync(`${path}.new`, text);
+    renameSync(`${path}.new`, path);
+    process.kill(child.pid, "SIGHUP");
+    await eventually(() => child.hasEnded || child.stderr.includes(cause));
+    expect(child.hasEnded).toBe(false);
+  }
+
+  await using service = createService(address, { deadlineMs: 30_000 });
+  const { session } = await service.create({ subject: "ada", policy: "own" });
+  expect(session.policy).toBe("own");
+});

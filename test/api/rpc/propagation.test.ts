@@ -1,0 +1,236 @@
+// The stage that a revocation has reached when its caller is answered (I13).
+
+import type { Authority, AuthorityOptions } from "#server/authority/authority.js";
+import type { Store } from "#server/store/store.js";
+import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
+import { afterEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { eventually } from "../../kit/eventually.js";
+import { createService } from "../../kit/services.js";
+import { invoke, SessionApi } from "../../kit/session-api.js";
+import { boundStore, storeUnderTest } from "../../kit/wrapped-store.js";
+
+const cleanups: (() => Promise<unknown>)[] = [];
+
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function start(
+  overrides: Partial<Store> = {},
+  options: AuthorityOptions = {},
+): Promise<{ readonly authority: Authority; readonly api: SessionApi }> {
+  const authority = await createAuthority({
+    createStore: (given) => ({ ...boundStore(storeUnderTest.create(given)), ...overrides }),
+    ...options,
+  });
+  const api = new SessionApi(authority.address);
+  cleanups.push(async () => {
+    api.close();
+    await authority.close();
+  });
+  return { authority, api };
+}
+
+async function revoke(
+  api: SessionApi,
+  propagation: Propagation,
+  token?: string,
+): Promise<Awaited<ReturnType<SessionApi["revoke"]>>> {
+  const value = token ?? (await api.create()).token;
+  return await api.revoke({ target: { $case: "token", value }, propagation });
+}
+
+/** A store whose replicas never confirm. */
+const SLOW: Partial<Store> = {
+  replicate: async (_revisions, withinMs) =>
+    await new Promise((resolve) => {
+      setTimeout(resolve, withinMs, "pending").unref();
+    }),
+};
+
+describe("EVERYWHERE", () => {
+  it("is answered once no cache can hold a lease from before", async () => {
+    const { api } = await start({}, { maxStalenessMs: 1_000 });
+    const { token } = await api.create();
+    const startedAtMs = performance.now();
+
+    const revoked = await revoke(api, Propagation.EVERYWHERE, token);
+
+    expect(revoked.achieved).toBe(Propagation.EVERYWHERE);
+    expect(revoked.effectiveWithin).toEqual({ seconds: 0n, nanos: 0 });
+    expect(performance.now() - startedAtMs).toBeGreaterThan(1_000);
+    expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
+  });
+
+  it("is reached by the SDK, also while a primary that was replaced may answer for seconds", async () => {
+    const { authority } = await start({ replacedForMs: () => 2_500 }, { maxStalenessMs: 1_000 });
+    await using service = createService(authority.address);
+    await service.ready();
+    const { token } = await service.create({ subject: "ada" });
+
+    expect(await service.revoke({ token }, { propagation: "everywhere" })).toMatchObject({
+      achieved: "everywhere",
+      effectiveWithinMs: 0,
+    });
+  });
+
+  it("is reached by every wait: a timer that runs a moment early ends none", async () => {
+    const { api } = await start({}, { maxStalenessMs: 1_000 });
+
+    const revoked = await Promise.all(
+      Array.from({ length: 50 }, async () => await revoke(api, Propagation.EVERYWHERE)),
+    );
+
+    expect(new Set(revoked.map(({ achieved }) => achieved))).toEqual(
+      new Set([Propagation.EVERYWHERE]),
+    );
+  });
+
+  it("waits for all partitions where all sessions end", async () => {
+    const { api } = await start({}, { maxStalenessMs: 1_000 });
+    const revokeAll = api.admin.revokeAllSessions.bind(api.admin);
+
+    const revoked = await invoke(
+      revokeAll,
+      RevokeAllSessionsRequest.create({
+        confirm: "revoke all sessions",
+        propagation: Propagation.EVERYWHERE,
+      }),
+    );
+
+    expect(revoked.achieved).toBe(Propagation.EVERYWHERE);
+  });
+
+  it("is never said while a primary that was replaced may answer without an end", async () => {
+    const { api } = await start({ replacedForMs: () => Infinity }, { maxStalenessMs: 1_000 });
+
+    expect(await revoke(api, Propagation.EVERYWHERE)).toMatchObject({
+      achieved: Propagation.COMMITTED,
+      effectiveWithin: undefined,
+    });
+  });
+
+  it("is not reached through a bound that only appeared during the wait, P-123", async () => {
+    let replacedForMs = Infinity;
+    function replicate(): Promise<"alone"> {
+      replacedForMs = 0;
+      return Promise.resolve("alone");
+    }
+    const { api } = await start(
+      { replacedForMs: () => replacedForMs, replicate },
+      { maxStalenessMs: 1_000 },
+    );
+
+    expect(await revoke(api, Propagation.EVERYWHERE)).toMatchObject({
+      achieved: Propagation.COMMITTED,
+      effectiveWithin: undefined,
+    });
+  });
+
+  it("is never said where the store has changed hands while leases ran out", async () => {
+    const answers = ["replicated", "pending"] as const;
+    let asked = 0;
+    const { api } = await start(
+      { replicate: () => Promise.resolve(answers[asked++] ?? "pending") },
+      { maxStalenessMs: 1_000 },
+    );
+
+    expect((await revoke(api, Propagation.EVERYWHERE)).achieved).toBe(Propagation.COMMITTED);
+  });
+
+  it("is never said where replicas of the store lack it, and the rest is waited for", async () => {
+    const { api } = await start(
+      { replicate: () => Promise.resolve("pending") },
+      { maxStalenessMs: 1_000 },
+    );
+
+    expect(await revoke(api, Propagation.EVERYWHERE)).toMatchObject({
+      achieved: Propagation.COMMITTED,
+      effectiveWithin: { seconds: 0n, nanos: 0 },
+    });
+  });
+});
+
+describe("REPLICATED", () => {
+  it.each([
+    ["replicated", Propagation.REPLICATED],
+    ["pending", Propagation.COMMITTED],
+    ["alone", Propagation.COMMITTED],
+  ] as const)("is what a store that is %s has reached", async (replication, achieved) => {
+    const { api } = await start({ replicate: () => Promise.resolve(replication) });
+
+    const revoked = await revoke(api, Propagation.REPLICATED);
+
+    expect(revoked.achieved).toBe(achieved);
+  });
+
+  it("is waited for again by a repeat", async () => {
+    let replication: "pending" | "replicated" = "pending";
+    const { api } = await start({ replicate: () => Promise.resolve(replication) });
+    const { token } = await api.create();
+    const request = {
+      target: { $case: "token", value: token } as const,
+      propagation: Propagation.REPLICATED,
+      requestId: "a-request",
+    };
+    const first = await api.revoke(request);
+
+    replication = "replicated";
+    const second = await api.revoke(request);
+
+    expect([first.achieved, second.achieved]).toEqual([
+      Propagation.COMMITTED,
+      Propagation.REPLICATED,
+    ]);
+    expect(second.revision).toEqual(first.revision);
+  });
+});
+
+describe("a revocation that waits", () => {
+  it("is answered before its caller's deadline, with what is left", async () => {
+    const { api } = await start(SLOW, { maxStalenessMs: 10_000 });
+    const { token } = await api.create();
+    const request = { target: { $case: "token", value: token } as const };
+
+    const revoked = await api.revoke(
+      { ...request, propagation: Propagation.EVERYWHERE },
+      { deadline: Date.now() + 3_000 },
+    );
+
+    expect(revoked.achieved).toBe(Propagation.COMMITTED);
+    const leftMs = Number(revoked.effectiveWithin?.seconds ?? 0n) * 1_000;
+    expect(leftMs).toBeGreaterThan(0);
+    expect(leftMs).toBeLessThan(10_000);
+  });
+
+  it("takes no place from other calls", async () => {
+    const { authority, api } = await start(SLOW, { limits: { callsPerCallerMax: 1 } });
+    const waiting: ReturnType<typeof revoke>[] = [];
+
+    for (let call = 0; call < 8; call += 1) {
+      const { token } = await api.create();
+      waiting.push(revoke(api, Propagation.REPLICATED, token));
+      await eventually(
+        async () => (await api.validate(token)).outcome === ValidationOutcome.REVOKED,
+      );
+    }
+    await authority.drain();
+
+    for (const { achieved } of await Promise.all(waiting)) {
+      expect(achieved).toBe(Propagation.COMMITTED);
+    }
+  });
+
+  it("is answered when the server stops", async () => {
+    const { authority, api } = await start(SLOW);
+    const { token } = await api.create();
+    const waiting = revoke(api, Propagation.REPLICATED, token);
+    await eventually(async () => (await api.validate(token)).outcome === ValidationOutcome.REVOKED);
+
+    await authority.drain();
+
+    expect((await waiting).achieved).toBe(Propagation.COMMITTED);
+  });
+});

@@ -1,0 +1,237 @@
+// Refusals that an SDK finds in answers it has: audited and counted here, and never a use (S-31).
+
+import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import type { Authority } from "#server/authority/create-authority.js";
+import { mintSessionId } from "#server/session/token.js";
+import {
+  type AuditEvent,
+  ListAuditEventsRequest,
+  ReportRefusalsRequest,
+  ReportRefusalsRequest_Item,
+  type ReportRefusalsResponse,
+  ValidationOutcome,
+} from "@coatcheck/proto";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+  type TestCaller,
+} from "../../kit/callers.js";
+import { eventually } from "../../kit/eventually.js";
+import { parseSeries, scrape } from "../../kit/prometheus.js";
+import { failure, invoke, SessionApi } from "../../kit/session-api.js";
+import { storeUnderTest } from "../../kit/wrapped-store.js";
+
+const HOME = { id: "laptop", name: "", ipAddress: "192.0.2.1", userAgent: "Firefox" };
+const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");
+const EDGE = caller("edge", ["validator"], ["acme"]);
+
+let configuration: ConfigurationOnDisk;
+let authority: Authority;
+let issuer: SessionApi;
+let edge: SessionApi;
+let sdk: SessionClient;
+
+beforeEach(async () => {
+  configuration = new ConfigurationOnDisk({
+    ...callersSection([ISSUER, EDGE]),
+    policies: {
+      default: { binding: { ip_address: "enforce", user_agent: "warn", device_id: "enforce" } },
+    },
+  });
+  authority = await createAuthority({
+    configurationPath: configuration.path,
+    createStore: storeUnderTest.create,
+    metricsListen: { host: "127.0.0.1", port: 0 },
+  });
+  issuer = new SessionApi(authority.address, { serviceKey: ISSUER.key ?? "" });
+  edge = new SessionApi(authority.address, { serviceKey: EDGE.key ?? "" });
+  sdk = createSessionClient({
+    target: authority.address,
+    credentials: "plaintext",
+    serviceKey: EDGE.key ?? "",
+    tenantId: "acme",
+    clientName: "edge",
+    touchFlushMs: 100,
+  });
+});
+
+afterEach(async () => {
+  await sdk.close();
+  issuer.close();
+  edge.close();
+  await authority.close();
+  configuration.remove();
+});
+
+function caller(
+  name: string,
+  roles: TestCaller["roles"],
+  tenants: TestCaller["tenants"],
+): TestCaller {
+  return { name, roles, tenants, key: newServiceKey() };
+}
+
+async function report(request: Partial<ReportRefusalsRequest>): Promise<ReportRefusalsResponse> {
+  const send = edge.client.reportRefusals.bind(edge.client);
+  return await invoke(send, { ...ReportRefusalsRequest.create({ tenantId: "acme" }), ...request });
+}
+
+function refusal(sessionId: string, overrides: Partial<ReportRefusalsRequest_Item> = {}) {
+  const outcome = ValidationOutcome.BINDING_MISMATCH;
+  return { ...ReportRefusalsRequest_Item.create({ sessionId, outcome, count: 1 }), ...overrides };
+}
+
+/** The entries about mismatches, once there are so many. */
+async function entries(count: number): Promise<readonly AuditEvent[]> {
+  return await eventually(async () => {
+    const list = issuer.admin.listAuditEvents.bind(issuer.admin);
+    const { events } = await invoke(list, ListAuditEventsRequest.create({ pageSize: 500 }));
+    const found = events.filter(({ reasonAdmin }) => reasonAdmin.startsWith("BINDING_MISMATCH"));
+    return found.length >= count && found;
+  });
+}
+
+/** The metric of refusals in caches, by outcome. */
+async function counted(): Promise<Readonly<Record<string, number>>> {
+  const { text } = await scrape(authority.metricsAddress ?? "");
+  const series = parseSeries(text).filter(({ name }) => name === "coatcheck_cache_refusals_total");
+  return Object.fromEntries(
+    series.map(({ labels, value }): [string, number] => [labels["outcome"] ?? "", value]),
+  );
+}
+
+describe("a refusal that the SDK finds", () => {
+  it("is counted by its outcome where it is routine", async () => {
+    const { token, session } = await issuer.create({ device: HOME, clientId: "web" });
+    await sdk.ready();
+    expect(await sdk.validate(token)).toMatchObject({ kind: "valid" });
+
+    await sdk.validate(token, { requirements: { minAal: 3 } });
+    await sdk.validate(token, { audienceClientIds: ["tv"] });
+    await issuer.revoke({ target: { $case: "sessionId", value: session?.sessionId ?? "" } });
+    await eventually(() => sdk.peek(token)?.kind === "invalid");
+    await sdk.close();
+
+    const numbers = await counted();
+    expect(numbers).toMatchObject({ "insufficient-aal": 1, "not-found": 1 });
+    expect(numbers["revoked"]).toBeGreaterThanOrEqual(1);
+  });
+});
+
+describe("a mismatch that the SDK finds", () => {
+  it("leaves one counted entry with the fields that differ, and no use", async () => {
+    const { token, session } = await issuer.create({ device: HOME });
+    const sessionId = session?.sessionId ?? "";
+    await sdk.ready();
+    for (let seen = 0; seen < 5; seen += 1) {
+      const answer = await sdk.validate(token, {
+        binding: { ipAddress: "203.0.113.9", userAgent: "curl", deviceId: "" },
+      });
+      expect(answer).toMatchObject({ kind: "invalid", outcome: "binding-mismatch" });
+    }
+    await sdk.close();
+
+    expect(await entries(1)).toMatchObject([
+      {
+        method: "coatcheck.v1.SessionService/ReportRefusals",
+        caller: "edge",
+        tenantId: "acme",
+        sessionId,
+        reasonAdmin: "BINDING_MISMATCH 5 × in a cache: ip_address, device_id",
+        statusCode: 0,
+      },
+    ]);
+    expect((await issuer.get(sessionId)).session?.lastSeenAt).toEqual(session?.lastSeenAt);
+    expect(sdk.status().counters).toMatchObject({ refusalsReported: 5, refusalsDropped: 0 });
+    expect(await counted()).toEqual({ "binding-mismatch": 5 });
+  });
+});
+
+describe("a report of refusals", () => {
+  it("has an entry for each session, and one for the number of the rest", async () => {
+    const { session } = await issuer.create();
+    const items = [refusal(session?.sessionId ?? "", { count: 3 })];
+
+    await report({ items, omitted: 7 });
+
+    expect((await entries(2)).map(({ reasonAdmin }) => reasonAdmin).sort()).toEqual([
+      "BINDING_MISMATCH 3 × in a cache",
+      "BINDING_MISMATCH 7 × more in a cache",
+    ]);
+  });
+
+  it("loses no session where it is full, nor where two instances report at once", async () => {
+    const omitted = 1;
+    const reports = [0, 1].map(() => ({
+      items: Array.from({ length: 64 }, () => refusal(mintSessionId(3))),
+      omitted,
+    }));
+
+    await Promise.all(reports.map(report));
+
+    const found = await entries(2 * 65);
+    const ids = new Set(found.map(({ sessionId }) => sessionId));
+    expect(reports.flatMap(({ items }) => items).every((item) => ids.has(item.sessionId))).toBe(
+      true,
+    );
+  });
+
+  it("tells the routine refusals as numbers, which leave no entry", async () => {
+    await report({
+      counts: [
+        { outcome: ValidationOutcome.REVOKED, count: 3 },
+        { outcome: ValidationOutcome.INSUFFICIENT_AAL, count: 1 },
+      ],
+      omitted: 1,
+    });
+
+    expect(await entries(1)).toHaveLength(1);
+    expect(await counted()).toEqual({
+      "binding-mismatch": 1,
+      revoked: 3,
+      "insufficient-aal": 1,
+    });
+  });
+
+  it("is for the caller's own tenants alone (S-28)", async () => {
+    expect(await failure(report({ tenantId: "globex" }))).toMatchObject({
+      reason: "CALLER_NOT_ALLOWED",
+    });
+  });
+
+  it("takes no other outcome, no number without bound and no word of its own", async () => {
+    const { session } = await issuer.create();
+    const sessionId = session?.sessionId ?? "";
+
+    for (const [overrides, field] of [
+      [{ outcome: ValidationOutcome.REVOKED }, "items.outcome"],
+      [{ count: 0 }, "items.count"],
+      [{ count: 1_000_001 }, "items.count"],
+      [{ bindingFields: ["password"] }, "items.binding_fields"],
+      [{ bindingFields: ["device_id", "device_id"] }, "items.binding_fields"],
+      [{ sessionId: "none" }, "items.session_id"],
+    ] as const) {
+      const items = [
+        refusal(sessionId, { ...overrides, bindingFields: [...(overrides.bindingFields ?? [])] }),
+      ];
+      expect(await failure(report({ items }))).toMatchObject({ metadata: { field } });
+    }
+    const items = Array.from({ length: 65 }, () => refusal(sessionId));
+    expect(await failure(report({ items }))).toMatchObject({ metadata: { field: "items" } });
+    const revoked = { outcome: ValidationOutcome.REVOKED, count: 1 };
+    for (const [counts, field] of [
+      [[{ outcome: ValidationOutcome.BINDING_MISMATCH, count: 1 }], "counts.outcome"],
+      [[{ outcome: ValidationOutcome.VALID, count: 1 }], "counts.outcome"],
+      [[revoked, revoked], "counts.outcome"],
+      [[{ ...revoked, count: 0 }], "counts.count"],
+      [Array.from({ length: 11 }, () => revoked), "counts"],
+    ] as const) {
+      const told = failure(report({ counts: [...counts] }));
+      expect(await told).toMatchObject({ metadata: { field } });
+    }
+  });
+});

@@ -1,0 +1,75 @@
+// The idle timeout from end to end (S-17). The default policy has 30 minutes, and writes a use once a minute.
+
+import { systemClock } from "#client/base/clock.js";
+import type { Authority } from "#server/authority/create-authority.js";
+import { floorMillis } from "#server/session/codec/convert.js";
+import { createMemoryStore } from "#server/store/memory/memory-store.js";
+import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
+import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { eventually } from "../../kit/eventually.js";
+import { ManualClock } from "../../kit/manual-clock.js";
+import { createService, warm } from "../../kit/services.js";
+import { SessionApi } from "../../kit/session-api.js";
+
+const MINUTE_MS = 60_000;
+const TEN_O_CLOCK = Date.UTC(2020, 0, 1, 10);
+const { VALID, EXPIRED_IDLE } = ValidationOutcome;
+
+let clock: ManualClock;
+let authority: Authority;
+let api: SessionApi;
+
+beforeEach(async () => {
+  clock = new ManualClock(TEN_O_CLOCK);
+  authority = await createAuthority({
+    createStore: (options) => createMemoryStore({ ...options, clock, reapIntervalMs: 0 }),
+  });
+  api = new SessionApi(authority.address);
+});
+
+afterEach(async () => {
+  api.close();
+  await authority.close();
+});
+
+async function peekAfter(minutes: number, token: string): Promise<ValidationOutcome> {
+  clock.advance(minutes * MINUTE_MS);
+  return (await api.validate(token, { touch: TouchMode.PEEK })).outcome;
+}
+
+it("is no fixed window: logged in at 10:00 and active at 10:29 is logged in at 10:30", async () => {
+  const { token } = await api.create();
+  clock.advance(29 * MINUTE_MS);
+  await api.validate(token);
+
+  expect([await peekAfter(1, token), await peekAfter(29, token)]).toEqual([VALID, EXPIRED_IDLE]);
+});
+
+it("lives for four idle timeouts by answers from a cache, and ends in time once they stop", async () => {
+  // The service's own time goes on, and jumps whenever the store's does.
+  const service = createService(authority.address, {
+    touchFlushMs: 100,
+    clock: {
+      ...systemClock,
+      monotonicMs: () => systemClock.monotonicMs() + clock.wallMs() - TEN_O_CLOCK,
+    },
+  });
+  onTestFinished(() => service.close());
+  const { token, session } = await api.create();
+
+  for (let round = 0; round < 3; round += 1) {
+    // The authority is asked every 40 minutes, which alone would be too seldom.
+    await warm(service, token);
+    clock.advance(20 * MINUTE_MS);
+    await eventually(() => service.peek(token)?.kind === "valid");
+    await eventually(async () => {
+      const seenAt = (await api.get(session?.sessionId ?? "")).session?.lastSeenAt;
+      return seenAt !== undefined && floorMillis(seenAt) > clock.wallMs() - MINUTE_MS;
+    });
+    expect(await peekAfter(20, token)).toBe(VALID);
+  }
+
+  expect([await peekAfter(9, token), await peekAfter(1, token)]).toEqual([VALID, EXPIRED_IDLE]);
+});

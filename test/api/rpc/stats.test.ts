@@ -1,0 +1,41 @@
+import { ValidationOutcome } from "@coatcheck/proto";
+import { describe, expect, it } from "vitest";
+
+import type { SessionApi } from "../../kit/session-api.js";
+import { withAuthority } from "./with-authority.js";
+
+let api: SessionApi;
+let subject = "";
+
+withAuthority({}, (given) => {
+  ({ api, subject } = given);
+});
+
+describe("GetStats", () => {
+  it("names the deployment before anybody watches", async () => {
+    const { deploymentId, watchers, syncs } = await api.stats();
+
+    expect({ watchers, syncs }).toEqual({ watchers: 0, syncs: 0n });
+    expect(deploymentId).toMatch(/^[0-9A-Za-z]{22}$/);
+  });
+
+  it("counts every answer, each item of a batch included", async () => {
+    const before = await api.stats();
+    const { token } = await api.create({ subject });
+    await api.validate(token);
+    await api.batch([{ token }, { token: "nonsense" }]);
+
+    const after = await api.stats();
+
+    function count(stats: typeof after, outcome: ValidationOutcome) {
+      return stats.outcomes.find((entry) => entry.outcome === outcome)?.count ?? 0n;
+    }
+    expect(count(after, ValidationOutcome.VALID) - count(before, ValidationOutcome.VALID)).toBe(2n);
+    expect(
+      count(after, ValidationOutcome.MALFORMED) - count(before, ValidationOutcome.MALFORMED),
+    ).toBe(1n);
+    expect(after.sessionsCreated - before.sessionsCreated).toBe(1n);
+    expect(after).toMatchObject({ maxStaleness: { seconds: 3n } });
+    expect(after.heads).toHaveLength(16);
+  });
+});

@@ -1,0 +1,549 @@
+// StreamValidations as a plain gRPC client sees it (P-120, S-64).
+
+import { connect, constants } from "node:http2";
+
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import { createGrpcServer } from "#server/authority/grpc-server.js";
+import { type AuthorityParts, buildParts } from "#server/authority/parts.js";
+import { ItemStreams } from "#server/rpc/pipeline/item-streams.js";
+import { StoreUnavailableError } from "#server/store/store-error.js";
+import { bind } from "#server/transport/bind.js";
+import {
+  ListAuditEventsRequest,
+  RevocationReason,
+  SessionServiceService,
+  StreamValidationsRequest,
+  StreamValidationsResponse,
+  TouchMode,
+} from "@coatcheck/proto";
+import { ServerCredentials } from "@grpc/grpc-js";
+import { trace } from "@opentelemetry/api";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+  type TestCaller,
+} from "../../kit/callers.js";
+import { eventually } from "../../kit/eventually.js";
+import { grpcMessage } from "../../kit/http2-frames.js";
+import { ManualClock } from "../../kit/manual-clock.js";
+import { scrape, valueOf } from "../../kit/prometheus.js";
+import { traceService } from "../../kit/service-traces.js";
+import { invoke, SessionApi } from "../../kit/session-api.js";
+import { TestValidations } from "../../kit/validation-stream.js";
+import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+
+const ITEM_METHOD = SessionServiceService.validateSession.path.slice(1);
+const STREAM_PATH = SessionServiceService.streamValidations.path;
+const LARGE = new Map([["large", "x".repeat(8000)]]);
+
+function apiAt(address: string, serviceKey?: string): SessionApi {
+  const api = new SessionApi(address, serviceKey === undefined ? {} : { serviceKey });
+  onTestFinished(() => {
+    api.close();
+  });
+  return api;
+}
+
+/** Starts an authority with one session. `hold` makes validations wait in front of the store. */
+async function start(options: AuthorityOptions = {}, serviceKey?: string) {
+  const intercept: Intercept = {};
+  const authority = await createAuthority({
+    createStore: wrappedStore(intercept),
+    metricsListen: { host: "127.0.0.1", port: 0 },
+    ...options,
+  });
+  onTestFinished(() => authority.close());
+  const api = apiAt(authority.address, serviceKey);
+  const { token } = await api.create();
+  function hold(): { count: number; release: () => void } {
+    const waiting: (() => void)[] = [];
+    const held = {
+      count: 0,
+      release: () => {
+        intercept.before = undefined;
+        for (const resume of waiting) resume();
+      },
+    };
+    intercept.before = async (method) => {
+      if (method !== "validate") return;
+      held.count += 1;
+      await new Promise<void>((resolve) => waiting.push(resolve));
+    };
+    return held;
+  }
+  return { authority, api, token, intercept, hold };
+}
+
+/** Serves the handlers alone, with parts that the test has built. */
+async function serve(parts: AuthorityParts): Promise<SessionApi> {
+  const server = createGrpcServer(parts, {});
+  const listen = { host: "127.0.0.1", port: 0 };
+  const { address } = await bind(server, listen, ServerCredentials.createInsecure());
+  onTestFinished(() => {
+    server.forceShutdown();
+  });
+  return apiAt(address);
+}
+
+async function metric(
+  authority: Authority,
+  name: string,
+  labels: Record<string, string> = {},
+): Promise<number | undefined> {
+  return valueOf((await scrape(authority.metricsAddress ?? "")).text, name, labels);
+}
+
+async function callCount(authority: Authority, method: string, code: string) {
+  const labels = { rpc_method: method, rpc_response_status_code: code };
+  return await metric(authority, "rpc_server_call_duration_count", labels);
+}
+
+function copies<Value>(length: number, value: Value): Value[] {
+  return Array.from({ length }, () => value);
+}
+
+describe("the items of a validation stream", () => {
+  it("get the same responses as unary calls", async () => {
+    const { api, token } = await start({ clock: new ManualClock() });
+    const { session, tokenFamily, asOf } = await api.validate(token);
+    const requests = [
+      { token },
+      { token: "malformed" },
+      { token, tenantId: "globex" },
+      { token, tenantId: "", anyTenant: { tenantIds: [] } },
+      { token, minRevision: asOf },
+      { token, requirements: { minAal: 2, requiredAmr: [], maxAuthAge: undefined } },
+      {
+        token: "",
+        touch: TouchMode.PEEK,
+        followed: { sessionId: session?.sessionId ?? "", tokenFamily },
+      },
+    ];
+    const stream = new TestValidations(api);
+
+    stream.send(requests);
+    stream.call.end();
+
+    expect(await stream.ended).toBe("OK");
+    const expected = await Promise.all(requests.map((one) => api.validate(one.token, one)));
+    expect(stream.results.sort((a, b) => a.id - b.id)).toEqual(
+      expected.map((value, index) => ({ id: index + 1, result: { $case: "response", value } })),
+    );
+  });
+
+  it("fail individually", async () => {
+    const { api, token, intercept } = await start();
+    const stream = new TestValidations(api);
+
+    expect(await stream.validate({ token, tenantId: "" })).toBe("INVALID_FIELD");
+    expect(await stream.validate({}, { request: undefined })).toBe("INVALID_FIELD");
+    intercept.before = () => {
+      throw new StoreUnavailableError("unreachable", "no");
+    };
+    expect(await stream.validate({ token })).toBe("STORE_UNAVAILABLE");
+    intercept.before = undefined;
+    expect(await stream.validate({ token })).toBe("VALID");
+  });
+
+  it("see a revocation that was confirmed before they were sent (R1)", async () => {
+    const { api, token } = await start();
+    const stream = new TestValidations(api);
+    expect(await stream.validate({ token })).toBe("VALID");
+
+    await api.revoke({ target: { $case: "token", value: token }, reason: RevocationReason.ADMIN });
+
+    expect(await stream.validate({ token })).toBe("REVOKED");
+  });
+
+  it("share responses, which are limited in size", async () => {
+    const { api } = await start();
+    const { token } = await api.create({ attributes: LARGE });
+    const stream = await new TestValidations(api).untilGreeted();
+
+    stream.send(copies(256, { token }));
+    stream.call.end();
+
+    expect(await stream.ended).toBe("OK");
+    expect(new Set(stream.results.map(({ id }) => id)).size).toBe(256);
+    expect(stream.results).toHaveLength(256);
+    expect(stream.responses.length).toBeLessThan(12);
+    for (const response of stream.responses) {
+      expect(StreamValidationsResponse.encode(response).finish().length).toBeLessThan(260 * 1024);
+    }
+  });
+
+  it("count towards the caller's limit, and stop counting even after a cancellation", async () => {
+    const { authority, api, token, hold } = await start({ limits: { callsPerCallerMax: 2 } });
+    const stream = new TestValidations(api);
+    const held = hold();
+
+    expect(await stream.outcomeOf(stream.send(copies(3, { token })))).toBe("RATE_LIMITED");
+    expect(await metric(authority, "coatcheck_calls_in_flight")).toBe(2);
+    stream.call.cancel();
+    held.release();
+
+    await eventually(async () => (await metric(authority, "coatcheck_calls_in_flight")) === 0);
+  });
+
+  it("are shed under overload, while a stream can still be opened", async () => {
+    const { api, token, hold } = await start({ limits: { callsInFlightMax: 100 } });
+    const held = hold();
+    new TestValidations(api).send(copies(100, { token }));
+    await eventually(() => held.count > 0);
+    const stream = new TestValidations(api);
+
+    expect(await stream.validate({ token })).toBe("OVERLOADED");
+    held.release();
+    expect(await stream.validate({ token })).toBe("VALID");
+  });
+
+  it("are not sent to the store after their deadline", async () => {
+    const parts = buildParts({});
+    let nowMs = 0;
+    const clock = { ...parts.calls.clock, monotonicMs: () => (nowMs += 5) };
+    const api = await serve({ ...parts, calls: { ...parts.calls, clock } });
+    const { token } = await api.create();
+    const stream = new TestValidations(api);
+
+    expect(await stream.validate({ token }, { timeoutMs: 5 })).toBe("NOT_STARTED");
+    expect(await api.validCount()).toBe(0);
+    expect(await stream.validate({ token }, { timeoutMs: 60_000 })).toBe("VALID");
+  });
+
+  it("are measured as ValidateSession calls, and the stream only until it opens", async () => {
+    const { authority, api, token } = await start();
+    const stream = new TestValidations(api);
+
+    await stream.outcomeOf(stream.send(copies(3, { token })));
+    await stream.validate({ token, tenantId: "" });
+
+    expect(await callCount(authority, ITEM_METHOD, "OK")).toBe(3);
+    expect(await callCount(authority, ITEM_METHOD, "INVALID_ARGUMENT")).toBe(1);
+    expect(await callCount(authority, STREAM_PATH.slice(1), "OK")).toBe(1);
+  });
+
+  it("are traced under their own traceparent", async () => {
+    using traces = traceService();
+    trace.setGlobalTracerProvider(traces.tracerProvider);
+    onTestFinished(() => {
+      trace.disable();
+    });
+    const otlp = { hasTraces: true, metrics: undefined, hasOwnDetectors: false };
+    const stream = new TestValidations(await serve(buildParts({ otlp })));
+    const [traceId, spanId] = ["ab".repeat(16), "cd".repeat(8)];
+
+    await stream.validate({ token: "x" }, { traceparent: `00-${traceId}-${spanId}-00` });
+    await stream.validate({ token: "x" }, { traceparent: `00-${traceId}-${spanId}-01` });
+
+    expect(traces.spans()).toMatchObject([
+      {
+        name: ITEM_METHOD,
+        parentSpanContext: { traceId, spanId },
+        attributes: { "rpc.status_code": "OK" },
+      },
+    ]);
+  });
+});
+
+describe("a validation stream", () => {
+  it("sends the current credit at once and with every result", async () => {
+    const parts = buildParts({});
+    let credit = 7;
+    const validationStreams = new ItemStreams({ ...parts, credit: () => credit });
+    const api = await serve({ ...parts, validationStreams });
+    const stream = await new TestValidations(api).untilGreeted();
+
+    credit = 256;
+    await stream.validate({ token: "x" });
+
+    expect(stream.responses).toMatchObject([
+      { items: [], credit: 7, retiring: false },
+      { items: [{ id: 1 }], credit: 256, retiring: false },
+    ]);
+  });
+
+  it.each([0, 1, 2])("fails on the id %i after the id 2", async (id) => {
+    const stream = new TestValidations((await start()).api);
+
+    stream.send(copies(2, { token: "x" }));
+    stream.send([{ token: "x" }], { id });
+
+    expect(await stream.ended).toMatchObject({ metadata: { field: "items.id" } });
+    expect(stream.results).toHaveLength(2);
+  });
+
+  it("fails above 256 outstanding items, after the results of those", async () => {
+    const { api, token, hold } = await start();
+    const stream = new TestValidations(api);
+    const held = hold();
+
+    stream.send(copies(255, { token }));
+    stream.send(copies(2, { token }));
+    await eventually(() => held.count === 255);
+    // This call follows both messages on the same connection.
+    await api.create();
+    held.release();
+
+    expect(await stream.ended).toMatchObject({
+      code: "INVALID_ARGUMENT",
+      metadata: { field: "items" },
+    });
+    expect(stream.results).toHaveLength(255);
+  });
+
+  it("is refused above twice the caller's connection limit, until another one ends", async () => {
+    const { api } = await start({ limits: { connectionsPerCallerMax: 1 } });
+    const first = await new TestValidations(api).untilGreeted();
+    await new TestValidations(api).untilGreeted();
+
+    expect(await new TestValidations(api).ended).toMatchObject({
+      reason: "RATE_LIMITED",
+      metadata: { limit: "connections_per_caller_max", bound: "2" },
+    });
+    first.call.end();
+    await first.ended;
+    expect(await new TestValidations(api).validate({ token: "x" })).toBe("MALFORMED");
+  });
+
+  it("retires after 30 s without an item, and ends a second later", async () => {
+    const parts = buildParts({});
+    const clock = new ManualClock();
+    const validationStreams = new ItemStreams({ ...parts, clock, credit: () => 1 });
+    const stream = new TestValidations(await serve({ ...parts, validationStreams }));
+    for (let round = 0; round < 3; round += 1) {
+      await stream.validate({ token: "x" });
+      clock.advance(29_000);
+    }
+    expect(stream.responses.filter(({ retiring }) => retiring)).toEqual([]);
+
+    clock.advance(1000);
+    await stream.untilRetiring();
+    expect(await stream.validate({ token: "x" })).toBe("MALFORMED");
+    clock.advance(1000);
+
+    expect(await stream.ended).toMatchObject({ code: "UNAVAILABLE", reason: "DRAINING" });
+  });
+
+  it("retires when its connection reaches its maximum age", async () => {
+    const { api } = await start({ connections: { ageMs: 500, ageGraceMs: 600_000 } });
+    const stream = new TestValidations(api);
+
+    await stream.untilRetiring();
+
+    expect(await stream.ended).toMatchObject({ reason: "DRAINING" });
+  });
+
+  it("gets its outstanding results during a drain, whether or not it half-closes", async () => {
+    const { authority, api, token, hold } = await start();
+    const [polite, deaf] = [new TestValidations(api), new TestValidations(api)];
+    const held = hold();
+    for (const stream of [polite, deaf]) stream.send([{ token }]);
+    await eventually(() => held.count === 2);
+    polite.call.on("data", ({ retiring }: StreamValidationsResponse) => {
+      if (retiring) polite.call.end();
+    });
+
+    const drained = authority.drain();
+    await deaf.untilRetiring();
+    held.release();
+    await drained;
+
+    expect([await polite.outcomeOf(1), await deaf.outcomeOf(1)]).toEqual(["VALID", "VALID"]);
+    expect(await polite.ended).toBe("OK");
+    expect(await deaf.ended).toMatchObject({ reason: "DRAINING" });
+  });
+});
+
+describe("the caller of a validation stream", () => {
+  const root: TestCaller = {
+    name: "root",
+    roles: ["issuer", "auditor"],
+    tenants: "*",
+    key: newServiceKey(),
+  };
+  const web: TestCaller = {
+    name: "web",
+    roles: ["validator"],
+    tenants: ["acme"],
+    key: newServiceKey(),
+  };
+
+  async function startWithCallers() {
+    const file = new ConfigurationOnDisk(callersSection([root, web]));
+    onTestFinished(() => {
+      file.remove();
+    });
+    const started = await start({ configurationPath: file.path }, root.key);
+    const { authority, api } = started;
+    return {
+      ...started,
+      stream: await new TestValidations(apiAt(authority.address, web.key)).untilGreeted(),
+      configure: (...callers: TestCaller[]) => {
+        file.write(callersSection([root, ...callers]));
+        authority.reload();
+      },
+      denials: () =>
+        eventually(async () => {
+          const list = api.admin.listAuditEvents.bind(api.admin);
+          const { events } = await invoke(list, ListAuditEventsRequest.create());
+          const denied = events.filter(({ statusCode }) => statusCode !== 0);
+          return denied.length > 0 && denied;
+        }),
+    };
+  }
+
+  it("needs the validator role to open it", async () => {
+    const { api, denials } = await startWithCallers();
+    const stream = new TestValidations(api);
+    stream.call.end();
+
+    expect(await stream.ended).toMatchObject({ reason: "CALLER_NOT_ALLOWED" });
+    expect(await denials()).toMatchObject([{ method: STREAM_PATH.slice(1), caller: "root" }]);
+  });
+
+  it("is denied an item of another tenant, which is audited", async () => {
+    const { stream, token, denials } = await startWithCallers();
+
+    expect(await stream.validate({ token, tenantId: "globex" })).toBe("CALLER_NOT_ALLOWED");
+    expect(await stream.validate({ token })).toBe("VALID");
+    expect(await denials()).toMatchObject([
+      { method: ITEM_METHOD, caller: "web", tenantId: "globex" },
+    ]);
+  });
+
+  it.each<[string, Partial<TestCaller>, string]>([
+    ["role", { roles: ["issuer"] }, "CALLER_NOT_ALLOWED"],
+    ["tenant", { tenants: ["globex"] }, "NOT_FOUND"],
+  ])("loses and regains its %s with the next item", async (_, change, ofAnyTenant) => {
+    const { stream, token, configure } = await startWithCallers();
+
+    configure({ ...web, ...change });
+    expect(await stream.validate({ token })).toBe("CALLER_NOT_ALLOWED");
+    const anyTenant = { tenantIds: [] };
+    expect(await stream.validate({ token, tenantId: "", anyTenant })).toBe(ofAnyTenant);
+
+    configure(web);
+    expect(await stream.validate({ token })).toBe("VALID");
+  });
+
+  it.each([
+    ["its key is replaced", [{ ...web, key: newServiceKey() }]],
+    ["it is removed", []],
+  ])("gets only the results of earlier items once %s", async (_, callers) => {
+    const { stream, token, configure, hold } = await startWithCallers();
+    const held = hold();
+    stream.send([{ token }]);
+    await eventually(() => held.count === 1);
+
+    configure(...callers);
+    stream.send([{ token }]);
+    await stream.untilRetiring();
+    held.release();
+
+    expect(await stream.ended).toMatchObject({ code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" });
+    expect(stream.results.map(({ id }) => id)).toEqual([1]);
+  });
+});
+
+describe("the bytes of a validation stream", () => {
+  const WAIT_MS = 5000;
+
+  /** Opens the stream with bare HTTP/2. The authority's transfer timeouts use a manual clock. */
+  async function startBare(limits: AuthorityOptions["limits"] = {}) {
+    const clock = new ManualClock();
+    const { authority, api } = await start({
+      clock,
+      limits: { transferWaitMaxMs: WAIT_MS, ...limits },
+    });
+    const connection = connect(`http://${authority.address}`).on("error", () => undefined);
+    onTestFinished(() => {
+      connection.destroy();
+    });
+    const headers = { ":method": "POST", ":path": STREAM_PATH, "content-type": "application/grpc" };
+    const stream = connection.request(headers).on("error", () => undefined);
+    const { token } = await api.create({ attributes: LARGE });
+    let lastId = 0;
+    function message(count: number): Buffer {
+      const request = { tenantId: "acme", token };
+      const items = Array.from({ length: count }, () => ({ id: ++lastId, request }));
+      return grpcMessage(
+        StreamValidationsRequest.encode(StreamValidationsRequest.create({ items })).finish(),
+      );
+    }
+    async function untilHeld(isExpected: (bytes: number) => boolean): Promise<void> {
+      await eventually(async () =>
+        isExpected(Number(await metric(authority, "coatcheck_held_bytes"))),
+      );
+    }
+    return { authority, api, clock, stream, message, untilHeld };
+  }
+
+  it("are counted and timed only while a message is incomplete", async () => {
+    const { api, clock, stream, message, untilHeld } = await startBare();
+    stream.resume();
+    const [first, second] = [message(1), message(1)];
+
+    stream.write(first.subarray(0, 3));
+    await untilHeld((bytes) => bytes === 3);
+    stream.write(first.subarray(3));
+    await eventually(async () => (await api.validCount()) === 1);
+    await untilHeld((bytes) => bytes === 0);
+    clock.advance(2 * WAIT_MS);
+
+    stream.write(Buffer.concat([second, message(1).subarray(0, 20)]));
+    await eventually(async () => (await api.validCount()) === 2);
+    await untilHeld((bytes) => bytes === 20);
+    clock.advance(WAIT_MS - 1);
+    stream.write(Buffer.alloc(1));
+    await untilHeld((bytes) => bytes === 21);
+    clock.advance(1);
+
+    await eventually(() => stream.closed);
+    expect(stream.rstCode).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    await untilHeld((bytes) => bytes === 0);
+  });
+
+  it("include all unread results, until the stream is reset", async () => {
+    const { clock, stream, message, untilHeld } = await startBare();
+
+    stream.write(message(256));
+    await untilHeld((bytes) => bytes > 200 * 8000);
+    await eventually(() => {
+      clock.advance(WAIT_MS);
+      return stream.closed;
+    });
+
+    expect(stream.rstCode).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    await untilHeld((bytes) => bytes === 0);
+  });
+
+  it("do not grow with further items from a client that does not read", async () => {
+    const { api, stream, message, untilHeld } = await startBare();
+    stream.write(message(256));
+    await untilHeld((bytes) => bytes > 200 * 8000);
+
+    await new Promise((resolve) => stream.write(message(256), resolve));
+    await api.stats();
+    const trailers = new Promise((resolve) => stream.once("trailers", resolve));
+    stream.resume();
+
+    expect(await trailers).toMatchObject({ "grpc-status": "3" });
+    expect(await api.validCount()).toBe(256);
+  });
+
+  it("fail the stream with a clear error if they cannot be decoded", async () => {
+    const { stream } = await startBare();
+    const trailers = new Promise((resolve) => stream.once("trailers", resolve));
+
+    stream.resume().write(grpcMessage(Buffer.from([0x0a, 0xff, 0xff])));
+
+    expect(await trailers).toMatchObject({
+      "grpc-status": "3",
+      "grpc-message": expect.stringContaining("valid%20protobuf%20encoding") as string,
+    });
+  });
+});

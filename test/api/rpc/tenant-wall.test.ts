@@ -1,0 +1,155 @@
+import type { Authority } from "#server/authority/create-authority.js";
+import type { SessionClient } from "@coatcheck/client";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { createService } from "../../kit/services.js";
+import { storeUnderTest } from "../../kit/wrapped-store.js";
+
+/*
+ * Tests isolation through the SDK. Whatever id or token a client is given, it cannot access another
+ * tenant's session. If the call names a subject, it cannot access another subject's session either.
+ */
+
+let authority: Authority;
+let acme: SessionClient;
+let globex: SessionClient;
+
+beforeAll(async () => {
+  authority = await createAuthority({ createStore: storeUnderTest.create });
+});
+
+afterAll(async () => {
+  await authority.close();
+});
+
+beforeEach(() => {
+  acme = createService(authority.address);
+  globex = createService(authority.address, { tenantId: "globex" });
+});
+
+afterEach(async () => {
+  await Promise.all([acme.close(), globex.close()]);
+});
+
+/** Summarizes a call's result or error as a short string, such as "found" or "not-found". */
+async function told(call: Promise<object>): Promise<string> {
+  try {
+    const answer = await call;
+    if ("found" in answer) return answer.found === true ? "found" : "not-found";
+    return "outcome" in answer ? String(answer.outcome) : "done";
+  } catch (thrown) {
+    return thrown instanceof Error && "reason" in thrown ? String(thrown.reason) : "thrown";
+  }
+}
+
+describe("an SDK client of another tenant", () => {
+  it("cannot read, update, rotate or revoke a session, even with its id or token", async () => {
+    const { session, token } = await acme.create({ subject: "alice" });
+    const { sessionId } = session;
+
+    expect(await told(globex.get(sessionId))).toBe("session-not-found");
+    expect(await told(globex.update(sessionId, { set: { role: "admin" } }))).toBe(
+      "session-not-found",
+    );
+    for (const trigger of ["periodic", "login", "reauthentication"] as const) {
+      const raised = trigger === "reauthentication" ? { aal: 2 } : {};
+      expect(await told(globex.rotate(token, { trigger, ...raised }))).toBe("not-found");
+    }
+    expect(await told(globex.revoke({ sessionId }))).toBe("not-found");
+    expect(await told(globex.revoke({ token }))).toBe("not-found");
+
+    expect(await acme.get(sessionId)).toMatchObject({ state: "active", version: 1 });
+    expect((await acme.validate(token)).kind).toBe("valid");
+  });
+
+  it("cannot log one of its own users in to an anonymous session", async () => {
+    const { token } = await acme.create({ anonymous: true });
+
+    const stolen = globex.rotate(token, { trigger: "login", bindSubject: "mallory" });
+
+    expect(await told(stolen)).toBe("not-found");
+    expect((await acme.validate(token)).kind).toBe("valid");
+  });
+
+  it("cannot obtain the result of the owning tenant's call by reusing its request id", async () => {
+    const { session, token } = await acme.create({ subject: "bob" });
+    const { sessionId } = session;
+    const update = { set: { theme: "dark" }, requestId: "update" };
+    const rotate = { trigger: "login", requestId: "rotate" } as const;
+    await acme.update(sessionId, update);
+    const rotated = await acme.rotate(token, rotate);
+    await acme.revoke({ sessionId }, { requestId: "revoke" });
+
+    expect(await told(globex.update(sessionId, update))).toBe("session-not-found");
+    expect(await told(globex.rotate(token, rotate))).toBe("not-found");
+    expect(await told(globex.revoke({ sessionId }, { requestId: "revoke" }))).toBe("not-found");
+
+    expect(rotated.kind).toBe("rotated");
+    expect(await told(acme.revoke({ sessionId }, { requestId: "revoke" }))).toBe("found");
+  });
+});
+
+describe("the SDK's subject check, for pages on which users manage their own sessions", () => {
+  it("prevents reading, updating or revoking another user's session", async () => {
+    const { session, token } = await acme.create({ subject: "carol" });
+    const { sessionId } = session;
+    const mallory = { subject: "mallory" };
+
+    expect(await told(acme.get(sessionId, mallory))).toBe("session-not-found");
+    expect(await told(acme.update(sessionId, { set: { a: "b" }, ...mallory }))).toBe(
+      "session-not-found",
+    );
+    expect(await told(acme.revoke({ sessionId }, mallory))).toBe("not-found");
+    expect(await told(acme.revoke({ token }, mallory))).toBe("not-found");
+    expect((await acme.validate(token)).kind).toBe("valid");
+
+    expect(await told(acme.get(sessionId, { subject: "carol" }))).toBe("done");
+    expect(await told(acme.revoke({ sessionId }, { subject: "carol" }))).toBe("found");
+    expect(await acme.validate(token)).toMatchObject({ kind: "invalid", outcome: "revoked" });
+  });
+
+  it("rejects an undefined, null or empty subject instead of skipping the check", async () => {
+    const { session, token } = await acme.create({ subject: "dave" });
+    const { sessionId } = session;
+    const missing = [{ subject: undefined }, { subject: null }, { subject: "" }] as never[];
+
+    for (const nobody of missing) {
+      await expect(acme.get(sessionId, nobody)).rejects.toThrow(/^Invalid subject: /);
+      await expect(acme.update(sessionId, nobody)).rejects.toThrow(/^Invalid subject: /);
+      await expect(acme.revoke({ sessionId }, nobody)).rejects.toThrow(/^Invalid subject: /);
+    }
+    expect((await acme.validate(token)).kind).toBe("valid");
+  });
+
+  it("distinguishes an anonymous session from a logged-in user's session", async () => {
+    const bound = (await acme.create({ subject: "erin" })).session.sessionId;
+    const visitor = (await acme.create({ anonymous: true })).session.sessionId;
+
+    expect(await told(acme.revoke({ sessionId: bound }, { anonymous: true }))).toBe("not-found");
+    expect(await told(acme.get(visitor, { subject: "erin" }))).toBe("session-not-found");
+    expect(await told(acme.revoke({ sessionId: visitor }, { anonymous: true }))).toBe("found");
+  });
+});
+
+describe("creating a session without a subject", () => {
+  it.each([{ anonymous: false }, { subject: undefined }, { subject: "" }, { subject: null }])(
+    "throws InvalidArgumentError for the options %j",
+    async (login) => {
+      await expect(acme.create(login as never)).rejects.toMatchObject({
+        name: "InvalidArgumentError",
+        option: "subject",
+      });
+    },
+  );
+
+  it("succeeds with `anonymous: true`, which cannot be combined with a subject", async () => {
+    const { session } = await acme.create({ anonymous: true });
+
+    expect(session.subject).toBe("");
+    await expect(acme.create({ anonymous: true, subject: "ada" })).rejects.toMatchObject({
+      name: "InvalidArgumentError",
+      option: "anonymous",
+    });
+  });
+});

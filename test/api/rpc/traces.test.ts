@@ -1,0 +1,155 @@
+// The spans of an SDK and of an authority in one process. `store/redis/otlp.redis.test.ts` has the export.
+
+import { createGrpcServer } from "#server/authority/grpc-server.js";
+import { buildParts } from "#server/authority/parts.js";
+import { bind } from "#server/transport/bind.js";
+import { startTestAuthority } from "@coatcheck/server/testing";
+import { ServerCredentials } from "@grpc/grpc-js";
+import { context, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
+import { eventually } from "../../kit/eventually.js";
+import { traceService } from "../../kit/service-traces.js";
+import { createService, warm } from "../../kit/services.js";
+import { failure, SessionApi } from "../../kit/session-api.js";
+import { tokenIn } from "../../unit/client/support/batching-bench.js";
+
+const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags: 0 };
+
+describe("the traces of a client", () => {
+  it("have no hit, and nothing of the background work that a request started", async () => {
+    const authority = await startTestAuthority({ maxStalenessMs: 30_000 });
+    onTestFinished(() => authority.close());
+    using traces = traceService();
+    // The key is asked for inside each call, where an instrumentation of gRPC would look too.
+    const callsInTrace: unknown[] = [];
+    const key = newServiceKey();
+    function serviceKey(): string {
+      if (trace.getActiveSpan() !== undefined) callsInTrace.push(trace.getActiveSpan());
+      return key;
+    }
+    const options = { tracerProvider: traces.tracerProvider, serviceKey, deadlineMs: 30_000 };
+
+    await using service = await traces.request("start", async () => {
+      const started = createService(authority.address, options);
+      await started.ready();
+      await eventually(() => started.status().isStreaming);
+      return started;
+    });
+    const { token } = await service.create({ subject: "alice" });
+    await warm(service, token.reveal());
+    await traces.request("hit", () => service.validate(token));
+    await traces.request("list", () => service.list("alice"));
+    await traces.request("close", () => service.close());
+
+    expect(service.status().counters.touchesReported).toBeGreaterThan(0);
+    expect(callsInTrace).toHaveLength(1);
+    expect(traces.spans().map(({ name }) => name)).toEqual([
+      "start",
+      "hit",
+      "coatcheck.v1.SessionService/ListSessions",
+      "list",
+      "close",
+    ]);
+  });
+});
+
+describe("the span of a streamed validation", () => {
+  async function start() {
+    const authority = await startTestAuthority({ maxStalenessMs: 30_000 });
+    const traces = traceService();
+    const { tracerProvider } = traces;
+    const service = createService(authority.address, { tracerProvider, deadlineMs: 30_000 });
+    onTestFinished(async () => {
+      await service.close();
+      await authority.close();
+      traces[Symbol.dispose]();
+    });
+    let next = 0;
+    return { traces, ask: () => service.validate(tokenIn(0, next++)) };
+  }
+
+  it("is a child of its own miss, for each sampled caller and no other", async () => {
+    const { traces, ask } = await start();
+
+    await Promise.all([
+      ask(),
+      context.with(trace.setSpanContext(context.active(), UNSAMPLED), ask),
+      ...["first", "second", "third"].map((name) => traces.request(name, ask)),
+    ]);
+
+    const items = traces
+      .spans()
+      .filter(({ name }) => name === "coatcheck.v1.SessionService/ValidateSession");
+    const misses = traces.spans().filter(({ name }) => name === "coatcheck.validate");
+    expect(misses).toHaveLength(3);
+    expect(new Set(items.map((item) => item.parentSpanContext?.spanId))).toEqual(
+      new Set(misses.map((miss) => miss.spanContext().spanId)),
+    );
+    expect(items.map(({ attributes }) => attributes["rpc.status_code"])).toEqual([
+      "OK",
+      "OK",
+      "OK",
+    ]);
+  });
+
+  it("begins no trace for callers whose spans belong to none", async () => {
+    const { traces, ask } = await start();
+
+    await context.with(trace.setSpanContext(context.active(), INVALID_SPAN_CONTEXT), () =>
+      Promise.all([ask(), ask()]),
+    );
+
+    expect(traces.spans().map(({ name }) => name)).toEqual([]);
+  });
+});
+
+describe("the traces of an authority", () => {
+  it("have no call of a stranger, none that was forbidden, and none that its caller left out (S-60)", async () => {
+    using traces = traceService();
+    const { tracerProvider } = traces;
+    trace.setGlobalTracerProvider(tracerProvider);
+    const key = newServiceKey();
+    const file = new ConfigurationOnDisk(
+      callersSection([{ name: "web", roles: ["issuer"], tenants: ["acme"], key }]),
+    );
+    const otlp = { hasTraces: true, metrics: undefined, hasOwnDetectors: false };
+    // The server alone: a start would set up the SDK for this whole process.
+    const server = createGrpcServer(buildParts({ otlp, configurationPath: file.path }), {});
+    const listen = { host: "127.0.0.1", port: 0 };
+    const { address } = await bind(server, listen, ServerCredentials.createInsecure());
+    const [stranger, known] = [
+      new SessionApi(address),
+      new SessionApi(address, { serviceKey: key }),
+    ];
+    onTestFinished(() => {
+      trace.disable();
+      for (const api of [stranger, known]) api.close();
+      server.forceShutdown();
+      file.remove();
+    });
+    await using service = createService(address, {
+      tracerProvider,
+      serviceKey: key,
+      deadlineMs: 30_000,
+    });
+
+    await failure(stranger.create());
+    await failure(known.create({ tenantId: "globex" }));
+    await context.with(trace.setSpanContext(context.active(), UNSAMPLED), () =>
+      service.create({ subject: "alice" }),
+    );
+    await failure(known.create({ policy: "no-such-policy" }));
+
+    expect(traces.spans().map(({ attributes }) => attributes)).toEqual([
+      {
+        "rpc.system.name": "grpc",
+        "rpc.method": "coatcheck.v1.SessionService/CreateSession",
+        "rpc.status_code": "INVALID_ARGUMENT",
+        "coatcheck.reason": "UNKNOWN_POLICY",
+        "coatcheck.scripts": 0,
+      },
+    ]);
+  });
+});

@@ -1,0 +1,319 @@
+// Bounds the cost of a caller that reads no replies or never ends its requests, R8, S-40.
+
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect as connectHttp2,
+  constants,
+} from "node:http2";
+import { connect as connectTcp, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
+
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import type { LimitOverrides } from "#server/configuration/limits.js";
+import {
+  BatchValidateSessionsRequest,
+  ValidateSessionRequest,
+  ValidationOutcome,
+  WatchRevocationsRequest,
+} from "@coatcheck/proto";
+import { credentials } from "@grpc/grpc-js";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { TestCa } from "../../kit/certificates.js";
+import { eventually } from "../../kit/eventually.js";
+import {
+  callHead,
+  FLAGS,
+  frame,
+  grpcMessage,
+  PREFACE,
+  settings,
+  WINDOW_MAX,
+  windowUpdate,
+} from "../../kit/http2-frames.js";
+import { parseSeries, scrape } from "../../kit/prometheus.js";
+import { SessionApi } from "../../kit/session-api.js";
+import { storeUnderTest, wrappedStore } from "../../kit/wrapped-store.js";
+
+const MIB = 1024 * 1024;
+const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
+const BATCH = "/coatcheck.v1.SessionService/BatchValidateSessions";
+const WATCH = "/coatcheck.v1.RevocationService/WatchRevocations";
+const CALM = constants.NGHTTP2_ENHANCE_YOUR_CALM;
+
+// No test waits for this.
+let ca: TestCa;
+const closers: (() => Promise<void> | void)[] = [];
+
+beforeAll(() => {
+  ca = new TestCa();
+});
+
+afterAll(() => {
+  ca.remove();
+});
+
+afterEach(async () => {
+  for (const close of closers.splice(0).reverse()) await close();
+});
+
+describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
+  let authority: Authority;
+  let api: SessionApi;
+  let token: string;
+
+  async function start(
+    limits: LimitOverrides,
+    createStore: AuthorityOptions["createStore"] = storeUnderTest.create,
+  ): Promise<void> {
+    const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
+    authority = await createAuthority({
+      createStore,
+      limits,
+      metricsListen: { host: "127.0.0.1", port: 0 },
+      ...(transport === "TLS" && { tls: { certPath, keyPath } }),
+    });
+    const security = transport === "TLS" ? credentials.createSsl(ca.cert) : undefined;
+    api = new SessionApi(authority.address, security && { security });
+    closers.push(
+      () => authority.close(),
+      () => {
+        api.close();
+      },
+    );
+    const attributes = new Map([["large", "x".repeat(8000)]]);
+    ({ token } = await api.create({ attributes }));
+  }
+
+  /** A connection of its own, that speaks HTTP/2 and nothing else. */
+  function connect(initialWindowSize = 65_535): ClientHttp2Session {
+    const url = `${transport === "TLS" ? "https" : "http"}://${authority.address}`;
+    const connection = connectHttp2(url, { ca: ca.cert, settings: { initialWindowSize } });
+    connection.on("error", () => undefined);
+    closers.push(() => {
+      connection.destroy();
+    });
+    return connection;
+  }
+
+  /** A socket that is written to and never read. */
+  function connectUnread(): Socket {
+    const { port } = authority;
+    const socket =
+      transport === "TLS"
+        ? connectTls({ port, host: "127.0.0.1", ca: ca.cert, ALPNProtocols: ["h2"] })
+        : connectTcp({ port, host: "127.0.0.1" });
+    socket.on("error", () => undefined);
+    closers.push(() => {
+      socket.destroy();
+    });
+    return socket;
+  }
+
+  /** The answer to a full batch: 2 MB of sessions. */
+  function batch(): Buffer {
+    const item = ValidateSessionRequest.create({ tenantId: "acme", token });
+    const items = Array.from({ length: 256 }, () => item);
+    return grpcMessage(
+      BatchValidateSessionsRequest.encode(BatchValidateSessionsRequest.create({ items })).finish(),
+    );
+  }
+
+  /** A value of the metrics, as they are now. */
+  async function metric(name: string, limit?: string): Promise<number> {
+    const { text } = await scrape(authority.metricsAddress ?? "");
+    const one = parseSeries(text).find(
+      (series) => series.name === name && series.labels["limit"] === limit,
+    );
+    return one?.value ?? NaN;
+  }
+
+  async function refusals(limit: string): Promise<number> {
+    return await metric("coatcheck_limit_refusals_total", limit);
+  }
+
+  async function expectAlive(): Promise<void> {
+    expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
+  }
+
+  describe("replies that nobody reads", () => {
+    it("are reset when they are more than a caller may have, the oldest first", async () => {
+      await start({ transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB });
+      const streams = Array.from({ length: 12 }, () => request(connect(), BATCH));
+      for (const stream of streams) stream.end(batch());
+
+      // Each is 2 MiB and a little, so less than five fit.
+      await eventually(() => streams.filter(({ closed }) => closed).length >= 7);
+      await expectAlive();
+
+      const reset = streams.filter(({ closed }) => closed);
+      expect(reset.length).toBeLessThan(12);
+      expect(new Set(reset.map(({ rstCode }) => rstCode))).toEqual(new Set([CALM]));
+      expect(await refusals("held_bytes_per_caller_max")).toBeGreaterThanOrEqual(7);
+      expect(await metric("coatcheck_held_bytes")).toBeLessThanOrEqual(10 * MIB);
+    });
+
+    it("are reset when their time is over, and who reads is served meanwhile", async () => {
+      await start({ transferWaitMaxMs: 1000 });
+      const connection = connect();
+      const streams = Array.from({ length: 4 }, () => request(connection, BATCH));
+      for (const stream of streams) stream.end(batch());
+      const codes = Promise.all(streams.map(codeOf));
+      await expectAlive();
+
+      expect(await codes).toEqual([CALM, CALM, CALM, CALM]);
+      expect(await refusals("transfer_wait_max")).toBe(4);
+      expect(connection.closed).toBe(false);
+      await expectAlive();
+    });
+
+    it("are not reset where they are a watch's, which has a rule of its own", async () => {
+      await start({ transferWaitMaxMs: 1000 });
+      // Less than the first message of a watch.
+      const connection = connect(16);
+      const watch = request(connection, WATCH);
+      watch.end(
+        grpcMessage(WatchRevocationsRequest.encode(WatchRevocationsRequest.create()).finish()),
+      );
+      await new Promise((resolve) => watch.once("response", resolve));
+
+      const later = request(connection, BATCH);
+      later.end(batch());
+
+      expect(await codeOf(later)).toBe(CALM);
+      expect(watch.closed).toBe(false);
+      expect(await refusals("transfer_wait_max")).toBe(1);
+    });
+
+    it("end with their connection where nobody reads that either", async () => {
+      await start({ transferWaitMaxMs: 1000 });
+      const socket = connectUnread();
+      socket.write(Buffer.concat([PREFACE, settings([[4, WINDOW_MAX]]), windowUpdate(0, 2 ** 30)]));
+      for (let call = 0; call < 8; call += 1) {
+        const stream = 2 * call + 1;
+        const { END_HEADERS, END_STREAM } = FLAGS;
+        socket.write(frame("HEADERS", { stream, flags: END_HEADERS, payload: callHead(BATCH) }));
+        const message = batch();
+        for (let from = 0; from < message.length; from += 16_384) {
+          const payload = message.subarray(from, from + 16_384);
+          const isLast = from + payload.length === message.length;
+          socket.write(frame("DATA", { stream, flags: isLast ? END_STREAM : 0, payload }));
+        }
+        // Its window takes 64 kB, so the server has to have this one before the next is sent.
+        await expectAlive();
+      }
+
+      // The other one left is that of `api`.
+      await eventually(async () => (await metric("coatcheck_connections")) === 1);
+      expect(await refusals("transfer_wait_max")).toBeGreaterThan(0);
+      expect(await metric("coatcheck_held_bytes")).toBe(0);
+      await expectAlive();
+    });
+  });
+
+  describe("requests that are worked on", () => {
+    /** A validation of 200 kB: the rest is a field that nobody knows, which is read all the same. */
+    function padded(): Buffer {
+      const known = ValidateSessionRequest.encode(
+        ValidateSessionRequest.create({ tenantId: "acme", token }),
+      ).finish();
+      // Field 1000 with its length, 200,000, as protobuf writes both.
+      const padding = Buffer.from([0xc2, 0x3e, 0xc0, 0x9a, 0x0c]);
+      return grpcMessage(Buffer.concat([known, padding, Buffer.alloc(200_000)]));
+    }
+
+    it("are within the bound of their caller, also those that it has cancelled", async () => {
+      let release: () => void = () => undefined;
+      const worked = new Promise<void>((resolve) => (release = resolve));
+      let asked = 0;
+      await start(
+        { transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB },
+        wrappedStore({
+          before: async (method) => {
+            if (method !== "validate") return;
+            asked += 1;
+            await worked;
+          },
+        }),
+      );
+      const connections = Array.from({ length: 10 }, () => connect());
+      const streams = connections.flatMap((connection) =>
+        Array.from({ length: 10 }, () => request(connection, VALIDATE)),
+      );
+      for (const stream of streams) stream.end(padded());
+
+      function reset(): number {
+        return streams.filter(({ closed }) => closed).length;
+      }
+      // 52 of 200 kB are 10 MiB.
+      await eventually(() => asked + reset() === 100);
+      expect(asked).toBeGreaterThan(40);
+      expect(asked).toBeLessThanOrEqual(52);
+      for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
+      // An answer on the same connection: what was sent before has arrived.
+      await Promise.all(
+        connections.map((connection) => new Promise((resolve) => connection.ping(resolve))),
+      );
+      expect(await metric("coatcheck_held_bytes")).toBeGreaterThan(40 * 200_000);
+
+      release();
+      await eventually(async () => (await metric("coatcheck_held_bytes")) === 0);
+      await expectAlive();
+    });
+  });
+
+  describe("requests that never end", () => {
+    it("are reset when they are more than a caller may have", async () => {
+      await start({ transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB });
+      const half = grpcMessage(Buffer.alloc(250_000)).subarray(0, 200_000);
+      const streams: ClientHttp2Stream[] = [];
+      for (let connections = 0; connections < 2; connections += 1) {
+        const connection = connect();
+        for (let call = 0; call < 50; call += 1) {
+          const stream = request(connection, VALIDATE);
+          stream.write(half);
+          streams.push(stream);
+        }
+      }
+
+      // 100 of 216 kB are 21 MB, and 48 fit.
+      function reset(): number {
+        return streams.filter(({ closed }) => closed).length;
+      }
+      await eventually(() => reset() >= 50);
+      await expectAlive();
+      expect(reset()).toBeLessThan(100);
+      expect(await metric("coatcheck_held_bytes")).toBeLessThanOrEqual(10 * MIB);
+      expect(await refusals("held_bytes_per_caller_max")).toBeGreaterThanOrEqual(50);
+    });
+
+    it("are reset when their time is over, whether or not any of it came", async () => {
+      await start({ transferWaitMaxMs: 1000 });
+      const connection = connect();
+      const [headOnly, half] = [request(connection, VALIDATE), request(connection, VALIDATE)];
+      half.write(batch().subarray(0, 1000));
+
+      expect(await Promise.all([codeOf(headOnly), codeOf(half)])).toEqual([CALM, CALM]);
+      expect(connection.closed).toBe(false);
+      await expectAlive();
+    });
+  });
+});
+
+function request(connection: ClientHttp2Session, path: string): ClientHttp2Stream {
+  const stream = connection.request({
+    ":method": "POST",
+    ":path": path,
+    "content-type": "application/grpc",
+    te: "trailers",
+  });
+  stream.on("error", () => undefined);
+  return stream;
+}
+
+async function codeOf(stream: ClientHttp2Stream): Promise<number | undefined> {
+  if (!stream.closed) await new Promise((resolve) => stream.once("close", resolve));
+  return stream.rstCode;
+}

@@ -1,0 +1,225 @@
+// A service with the role of a validator alone follows sessions, as its SDK does and as a raw caller.
+
+import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import type { Authority } from "#server/authority/create-authority.js";
+import {
+  type FollowedSession,
+  ListAuditEventsRequest,
+  RotationTrigger,
+  TouchMode,
+  UpdateSessionRequest,
+  type ValidateSessionRequest,
+  type ValidateSessionResponse,
+  ValidationOutcome,
+} from "@coatcheck/proto";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+  type TestCaller,
+} from "../../kit/callers.js";
+import { eventually } from "../../kit/eventually.js";
+import { failure, invoke, SessionApi } from "../../kit/session-api.js";
+import { storeUnderTest } from "../../kit/wrapped-store.js";
+
+const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");
+const EDGE = caller("edge", ["validator"], ["acme"]);
+const OTHER = caller("other", ["validator"], ["globex"]);
+
+let configuration: ConfigurationOnDisk;
+let authority: Authority;
+let issuer: SessionApi;
+let edge: SessionApi;
+let sdk: SessionClient;
+
+beforeEach(async () => {
+  configuration = new ConfigurationOnDisk({
+    ...callersSection([ISSUER, EDGE, OTHER]),
+    policies: { default: { rotation_grace: "0s" } },
+  });
+  authority = await createAuthority({
+    configurationPath: configuration.path,
+    createStore: storeUnderTest.create,
+    limits: { missesPerSessionMax: 3, missesPerCallerMax: 10 },
+  });
+  issuer = new SessionApi(authority.address, { serviceKey: ISSUER.key ?? "" });
+  edge = new SessionApi(authority.address, { serviceKey: EDGE.key ?? "" });
+  sdk = createSessionClient({
+    target: authority.address,
+    credentials: "plaintext",
+    serviceKey: EDGE.key ?? "",
+    tenantId: "acme",
+    clientName: "edge",
+  });
+});
+
+afterEach(async () => {
+  await sdk.close();
+  issuer.close();
+  edge.close();
+  await authority.close();
+  configuration.remove();
+});
+
+function caller(
+  name: string,
+  roles: TestCaller["roles"],
+  tenants: TestCaller["tenants"],
+): TestCaller {
+  return { name, roles, tenants, key: newServiceKey() };
+}
+
+async function rotate(token: string, trigger: RotationTrigger, times = 1): Promise<string> {
+  let current = token;
+  for (let turn = 0; turn < times; turn += 1) {
+    current = (await issuer.rotate({ token: current, trigger })).token;
+  }
+  return current;
+}
+
+/** Changes the session in a way that makes its followers ask again. */
+async function change(sessionId: string, plan: string): Promise<void> {
+  const set = new Map([["plan", plan]]);
+  await issuer.update({ ...UpdateSessionRequest.create(), sessionId, set, invalidateCaches: true });
+}
+
+/** The refused calls that are in the audit trail, once a refusal made now is there. */
+async function refusals(): Promise<readonly string[]> {
+  await failure(edge.create({ tenantId: "acme" }));
+  return await eventually(async () => {
+    const list = issuer.admin.listAuditEvents.bind(issuer.admin);
+    const { events } = await invoke(list, ListAuditEventsRequest.create({ pageSize: 500 }));
+    const methods = events.filter(({ statusCode }) => statusCode !== 0).map(({ method }) => method);
+    return methods.some((method) => method.endsWith("/CreateSession")) && methods;
+  });
+}
+
+/** Waits until the SDK has asked so often, and been answered. */
+async function settled(misses: number): Promise<void> {
+  await eventually(() => {
+    const { counters, inFlight } = sdk.status();
+    return Promise.resolve(counters.misses >= misses && inFlight === 0);
+  });
+}
+
+/** Asks as a raw caller about a followed session. */
+async function ask(
+  api: SessionApi,
+  followed: FollowedSession,
+  request: Partial<ValidateSessionRequest> = {},
+): Promise<ValidateSessionResponse> {
+  return await api.validate("", { followed, touch: TouchMode.PEEK, ...request });
+}
+
+/** Creates a session and returns its name for followers. */
+async function createFollowed(): Promise<FollowedSession & { readonly token: string }> {
+  const { token, session } = await issuer.create();
+  const { tokenFamily } = await edge.validate(token);
+  return { token, sessionId: session?.sessionId ?? "", tokenFamily };
+}
+
+describe("an SDK that may only validate", () => {
+  it.each([1, 3, 7])("follows a session over %i PERIODIC rotations", async (times) => {
+    const { token, session } = await issuer.create();
+    const { signal } = sdk.follow(token);
+    await settled(1);
+    await sdk.ready();
+
+    const current = await rotate(token, RotationTrigger.PERIODIC, times);
+    await change(session?.sessionId ?? "", "gold");
+    await settled(2);
+
+    expect(signal.reason).toBeUndefined();
+    expect(await refusals()).toEqual(["coatcheck.v1.SessionService/CreateSession"]);
+
+    await rotate(current, RotationTrigger.LOGIN);
+    await eventually(() => Promise.resolve(signal.aborted));
+    expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "rotated" });
+  });
+});
+
+describe("a question about a followed session", () => {
+  it("is told that it lives and for how long, and neither whose it is nor to keep it", async () => {
+    const followed = await createFollowed();
+    await rotate(followed.token, RotationTrigger.PERIODIC, 6);
+
+    const answer = await ask(edge, followed);
+
+    expect(answer).toMatchObject({
+      outcome: ValidationOutcome.VALID,
+      session: undefined,
+      cacheable: false,
+      superseded: false,
+      tokenFamily: followed.tokenFamily,
+      maxStaleness: { seconds: 3n, nanos: 0 },
+    });
+    expect(answer.issued).toEqual(followed.tokenFamily);
+    expect(Number(answer.validFor?.seconds)).toBeGreaterThan(29 * 60);
+  });
+
+  it("is ROTATED by any other rotation, and told an end", async () => {
+    const followed = await createFollowed();
+    const current = await rotate(followed.token, RotationTrigger.CREDENTIAL_CHANGE);
+    expect(await ask(edge, followed)).toMatchObject({
+      outcome: ValidationOutcome.ROTATED,
+      ended: undefined,
+      tokenFamily: undefined,
+    });
+
+    await issuer.revoke({ target: { $case: "token", value: current } });
+    const { outcome, ended } = await ask(edge, followed);
+    expect(outcome).toBe(ValidationOutcome.REVOKED);
+    expect(ended).toBeDefined();
+  });
+
+  it("knows no session of another tenant, and no caller of one (S-28)", async () => {
+    const followed = await createFollowed();
+    const own = await failure(ask(edge, followed, { tenantId: "globex" }));
+    const globex = new SessionApi(authority.address, { serviceKey: OTHER.key ?? "" });
+    const foreign = await ask(globex, followed, { tenantId: "globex" });
+    globex.close();
+
+    expect(own).toMatchObject({ reason: "CALLER_NOT_ALLOWED" });
+    expect(foreign).toMatchObject({ outcome: ValidationOutcome.NOT_FOUND, ended: undefined });
+  });
+
+  it("is no guess at a token, however often its session is gone (S-39)", async () => {
+    const { tokenFamily } = await createFollowed();
+    const gone = { sessionId: `${hex(tokenFamily?.partition)}${"0".repeat(22)}`, tokenFamily };
+
+    for (let asked = 0; asked < 20; asked += 1) {
+      expect((await ask(edge, gone)).outcome).toBe(ValidationOutcome.NOT_FOUND);
+    }
+    const { items } = await edge.batch(
+      Array.from({ length: 20 }, () => ({ followed: gone, touch: TouchMode.PEEK })),
+    );
+    expect(items.every(({ result }) => result?.$case === "response")).toBe(true);
+  });
+
+  it("is refused as a use, with a token, without a family, or with another partition's", async () => {
+    const followed = await createFollowed();
+    const family = followed.tokenFamily ?? expect.fail("no family");
+    const elsewhere = { ...family, partition: (family.partition + 1) % 16 };
+
+    for (const [request, field] of [
+      [{ touch: TouchMode.TOUCH }, "touch"],
+      [{ touch: TouchMode.UNSPECIFIED }, "touch"],
+      [{ token: followed.token }, "token"],
+      [{ followed: { ...followed, tokenFamily: undefined } }, "followed.token_family"],
+      [{ followed: { ...followed, sessionId: "no id" } }, "followed.session_id"],
+      [{ followed: { ...followed, tokenFamily: elsewhere } }, "followed.token_family.partition"],
+    ] as const) {
+      expect(await failure(ask(edge, followed, request))).toMatchObject({
+        code: "INVALID_ARGUMENT",
+        metadata: { field },
+      });
+    }
+  });
+});
+
+function hex(partition = 0): string {
+  return partition.toString(16).padStart(2, "0");
+}

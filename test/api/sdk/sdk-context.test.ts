@@ -1,0 +1,73 @@
+import { StoreUnavailableError } from "#server/store/store-error.js";
+import { beforeAll, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { startChild } from "../../kit/child.js";
+import { startCutProxy } from "../../kit/cut-proxy.js";
+import { wrappedStore } from "../../kit/wrapped-store.js";
+import type { ContextReport } from "./sdk-context-process.js";
+
+const CALL = "grpc.coatcheck.v1.SessionService";
+
+let report: ContextReport;
+
+beforeAll(async () => {
+  const authority = await createAuthority({
+    createStore: wrappedStore({
+      before: (method) => {
+        if (method === "list") throw new StoreUnavailableError("one partition", "no");
+      },
+    }),
+  });
+  const proxy = await startCutProxy({ targetPort: authority.port });
+  const child = startChild("test/api/sdk/sdk-context-process.ts", {
+    // A host name, so that the client also looks it up.
+    args: [`localhost:${proxy.port}`],
+    nodeArgs: ["--expose-gc"],
+  });
+  try {
+    await child.waitForLine(/^idle$/);
+    proxy.cut();
+    proxy.heal();
+    report = JSON.parse((await child.waitForLine(/^\{.*/))[0]) as ContextReport;
+  } finally {
+    await child.kill();
+    await proxy.close();
+    await authority.close();
+  }
+});
+
+describe("a client that is loaded, created and first used inside requests", () => {
+  it("calls listeners and the logger in no request's context", () => {
+    const none = ["none"];
+
+    expect(report.callbacks).toEqual({
+      onRevoked: none,
+      onEnded: none,
+      follow: none,
+      logger: none,
+    });
+  });
+
+  it("keeps no finished request in memory", () => {
+    expect(report.retained).toEqual([]);
+  });
+
+  it("leaves each caller its own context", () => {
+    expect(report.lost).toEqual([]);
+  });
+});
+
+describe("a client under gRPC auto-instrumentation", () => {
+  it("starts no trace, but lets a listener start one", () => {
+    expect(report.roots).toEqual(["listener"]);
+  });
+
+  it("has each caller's calls, and no others, in that caller's trace", () => {
+    expect(report.children).toEqual([
+      `request create > ${CALL}/CreateSession`,
+      `request list > ${CALL}/ListSessions`,
+      `request revoke > ${CALL}/RevokeSession`,
+    ]);
+  });
+});

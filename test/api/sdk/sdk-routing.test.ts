@@ -1,0 +1,211 @@
+import { readFileSync } from "node:fs";
+import { constants, createServer } from "node:http2";
+import type { AddressInfo } from "node:net";
+
+import { systemClock } from "#client/base/clock.js";
+import { directChannel, toChannelCredentials } from "#client/transport/channel-options.js";
+import { survey } from "#client/transport/store-probe.js";
+import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import { silentLog } from "#server/base/log.js";
+import { createMemoryStore } from "#server/store/memory/memory-store.js";
+import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
+import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
+import { Client, credentials } from "@grpc/grpc-js";
+import { afterEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
+import { TestCa } from "../../kit/certificates.js";
+import { startCutProxy } from "../../kit/cut-proxy.js";
+import { eventually } from "../../kit/eventually.js";
+import { HealthClient } from "../../kit/health.js";
+import { createService } from "../../kit/services.js";
+import { boundStore, wrappedStore } from "../../kit/wrapped-store.js";
+
+const cleanUps: (() => unknown)[] = [];
+
+afterEach(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+});
+
+function closing<Part extends { close(): unknown }>(part: Part): Part {
+  cleanUps.push(() => part.close());
+  return part;
+}
+
+async function start(options: AuthorityOptions = {}): Promise<Authority> {
+  return closing(await createAuthority(options));
+}
+
+function open(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
+  return closing(createService(target, { deadlineMs: 60_000, ...options }));
+}
+
+describe("the SDK keeps its connections (P-118)", () => {
+  it.each([
+    { reason: "store-unavailable", error: new StoreUnavailableError("one partition", "no") },
+    { reason: "behind", error: new StoreBehindError("behind") },
+  ])("if calls fail with $reason while one partition is down", async ({ reason, error }) => {
+    const authority = await start({
+      createStore: (options) => {
+        const store = createMemoryStore(options);
+        const { log } = store;
+        return {
+          ...boundStore(store),
+          sessions: wrappedStore({ before: () => Promise.reject(error) })(options).sessions,
+          log: {
+            onNudge: (listener) => log.onNudge(listener),
+            pull: (partition, ...rest) =>
+              partition === 5 ? Promise.reject(error) : log.pull(partition, ...rest),
+            pullHistory: (...where) => log.pullHistory(...where),
+          },
+        };
+      },
+    });
+    const health = closing(new HealthClient(authority.address, credentials.createInsecure()));
+    const proxy = closing(await startCutProxy({ targetPort: authority.port }));
+    const service = open(proxy.address);
+
+    for (const untilMs = performance.now() + 1_000; performance.now() < untilMs;) {
+      await expect(service.create({ subject: "ada" })).rejects.toMatchObject({ reason });
+    }
+
+    expect([await health.check(""), await health.check("store")]).toEqual([
+      "NOT_SERVING",
+      "SERVING",
+    ]);
+    expect(proxy.acceptedCount).toBeLessThanOrEqual(3);
+  });
+
+  it("and retries beyond its budget if the peer refuses HTTP/2 streams (P-86)", async () => {
+    const paths: unknown[] = [];
+    let connections = 0;
+    const server = createServer()
+      .on("session", () => (connections += 1))
+      .on("stream", (stream, headers) => {
+        paths.push(headers[":path"]);
+        stream.on("error", () => undefined).close(constants.NGHTTP2_REFUSED_STREAM);
+      });
+    await new Promise<void>((resolve) => closing(server).listen(0, "127.0.0.1", resolve));
+    const service = open(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+
+    for (let call = 0; call < 10; call += 1) {
+      await expect(service.create({ subject: "ada" })).rejects.toMatchObject({
+        reason: "overloaded",
+        applied: "no",
+      });
+    }
+
+    expect(paths.filter((path) => String(path).endsWith("/CreateSession"))).toHaveLength(30);
+    expect(connections).toBeLessThanOrEqual(3);
+  });
+});
+
+describe("a direct connection to one address of a target (P-118)", () => {
+  it.each([
+    { target: "dns:authority.example:7443", isAccepted: true },
+    { target: "dns://10.0.0.53/authority.example.", isAccepted: true },
+    { target: "ipv6:[::2]:7443,[::3]:7443", isAccepted: true },
+    { target: "dns:///other.example:7443", isAccepted: false },
+  ])("verifies the certificate against the name in $target", async ({ target, isAccepted }) => {
+    const ca = new TestCa();
+    cleanUps.push(ca.remove.bind(ca));
+    const { certPath, keyPath } = ca.issue({ names: "DNS:authority.example,IP:::2,IP:127.0.0.1" });
+    const { port } = await start({ tls: { certPath, keyPath } });
+    const trust = toChannelCredentials({ rootCertificates: readFileSync(ca.path) });
+    // The target is only a name here. The connection goes to loopback.
+    const client = closing(new Client(`dns:///127.0.0.1:${port}`, trust, directChannel(target)));
+
+    if (isAccepted)
+      await eventually(async () => (await survey(client, systemClock)).healthy.length > 0);
+    else expect((await survey(client, systemClock)).healthy).toEqual([]);
+  });
+});
+
+describe("the SDK's revocations (P-119)", () => {
+  it.each([
+    { watch: "the same address", isSeparate: false },
+    { watch: "another address", isSeparate: true },
+  ])("pass a saturated calls connection, with the stream at $watch", async ({ isSeparate }) => {
+    const held: (() => void)[] = [];
+    let isHolding = false;
+    const authority = await start({
+      limits: { streamsPerConnectionMax: 2 },
+      createStore: wrappedStore({
+        before: async (method) => {
+          if (isHolding && method.startsWith("create")) {
+            await new Promise<void>((resolve) => held.push(resolve));
+          }
+        },
+      }),
+    });
+    const proxy = closing(await startCutProxy({ targetPort: authority.port }));
+    const service = open(proxy.address, isSeparate ? { watchTarget: authority.address } : {});
+    await service.ready();
+    const { session } = await service.create({ subject: "ada" });
+    isHolding = true;
+    const creates = Array.from({ length: 20 }, () => service.create({ subject: "bob" }));
+    await eventually(() => held.length === 2);
+
+    await service.revoke({ sessionId: session.sessionId });
+    await service.revokeSubject("eve");
+    await service.revokeTenant();
+
+    expect(held).toHaveLength(2);
+    expect(proxy.connectionCount).toBe(3);
+    isHolding = false;
+    for (const release of held) release();
+    await Promise.all(creates);
+  });
+});
+
+describe("SDK clients of one caller at one address", () => {
+  async function startFleet(count: number, limits: AuthorityOptions["limits"] = {}) {
+    const serviceKey = newServiceKey();
+    const file = new ConfigurationOnDisk(
+      callersSection([{ name: "shop", roles: ["validator"], tenants: "*", key: serviceKey }]),
+    );
+    cleanUps.push(() => {
+      file.remove();
+    });
+    const authorityLines: object[] = [];
+    const sdkLines: object[] = [];
+    const { address } = await start({
+      configurationPath: file.path,
+      limits,
+      log: { ...silentLog, warn: (fields, message) => authorityLines.push({ ...fields, message }) },
+    });
+    const logger = {
+      info: () => undefined,
+      warn: (message: string, fields?: object) => sdkLines.push({ ...fields, message }),
+    };
+    const sdks = Array.from({ length: count }, () => open(address, { serviceKey, logger }));
+    await Promise.all(sdks.map((sdk) => sdk.ready()));
+    return { sdks, authorityLines, sdkLines };
+  }
+
+  it("all get a revocation stream by default", async () => {
+    const { sdks, authorityLines } = await startFleet(12);
+
+    await eventually(() => sdks.every((sdk) => sdk.status().isStreaming));
+    expect(authorityLines).not.toContainEqual(expect.objectContaining({ caller: "shop" }));
+  });
+
+  it.each([
+    { limit: "streams_per_peer_max", limits: { streamsPerPeerMax: 1 } },
+    { limit: "watchers_max", limits: { watchersMax: 1 } },
+  ])("and the authority log a stream that $limit refuses, once", async ({ limit, limits }) => {
+    const { sdks, authorityLines, sdkLines } = await startFleet(2, limits);
+
+    const refused = await eventually(() =>
+      sdks.find((sdk) => sdk.status().counters.streamsEnded >= 2),
+    );
+
+    await eventually(() => refused.status().lastFailure?.cause === "too-many-watchers");
+    expect(refused.status().isStreaming).toBe(false);
+    expect(sdkLines).toContainEqual(expect.objectContaining({ cause: "too-many-watchers", limit }));
+    expect(authorityLines.filter((line) => "limit" in line)).toMatchObject([
+      { caller: "shop", limit, message: expect.stringContaining("raise the limit") as string },
+    ]);
+  });
+});

@@ -1,0 +1,51 @@
+// Each release has a program that was written against it, in releases/<name>/consumer. Its main.ts
+// takes the address of an authority and asserts what the release did.
+
+import { cpSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { startProcess } from "../kit/child.js";
+import { compile } from "../kit/compile.js";
+import type { Replica } from "../kit/replica.js";
+import { Build, CURRENT, outputOf } from "./support/build.js";
+import { fixtureFolder, RELEASES } from "./support/releases.js";
+import { createProgram, typeErrors } from "./support/type-check.js";
+
+describe.each(RELEASES)("a program written against release $name", ({ name }) => {
+  const builds = [new Build(name), CURRENT];
+  const authorities = new Map<Build, Replica>();
+
+  beforeAll(async () => {
+    for (const build of builds) {
+      authorities.set(build, await build.serve());
+    }
+  });
+
+  afterAll(async () => {
+    for (const { child } of authorities.values()) await child.kill();
+  });
+
+  describe.each(builds)("with the packages of $name", (packages) => {
+    const folder = join(packages.root, "consumers", name);
+
+    beforeAll(() => {
+      cpSync(join(fixtureFolder(name), "consumer"), folder, { recursive: true });
+      compile(folder, folder);
+    });
+
+    it("compiles under strict TypeScript", () => {
+      const sources = readdirSync(folder).filter((file) => file.endsWith(".ts"));
+      const files = sources.map((file) => join(folder, file));
+
+      expect(typeErrors(createProgram(packages, files))).toBe("");
+    });
+
+    it.each(builds)("runs against the authority of $name", async (authority) => {
+      const args = [join(folder, "main.js"), authorities.get(authority)?.address ?? ""];
+
+      expect(await outputOf(startProcess(process.execPath, args))).toBe("done\n");
+    });
+  });
+});

@@ -1,0 +1,136 @@
+// A release writes a revocation journal, and Redis is then restored from an earlier backup. The
+// current build must bring back every revocation from that journal.
+
+import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { Redis } from "ioredis";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { createTemporaryFolder } from "../kit/compile.js";
+import { eventually } from "../kit/eventually.js";
+import { backUp } from "../kit/redis-backup.js";
+import { type RedisServer, startRedisServer } from "../kit/redis-server.js";
+import { createService } from "../kit/services.js";
+import { Build, CURRENT, outputOf } from "./support/build.js";
+import { releasesSince } from "./support/releases.js";
+
+const OPTIONS = { deadlineMs: 60_000 };
+
+describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name }) => {
+  const release = new Build(name);
+  const folder = createTemporaryFolder("journals");
+  const tokens = new Map<string, string>();
+  let server: RedisServer;
+  let restoreBackup: () => Promise<void>;
+
+  beforeAll(async () => {
+    server = await startRedisServer();
+    const env = { COATCHECK_REDIS_URL: server.url, COATCHECK_JOURNAL_DIR: join(folder, "written") };
+    const { child, address } = await release.serve(env);
+    await using client = createService(address, OPTIONS);
+    await client.ready();
+    for (const subject of ["session", "rotation", "subject", "client", "untouched"]) {
+      tokens.set(subject, (await client.create({ subject, clientId: subject })).token.reveal());
+    }
+    restoreBackup = await backUp(server);
+
+    await client.revoke({ token: tokens.get("session") ?? "" });
+    await client.rotate(tokens.get("rotation") ?? "", { trigger: "privilege-change" });
+    await client.revokeSubject("subject");
+    await client.revokeTenant({ clientId: "client" });
+    const incident = ["incident", "set", "--lasts", "1h", "--stop-creating"];
+    await outputOf(release.start(["--target", address, ...incident]));
+    await child.kill("SIGTERM");
+  });
+
+  afterAll(async () => {
+    await server.stop();
+  });
+
+  /** Restores the backup, and returns the variables for a copy of the journal. */
+  async function goBack() {
+    await restoreBackup();
+    const copy = mkdtempSync(join(folder, "copy-"));
+    cpSync(join(folder, "written"), copy, { recursive: true });
+    return { COATCHECK_REDIS_URL: server.url, COATCHECK_JOURNAL_DIR: copy };
+  }
+
+  async function expectReplayed(env: Record<string, string>): Promise<void> {
+    const { child, address } = await CURRENT.serve(env);
+    onTestFinished(async () => {
+      await child.kill();
+    });
+    await using client = createService(address, OPTIONS);
+    await client.ready();
+
+    for (const [subject, token] of tokens) {
+      expect(await client.validate(token), subject).toMatchObject(
+        subject === "untouched" ? { kind: "valid" } : { outcome: "revoked" },
+      );
+    }
+    await expect(client.create({ subject: "ada" })).rejects.toThrow(/incident/i);
+  }
+
+  /** Runs `coatcheck restore`, and returns its result and the progress that it stored. */
+  async function restore(build: Build) {
+    const output = await outputOf(build.start(["--json", "restore"], await goBack()));
+    const redis = new Redis(server.url);
+    const keys = (await redis.keys("*}:j:*")).sort();
+    const lines = await redis.mget(keys).finally(() => redis.quit());
+    return { ...(JSON.parse(output) as object), journals: undefined, keys, lines };
+  }
+
+  it("is replayed by a current instance at startup", async () => {
+    await expectReplayed(await goBack());
+  });
+
+  it("is applied by the current coatcheck restore as by the release's", async () => {
+    const before = await restore(release);
+
+    expect(await restore(CURRENT)).toMatchObject(before);
+    await expectReplayed({ COATCHECK_REDIS_URL: server.url });
+  });
+
+  it("may share its directory with imports, which the release skips", async () => {
+    const env = await goBack();
+    const oldId = "an-id-from-the-old-store";
+    const { child, address } = await CURRENT.serve(env);
+    onTestFinished(async () => {
+      await child.kill();
+    });
+    await using client = createService(address, OPTIONS);
+    await client.ready();
+    await outputOf(CURRENT.start(["--target", address, "incident", "end"]));
+    // An instance learns of the end from each partition's log, shortly after the command.
+    await eventually(() => client.create({ subject: "bob" }));
+    await client.importSession(oldId, { subject: "ada" });
+    await client.revokeSubject("ada");
+    await child.kill("SIGTERM");
+    await restoreBackup();
+
+    await outputOf(release.start(["restore"], env));
+    await outputOf(CURRENT.start(["restore"], env));
+
+    const older = await release.serve(env);
+    onTestFinished(async () => {
+      await older.child.kill();
+    });
+    await using olderClient = createService(older.address, OPTIONS);
+    await olderClient.ready();
+    expect(await olderClient.importSession(oldId, { subject: "ada" })).toBe("ended");
+  });
+
+  it.each(["lost", "overflow"])(
+    "is refused if it has a recent marker of the kind %s",
+    async (kind) => {
+      const env = await goBack();
+      // The release's marker is an empty file. Its modification time is the time of the loss.
+      writeFileSync(join(env.COATCHECK_JOURNAL_DIR, `cc.${kind}.incomplete`), "");
+
+      await expect(outputOf(CURRENT.start(["restore"], env))).rejects.toThrow(
+        /with 1\n.*incomplete/,
+      );
+    },
+  );
+});

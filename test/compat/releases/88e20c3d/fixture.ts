@@ -1,0 +1,52 @@
+// journal.test.ts covers the files of the revocation journal.
+
+import { mkdtempSync } from "node:fs";
+import { join } from "node:path";
+
+import { freePort } from "../../../kit/free-port.js";
+import type { Instance } from "../../support/deployment.js";
+import type { Fixture, Steps } from "../../support/fixture.js";
+import { fixture as earlier, write } from "../ae8e04c9/fixture.js";
+import { writeCheckpoints } from "./checkpoints.js";
+import { addedCommandSteps, probeHealth } from "./commands.js";
+import { writeAdditions } from "./data.js";
+import { writeExpressSessions } from "./express-session.js";
+
+const health = `127.0.0.1:${await freePort()}`;
+
+export const fixture: Fixture = {
+  environment: (folder, phase) => ({
+    ...earlier.environment(folder, phase),
+    COATCHECK_HEALTH_LISTEN: health,
+    ...(phase === "write" && { COATCHECK_JOURNAL_DIR: mkdtempSync(join(folder, "journal-")) }),
+    COATCHECK_REDIS_SERVER_NAME: "localhost",
+    COATCHECK_REDIS_REPLICAS: "0",
+    COATCHECK_REDIS_SKIP_CHECKS: "version,eviction-policy,clock",
+  }),
+  redisCommands: earlier.redisCommands,
+  keyTypes: [...earlier.keyTypes, /^o:[\w-]+$/, /^o:[\w-]+:l$/],
+  write: async (instance) => await write(instance, writeMore),
+};
+
+/**
+ * The earlier data ends with an incident mode. It is off while SDKs are at work, because they
+ * discard a response that takes longer than its staleness bound of 1 s.
+ */
+async function writeMore(instance: Instance): Promise<Steps> {
+  await endIncident(instance);
+  const steps = {
+    "end of the incident": endIncident,
+    ...(await writeCheckpoints(instance)),
+    ...(await writeAdditions(instance)),
+    ...(await writeExpressSessions(instance)),
+    "health routes": async () => await probeHealth(health),
+    ...addedCommandSteps(instance.folder),
+  };
+  const incident = { maxStaleness: { seconds: 1n }, lasts: { seconds: 3_000n } };
+  await instance.call("setIncidentMode", incident);
+  return steps;
+}
+
+async function endIncident({ call }: Instance): Promise<void> {
+  await call("setIncidentMode", { lasts: { seconds: 0n } });
+}

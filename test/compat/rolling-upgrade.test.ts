@@ -1,0 +1,217 @@
+// During a rolling upgrade, two builds share one Redis and serve each other's SDKs (F-28, J-32).
+
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import * as currentSdk from "@coatcheck/client";
+import type { SessionClient } from "@coatcheck/client";
+import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { eventually } from "../kit/eventually.js";
+import { startKeyedAuthority } from "../kit/keyed-authority.js";
+import { startRedisServer, type RedisServer } from "../kit/redis-server.js";
+import { freshNamespace, startReplica, type Replica } from "../kit/replica.js";
+import { msUntilDropped, say, warm } from "../kit/services.js";
+import { failure, SessionApi } from "../kit/session-api.js";
+import { Build } from "./support/build.js";
+import { RELEASES } from "./support/releases.js";
+
+const L_MS = 3_000;
+
+let redis: RedisServer;
+
+beforeAll(async () => {
+  redis = await startRedisServer({ config: { appendonly: "yes" } });
+});
+
+afterAll(async () => {
+  await redis.stop();
+});
+
+function connect(sdk: typeof currentSdk, target: string, tenantId = "acme"): SessionClient {
+  const options = { target, tenantId, clientName: "test", credentials: "plaintext" } as const;
+  const client = sdk.createSessionClient({ ...options, deadlineMs: 60_000 });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function serveRedis(release: Build, namespace: string): Promise<Replica> {
+  const instance = await release.serve({
+    COATCHECK_REDIS_URL: redis.url,
+    COATCHECK_NAMESPACE: namespace,
+  });
+  onTestFinished(async () => {
+    await instance.child.kill();
+  });
+  return instance;
+}
+
+describe.each(RELEASES)("release $name beside the current build on one Redis", ({ name }) => {
+  it("serves and revokes the other's sessions, whichever SDK calls", async () => {
+    const release = new Build(name);
+    const namespace = freshNamespace();
+    const [older, current] = await Promise.all([
+      serveRedis(release, namespace),
+      startReplica({ redisUrl: redis.url, namespace }),
+    ]);
+    onTestFinished(async () => {
+      await current.child.kill();
+    });
+    const atOlder = connect(currentSdk, older.address);
+    const atCurrent = connect(await release.loadSdk(), current.address);
+
+    await doAll(atOlder, atCurrent);
+    await doAll(atCurrent, atOlder);
+    // Behind a load balancer, each call may reach either build.
+    const atBoth = connect(currentSdk, `ipv4:${older.address},${current.address}`);
+    for (let calls = 0; calls < 6; calls += 1) {
+      const { sessionId } = (await atBoth.create({ subject: "ada" })).session;
+      expect((await atBoth.revoke({ sessionId }, { subject: "mallory" })).found).toBe(false);
+      expect((await atBoth.revoke({ sessionId }, { subject: "ada" })).alreadyRevoked).toBe(false);
+    }
+  });
+});
+
+describe("the current SDK at an authority of release 12c9e9ef", () => {
+  let authority: Replica;
+
+  beforeAll(async () => {
+    authority = await new Build("12c9e9ef").serve();
+  });
+
+  afterAll(async () => {
+    await authority.child.kill();
+  });
+
+  it("filters attributes itself, and reports that history is not implemented", async () => {
+    const client = connect(currentSdk, authority.address);
+    const { session } = await client.create({ subject: "eve", attributes: { "a/b": "1", c: "2" } });
+
+    const { attributes } = await client.get(session.sessionId, { prefix: "a/" });
+
+    expect([...attributes.keys()]).toEqual(["a/b"]);
+    await expect(client.history(session.sessionId)).rejects.toMatchObject({
+      reason: "not-implemented",
+    });
+  });
+
+  it("changes no other owner's session, although the authority does not check owners", async () => {
+    const acme = connect(currentSdk, authority.address);
+    const globex = connect(currentSdk, authority.address, "globex");
+    const { token, session } = await acme.create({ subject: "ada" });
+    const { sessionId } = session;
+    const change = { set: { theme: "dark" } };
+    const notFound = { reason: "session-not-found", applied: "no" };
+
+    expect(await acme.revoke({ sessionId }, { subject: "mallory" })).toMatchObject({
+      found: false,
+    });
+    expect(await globex.revoke({ sessionId })).toMatchObject({ found: false });
+    await expect(acme.update(sessionId, { ...change, subject: "mallory" })).rejects.toMatchObject(
+      notFound,
+    );
+    await expect(globex.update(sessionId, change)).rejects.toMatchObject(notFound);
+    expect(await acme.get(sessionId)).toMatchObject({ state: "active", version: 1 });
+
+    await acme.update(sessionId, { ...change, subject: "ada" });
+    expect(await acme.revoke({ sessionId }, { subject: "ada" })).toMatchObject({ found: true });
+    expect(await say(acme, token.reveal())).toBe("revoked");
+  });
+
+  it("serves several tenants, although the authority reports no coverage", async () => {
+    const options = {
+      target: authority.address,
+      clientName: "test",
+      credentials: "plaintext",
+    } as const;
+    await using named = currentSdk.createSessionClient({
+      ...options,
+      tenantIds: ["acme", "globex"],
+    });
+    await using all = currentSdk.createSessionClient({ ...options, tenantIds: "*" });
+    const token = (await named.tenant("globex").create({ subject: "ada" })).token.reveal();
+    await all.ready();
+
+    await warm(named.tenant("globex"), token);
+    expect(await say(all.tenant("globex"), token)).toBe("valid");
+    expect(all.status()).toMatchObject({ entries: 0, coveredTenants: 0 });
+    expect(await all.validateAnyTenant(token)).toEqual({
+      kind: "unavailable",
+      reason: "invalid-field",
+    });
+  });
+});
+
+describe("an authority of release 12c9e9ef, which has no encryption (S-58)", () => {
+  it("neither shows nor changes an encrypted session, and revokes it", async () => {
+    const namespace = freshNamespace();
+    const { api, close } = await startKeyedAuthority(
+      { ids: ["a"], write: "a" },
+      {
+        createStore: (options) =>
+          createRedisStore({ ...options, url: redis.url, namespace, commandTimeoutMs: 10_000 }),
+      },
+    );
+    onTestFinished(close);
+    const set = new Map([["restricted", "yes"]]);
+    const [created, updated, bare] = [
+      await api.create({ attributes: set }),
+      await api.create(),
+      await api.create(),
+    ];
+    await api.update({ sessionId: updated.session?.sessionId ?? "", set });
+    const before = await api.create({ subject: "bob", attributes: set });
+    const raised = await api.rotate({
+      token: before.token,
+      trigger: RotationTrigger.LOGIN,
+      aal: 2,
+    });
+    const old = new SessionApi((await serveRedis(new Build("12c9e9ef"), namespace)).address);
+    onTestFinished(() => {
+      old.close();
+    });
+    expect((await old.validate(bare.token)).outcome).toBe(ValidationOutcome.VALID);
+
+    for (const { token, session } of [created, updated, raised]) {
+      const change = { sessionId: session?.sessionId ?? "", set: new Map([["cart", "7"]]) };
+      expect((await failure(old.validate(token))).code).toBe("UNAVAILABLE");
+      await failure(old.update(change));
+      expect((await api.validate(token)).session?.attributes).toEqual(set);
+      expect((await old.revoke({ target: { $case: "token", value: token } })).found).toBe(true);
+      expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
+    }
+  });
+});
+
+/** Does what a service does with sessions, and has `other` revoke what `client` holds in memory. */
+async function doAll(client: SessionClient, other: SessionClient): Promise<void> {
+  await client.ready({ signal: AbortSignal.timeout(60_000) });
+  const { token, session } = await client.create({ subject: "ada", device: { id: "phone" } });
+  const { sessionId } = session;
+  await warm(client, token.reveal());
+
+  expect(await client.list("ada")).toMatchObject({ sessions: [{ sessionId }] });
+  const updated = await client.update(sessionId, { set: { theme: "dark" } });
+  expect([...updated.session.attributes]).toEqual([["theme", "dark"]]);
+
+  const following = client.follow(token);
+  let current = token;
+  for (let rotations = 0; rotations < 6; rotations += 1) {
+    const rotated = await client.rotate(current, { trigger: "periodic" });
+    if (rotated.kind !== "rotated") throw new Error(`Not rotated: ${rotated.outcome}`);
+    current = rotated.token;
+    expect(await say(client, current.reveal())).toBe("valid");
+  }
+  expect(following.signal.aborted).toBe(false);
+
+  await warm(client, current.reveal());
+  await other.revoke({ sessionId }, { reason: "user-logout" });
+  expect(await msUntilDropped(client, current.reveal(), performance.now())).toBeLessThan(L_MS);
+  expect(await say(client, current.reveal())).toBe("revoked");
+  await eventually(() => following.signal.aborted);
+
+  const second = await client.create({ subject: "ada" });
+  await warm(client, second.token.reveal());
+  await other.revokeSubject("ada");
+  expect(await msUntilDropped(client, second.token.reveal(), performance.now())).toBeLessThan(L_MS);
+  expect(await say(client, second.token.reveal())).toBe("revoked");
+}

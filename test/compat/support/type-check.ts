@@ -1,0 +1,28 @@
+import ts from "typescript";
+
+import { ROOT } from "../../kit/child.js";
+import { CURRENT, type Build } from "./build.js";
+
+/**
+ * Loads `files` with this repository's strict compiler options. The current packages resolve to
+ * their built declarations, and those of a release to its sources.
+ */
+export function createProgram(build: Build, files: readonly string[]): ts.Program {
+  const read = ts.readConfigFile(`${ROOT}tsconfig.json`, (path) => ts.sys.readFile(path));
+  const { options } = ts.parseJsonConfigFileContent(read.config, ts.sys, ROOT);
+  return ts.createProgram(files, {
+    ...options,
+    ...(build === CURRENT && { customConditions: [] }),
+    composite: false,
+    noEmit: true,
+  });
+}
+
+/** The compiler's errors in the program's root files, as text. */
+export function typeErrors(program: ts.Program): string {
+  const diagnostics = program.getRootFileNames().flatMap((name) => {
+    const file = program.getSourceFile(name);
+    return [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)];
+  });
+  return ts.formatDiagnostics(diagnostics, ts.createCompilerHost({}));
+}

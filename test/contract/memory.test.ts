@@ -1,6 +1,0 @@
-import { createMemoryHarness } from "../support/memory-harness.js";
-import { describeRevocationLog } from "./revocation-log.contract.js";
-import { describeSessionStore } from "./session-store.contract.js";
-
-describeSessionStore("memory", createMemoryHarness);
-describeRevocationLog("memory", createMemoryHarness);

@@ -1,0 +1,61 @@
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+
+import { expect, it, onTestFinished } from "vitest";
+import { parseAllDocuments, stringify } from "yaml";
+
+import { ROOT, startProcess } from "../../kit/child.js";
+import { freePort } from "../../kit/free-port.js";
+import { manualBlock } from "../../kit/manual-blocks.js";
+import { manualValues, type Resource } from "./chart.js";
+import { outputOf } from "./output.js";
+import { helm } from "./programs.js";
+
+/** Runs the manual's commands that check the rendered files, after an edit of its values. */
+async function checkRendered(edit: (values: string) => string): Promise<string> {
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-values-"));
+  onTestFinished(() => {
+    rmSync(folder, { recursive: true });
+  });
+  writeFileSync(join(folder, "values.yaml"), edit(stringify(manualValues())));
+  for (const name of ["deploy", "node_modules"]) symlinkSync(ROOT + name, join(folder, name));
+  const node = `"${process.execPath}" --conditions=@coatcheck/source --import=tsx`;
+  const script = [
+    `cd "${folder}"; PATH="${dirname(helm())}:$PATH"`,
+    `coatcheck() { ${node} "${ROOT}server/src/cli/coatcheck.ts" "$@"; }`,
+    manualBlock("kubernetes.md", "config check"),
+  ];
+  const env = { KUBECONFIG: "/dev/null", COATCHECK_TARGET: `127.0.0.1:${await freePort()}` };
+  return await outputOf(startProcess("bash", ["-ec", script.join("\n")], { env }));
+}
+
+it("accepts the manual's rendered files", async () => {
+  expect(await checkRendered(String)).toMatch(/callers +3\n.*edge\.rendered\.yaml is valid/s);
+});
+
+it.each([
+  ["dns_names:", "dns_name:", /coatcheck\.rendered\.yaml.*dns_name/s],
+  ["user: {}", "user: { min_all: 2 }", /coatcheck-edge\.rendered\.yaml.*min_all/s],
+])("finds a key that Helm accepts, with %s changed to %s", async (from, to, message) => {
+  await expect(checkRendered((values) => values.replace(from, to))).rejects.toThrow(message);
+});
+
+it("names the namespace in every kubectl and helm command", () => {
+  const page = readFileSync(`${ROOT}docs/operations/kubernetes.md`, "utf8");
+  const commands = page.match(/(?<=^|`)(?:kubectl|helm) [\w-]+ [^`\n]+/gm) ?? [];
+
+  expect(commands.filter((command) => !/^\w+ -n auth /.test(command))).toEqual([
+    "kubectl create namespace auth",
+  ]);
+});
+
+it("shows the Issuer and a caller's certificate that the manual's values name", () => {
+  const documents = parseAllDocuments(manualBlock("kubernetes.md", "kind: Issuer"));
+  const [, , issuer, caller] = documents.map((document) => document.toJS() as Resource);
+
+  expect(manualValues()).toMatchObject({
+    certManager: { issuerRef: { name: issuer?.metadata.name } },
+    authority: { config: { callers: [{ dns_names: caller?.spec.dnsNames }, {}] } },
+  });
+});

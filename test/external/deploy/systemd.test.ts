@@ -1,0 +1,44 @@
+// image.test.ts runs the unit's command, because the image has an installed `coatcheck`.
+
+import { readFileSync, writeFileSync } from "node:fs";
+
+import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
+import { expect, it } from "vitest";
+
+import { ROOT, startProcess } from "../../kit/child.js";
+import { createTemporaryFolder } from "../../kit/compile.js";
+import { outputOf } from "./output.js";
+import { systemdAnalyze } from "./programs.js";
+
+const UNIT = readFileSync(`${ROOT}deploy/systemd/coatcheck@.service`, "utf8");
+
+it("passes systemd-analyze verify without a warning", async () => {
+  const verify = startProcess(systemdAnalyze(), ["verify", writeInstance(UNIT)]);
+
+  expect((await outputOf(verify)) + verify.stderr).toBe("");
+});
+
+it("gets a warning from systemd-analyze verify if a key is misspelt", async () => {
+  const path = writeInstance(UNIT.replace("ProtectHome", "ProtectHomes"));
+  const verify = startProcess(systemdAnalyze(), ["verify", path]);
+  await verify.exited;
+
+  expect(verify.stderr).toContain("ProtectHomes");
+});
+
+it("has an exposure level of at most 2 out of 10", async () => {
+  const args = ["security", "--offline=true", "--threshold=20", writeInstance(UNIT)];
+
+  expect(await outputOf(startProcess(systemdAnalyze(), args))).toMatch(/exposure level.* OK/);
+});
+
+it("waits for a graceful shutdown", () => {
+  expect(Number(/^TimeoutStopSec=(\d+)$/m.exec(UNIT)?.[1])).toBeGreaterThan(DRAIN_MS_MAX / 1000);
+});
+
+/** Replaces the program, because systemd-analyze requires it to be installed. */
+function writeInstance(unit: string): string {
+  const path = `${createTemporaryFolder("systemd")}/coatcheck@1.service`;
+  writeFileSync(path, unit.replace("/usr/local/bin/coatcheck", process.execPath));
+  return path;
+}

@@ -1,0 +1,505 @@
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { type Browser, chromium } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { KEYS, startConsole, startDeployment, SUPPORT_URI } from "../../api/console/deployment.js";
+import { TestCa } from "../../kit/certificates.js";
+import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
+import { eventually } from "../../kit/eventually.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { SessionApi } from "../../kit/session-api.js";
+import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { ConsoleTab } from "./console-tab.js";
+
+const PHONE = {
+  ipAddress: "203.0.113.7",
+  userAgent: "Mozilla/5.0 (Android 15; Mobile; rv:140.0) Gecko/140.0 Firefox/140.0",
+};
+const VIEWS = [
+  "Users",
+  "Revocations",
+  "Services",
+  "Session counts",
+  "Audit trail",
+  "Incident mode",
+];
+
+let browser: Browser;
+
+beforeAll(async () => {
+  const executablePath = process.env["COATCHECK_TEST_CHROMIUM"] ?? "/usr/bin/chromium";
+  browser = await chromium.launch({ executablePath });
+});
+
+afterAll(() => browser.close());
+
+async function openConsole(...targets: { address: string }[]): Promise<ConsoleTab> {
+  const { link } = await startConsole(targets.flatMap(({ address }) => ["--target", address]));
+  return await ConsoleTab.open(browser, link);
+}
+
+async function proxyTo({ port }: { port: number }): Promise<CutProxy> {
+  const proxy = await startCutProxy({ targetPort: port });
+  onTestFinished(() => proxy.close());
+  return proxy;
+}
+
+async function startOnRedis(): Promise<
+  Awaited<ReturnType<typeof startDeployment>> & { redis: RedisServer }
+> {
+  const redis = await startRedisServer();
+  onTestFinished(() => redis.stop());
+  const deployment = await startDeployment({
+    createStore: (options) =>
+      createRedisStore({ ...options, url: redis.url, dangerousRedis: true }),
+  });
+  await eventually(() => deployment.authority.isReady);
+  return { ...deployment, redis };
+}
+
+describe("the console", () => {
+  it("revokes with a click in every SDK, as the caller of its certificate, and gets no secret", async () => {
+    const ca = new TestCa();
+    onTestFinished(ca.remove.bind(ca));
+    const own = ca.issue({ names: `URI:${SUPPORT_URI}` });
+    const tls = { ...ca.issue({ names: "IP:127.0.0.1" }), clientCaPath: ca.path };
+    const deployment = await startDeployment({ tls });
+    const { cert: certificateChain, key: privateKey } = ca.issue({ names: "DNS:shop.example" });
+    const credentials = { rootCertificates: ca.cert, certificateChain, privateKey };
+    const shop = deployment.service("shop", { credentials });
+    const services = [
+      shop,
+      ...["cart", "pay"].map((to) => deployment.service(to, { credentials })),
+    ];
+    const phone = await shop.create({
+      ...{ subject: "ada", device: PHONE },
+      attributes: { cart: "attribute-value" },
+      privateAttributes: { refresh: "private-value" },
+    });
+    const laptop = await shop.create({ subject: "ada", device: { name: phone.token.reveal() } });
+    for (const service of services) {
+      await eventually(async () => {
+        await service.validate(phone.token);
+        return service.peek(phone.token)?.kind === "valid";
+      });
+    }
+    const files = ["--ca", ca.path, "--cert", own.certPath, "--key", own.keyPath];
+    const { link, secret } = await startConsole(
+      ["--target", deployment.authority.address, ...files],
+      {},
+    );
+    const tab = await ConsoleTab.open(browser, link);
+
+    await tab.search("ada");
+    await tab.sees("Firefox 140 on Android (mobile)");
+    await tab.sees(PHONE.ipAddress);
+    await tab.click("Revoke");
+    await tab.page.getByLabel("Reason").selectOption("Security policy");
+    await tab.page.getByLabel("Note").fill("Lost phone");
+    await tab.click("Revoke session");
+
+    await tab.sees(/takes effect in every service within 3\.1 s/);
+    for (const service of services) {
+      await eventually(() => service.peek(phone.token)?.kind !== "valid");
+      expect(await service.validate(phone.token)).toMatchObject({ kind: "invalid" });
+      expect(await service.validate(laptop.token)).toMatchObject({ kind: "valid" });
+    }
+    await tab.go("Audit trail");
+    const entry = tab.page.getByRole("row").filter({ hasText: "RevokeSession" });
+    expect(await entry.innerText()).toMatch(/support.*ada.*security policy.*Lost phone/s);
+    await tab.go("Revocations");
+    await tab.page.getByRole("link", { name: phone.session.sessionId }).click();
+    await tab.sees("Session of ada");
+    await tab.sees(/^revoked$/);
+    const received = await tab.received();
+    expect(received).toContain(phone.session.sessionId);
+    expect(received).not.toMatch(/cc1_\w|attribute-value|private-value|-----BEGIN/);
+    expect(new Set(tab.urls.map((url) => new URL(url).origin))).toEqual(
+      new Set([new URL(link).origin]),
+    );
+    expect([...tab.urls, tab.page.url()].join()).not.toContain(secret);
+  });
+
+  it("shows users' text as text, and passes axe-core in every view during an incident", async () => {
+    const deployment = await startDeployment();
+    const subject = `<img src=x onerror=alert(1)>&#${"w".repeat(200)}`;
+    const userAgent = "<script>alert(1)</script>";
+    const shop = deployment.service("<b>shop</b>");
+    await shop.ready();
+    const device = { userAgent, name: `evil\u202egnp.${"W".repeat(200)}` };
+    await shop.create({ subject, device });
+    const tab = await openConsole(deployment.authority);
+    await tab.go("Incident mode");
+    await tab.click("Set incident mode");
+    await tab.sees("Choose at least one restriction");
+    await tab.page.getByLabel("Block new logins").check();
+    await tab.click("Set incident mode");
+    await tab.click("Turn on");
+    await tab.sees("Incident mode is on");
+    await expect(shop.create({ subject: "ada" })).rejects.toThrow(/incident/);
+    expect(await tab.defects()).toEqual([]);
+
+    await tab.go("Users");
+    await tab.search(subject);
+    await tab.sees(userAgent);
+    await tab.sees("evil\\u{202e}gnp.");
+    await tab.page.getByText("Details").click();
+    expect(await tab.defects()).toEqual([]);
+    await tab.click("Revoke all");
+    expect(await tab.defects()).toEqual([]);
+    await tab.click("Revoke all sessions");
+    await tab.sees("The authority estimates 1 session.");
+    for (const [view, text] of [
+      ["Revocations", subject],
+      ["Services", "<b>shop</b>"],
+      ["Session counts", "Revoked today"],
+      ["Audit trail", subject],
+    ] as const) {
+      await tab.go(view);
+      await tab.sees(text);
+      await tab.sees("Incident mode is on");
+      expect(await tab.defects(), view).toEqual([]);
+      expect(await tab.page.locator("main :is(script, img, b)").count()).toBe(0);
+    }
+    expect(await tab.received()).not.toContain(KEYS.support);
+
+    await tab.go("Incident mode");
+    await tab.click("End incident mode");
+    await tab.click("End now");
+    await tab.sees("Incident mode ended");
+    await tab.page.getByText("Incident mode is on").waitFor({ state: "detached" });
+    expect((await shop.create({ subject: "ada" })).session.state).toBe("active");
+  });
+
+  it("works by keyboard alone", async () => {
+    const deployment = await startDeployment();
+    const shop = deployment.service("shop");
+    for (let count = 0; count < 20; count += 1) await shop.create({ subject: "ada" });
+    const tab = await openConsole(deployment.authority);
+    const { session } = await shop.create({ subject: "ada", device: PHONE });
+    const { keyboard } = tab.page;
+    await tab.sees("Search for a user");
+
+    await tab.tabAndEnter("Skip to content");
+    for (const value of ["acme", "ada"]) {
+      await keyboard.press("Tab");
+      await keyboard.type(value);
+    }
+    await keyboard.press("Enter");
+    await tab.sees("20 active sessions on this page");
+    await tab.tabAndEnter("Next");
+    await tab.sees("1 active session on this page");
+    expect(await tab.focused()).toBe("Next");
+    await tab.tabAndEnter("Revoke");
+    await tab.sees("Revoke this session?");
+    await keyboard.press("Escape");
+    await tab.page.locator("dialog").waitFor({ state: "detached" });
+    expect(await tab.focused()).toBe("Revoke");
+    expect((await shop.get(session.sessionId)).state).toBe("active");
+    await keyboard.press("Enter");
+    await tab.tabAndEnter("Revoke session");
+    await tab.sees("Session revoked");
+
+    expect(await tab.focused()).toContain("Session revoked");
+    expect((await shop.get(session.sessionId)).state).toBe("revoked");
+    await tab.tabAndEnter("Services");
+    await tab.sees("Up to date");
+    await eventually(() => tab.page.evaluate<boolean>("document.activeElement.matches('h1')"));
+  });
+
+  it("says that it cannot tell after a lost confirmation, and its retry revokes only once", async () => {
+    const intercept: Intercept = {};
+    const deployment = await startDeployment({ createStore: wrappedStore(intercept) });
+    const shop = deployment.service("shop");
+    await shop.create({ subject: "ada" });
+    const network = await proxyTo(deployment.authority);
+    const tab = await openConsole(network);
+    await tab.search("ada");
+    await tab.click("Revoke all");
+
+    intercept.after = (method) => {
+      if (method === "revokeScope") network.cut();
+    };
+    await tab.click("Revoke all sessions");
+    await tab.sees("Cannot tell whether the change took effect");
+    intercept.after = undefined;
+    const later = await shop.create({ subject: "ada" });
+    await tab.click("Try again");
+    await tab.page
+      .getByRole("dialog")
+      .getByText(/connection/)
+      .waitFor();
+    await tab.sees("Cannot tell whether the change took effect");
+    network.heal();
+    await tab.page.getByText("Connected", { exact: true }).waitFor();
+    await tab.sees("1 active session");
+    await tab.click("Try again");
+
+    await tab.sees("All sessions revoked");
+    expect((await shop.get(later.session.sessionId)).state).toBe("active");
+  });
+
+  it("shows the loading, empty and disconnected states of each view, and recovers", async () => {
+    const { authority } = await startDeployment();
+    const network = await proxyTo(authority);
+    const tab = await openConsole(network);
+    await tab.page.getByText("Connected", { exact: true }).waitFor();
+    network.stall("both");
+    await tab.search("ada");
+    await tab.sees("Loading…");
+    network.heal();
+    await tab.sees("No active sessions");
+
+    network.cut();
+    for (const view of VIEWS) {
+      if (view !== "Users") await tab.go(view);
+      await tab.sees("Retrying automatically");
+    }
+    expect(await tab.defects()).toEqual([]);
+    network.heal();
+
+    await tab.page.getByText("Retrying automatically").waitFor({ state: "detached" });
+    for (const [view, text] of [
+      ["Revocations", "No revocations yet"],
+      ["Session counts", "No sessions in this period"],
+      ["Audit trail", "No matching entries"],
+    ] as const) {
+      await tab.go(view);
+      await tab.sees(text);
+    }
+  });
+
+  it("names the missing role, serves a caller's own tenant, and recovers after a grant", async () => {
+    const deployment = await startDeployment();
+    deployment.grant({ roles: ["auditor"], tenants: ["acme"] });
+    await deployment.service("shop").create({ subject: "ada" });
+    const tab = await openConsole(deployment.authority);
+
+    await tab.search("ada", "globex");
+    await tab.sees("needs the role auditor, revoker, issuer or admin, with access to this tenant");
+    expect(await tab.defects()).toEqual([]);
+    await tab.search("ada");
+    await tab.click("Revoke");
+    await tab.click("Revoke session");
+    await tab.sees("Nothing was changed");
+    await tab.sees("needs the role revoker or admin");
+    await tab.click("Cancel");
+    for (const [view, text] of [
+      ["Session counts", "Active now"],
+      ["Audit trail", "CreateSession"],
+      ["Services", "needs the role auditor or admin, with access to all tenants"],
+      ["Incident mode", "needs the role auditor or admin, with access to all tenants"],
+      ["Revocations", "needs the role validator or admin"],
+    ] as const) {
+      await tab.go(view);
+      await tab.sees(text);
+      expect(await tab.page.getByText(/This method needs|must name a tenant/).count()).toBe(0);
+    }
+    await tab.page.getByText("cannot see whether incident mode is on").waitFor();
+
+    deployment.grant({ roles: ["admin"], tenants: ["acme"] });
+    await tab.sees(/^Live$/);
+    await tab.sees("Revocations may be missing here");
+  });
+
+  it("lists each instance's services with their lag, fails over, and shows a gap", async () => {
+    // Their stores differ, so the second cannot continue the first one's log.
+    const [spare, first] = [await startDeployment(), await startDeployment()];
+    const network = await proxyTo(first.authority);
+    const tab = await openConsole({
+      address: `ipv4:${spare.authority.address},${network.address}`,
+    });
+    const shop = first.service("shop");
+    await shop.ready();
+    const api = new SessionApi(spare.authority.address, { serviceKey: KEYS.shop });
+    onTestFinished(api.close.bind(api));
+    const { heads, deploymentId } = await api.sync({ clientName: "laggard", instanceId: "1" });
+    await api.revoke({ target: { $case: "token", value: (await api.create()).token } });
+
+    await tab.go("Services");
+    const ofSpare = tab.page.getByRole("region", { name: `Instance ${spare.authority.address}` });
+    const ofFirst = tab.page.getByRole("region", { name: `Instance ${network.address}` });
+    await ofFirst.getByText("shop", { exact: true }).first().waitFor();
+    await api.sync({ clientName: "laggard", instanceId: "1", position: heads, deploymentId });
+    await ofSpare.getByText("1 event behind").waitFor();
+    await ofSpare.getByText("Its stream is on another instance, or closed").waitFor();
+    network.cut();
+
+    await ofFirst.getByText("Disconnected").waitFor();
+    await tab.go("Revocations");
+    await tab.sees("Revocations may be missing here");
+    await tab.page.getByRole("banner").getByText(spare.authority.address).waitFor();
+    expect(await tab.page.getByText("Gap", { exact: true }).count()).toBe(1);
+  });
+
+  it("needs an unused link, works through a tunnel after a reload, and notices a restart", async () => {
+    const { authority } = await startDeployment();
+    const args = ["--target", authority.address, "--tenant", "acme"];
+    const running = await startConsole(args);
+    const tunnel = await proxyTo(running);
+    const origin = `http://localhost:${tunnel.port}`;
+    const tab = await ConsoleTab.open(browser, `${origin}/#secret=${running.secret}`);
+    await tab.search("ada");
+    await tab.page.reload();
+    await tab.sees("No active sessions");
+    await tab.page.goBack();
+    expect(tab.page.url()).toBe(`${origin}/`);
+    expect(await tab.page.context().cookies()).toEqual([]);
+    await tab.search(`cc1_${"a".repeat(73)}`);
+    await tab.sees("That is a session token");
+    expect(tab.page.url()).toBe(`${origin}/`);
+
+    const other = await ConsoleTab.open(browser, running.link);
+    await other.sees("This browser needs a launch link");
+    expect(await other.defects()).toEqual([]);
+
+    const second = await tab.page.context().newPage();
+    await second.goto(origin);
+    await second.getByText("Search for a user").waitFor();
+    expect(await running.child.kill("SIGTERM")).toEqual({ code: 0, signal: null });
+    await tab.page.getByRole("banner").getByText("Disconnected").waitFor();
+    const { secret } = await startConsole([...args, "--port", String(running.port)]);
+    await tab.sees("This browser needs a launch link");
+    await second.getByText("This browser needs a launch link").waitFor();
+    // With its timers stopped, the second tab cannot find the new key by polling.
+    await second.evaluate("for (let id = setTimeout(() => {}); id > 0; id -= 1) clearTimeout(id)");
+    await tab.page.goto(`${origin}/#secret=${secret}`);
+    await tab.sees("Search for a user");
+    await second.getByText("Search for a user").waitFor();
+  });
+});
+
+describe("what the console reports", () => {
+  it("shows in every view that the authority has lost Redis, and recovers", async () => {
+    const deployment = await startOnRedis();
+    const shop = deployment.service("shop");
+    const tab = await openConsole(deployment.authority);
+    const status = tab.page.getByRole("banner").getByRole("status");
+    await tab.go("Revocations");
+    await tab.sees(/^Live$/);
+    const { token, session } = await shop.create({ subject: "ada" });
+    await shop.revoke({ token });
+    await tab.sees(session.sessionId);
+
+    await deployment.redis.kill();
+
+    await status.getByText("Authority unavailable").waitFor();
+    await tab.sees("The data below may be outdated");
+    expect(await tab.page.getByText(/^(Live|Connected)$/).count()).toBe(0);
+    for (const view of VIEWS) {
+      await tab.go(view);
+      if (view === "Users") await tab.search("ada");
+      await tab.sees("Authority unavailable");
+      expect(await tab.page.getByText(/^(Live|Connected|Disconnected)$/).count(), view).toBe(0);
+    }
+    await deployment.redis.start();
+    await status.getByText("Connected", { exact: true }).waitFor();
+    await tab.go("Revocations");
+    await tab.sees(/^Live$/);
+  });
+
+  it("reports the end of incident mode, and withdraws a report that another tab outdates", async () => {
+    const { authority } = await startDeployment();
+    const [tab, other] = await Promise.all([openConsole(authority), openConsole(authority)]);
+    async function turnOn(): Promise<void> {
+      await tab.page.getByLabel("Block new logins").check();
+      await tab.click("Set incident mode");
+      await tab.click("Turn on");
+      await tab.sees("Incident mode is on");
+      await tab.sees("Incident mode set");
+    }
+    await tab.go("Incident mode");
+    await turnOn();
+    await tab.click("End incident mode");
+    await tab.sees("End incident mode?");
+    expect(await tab.page.getByText("Incident mode set").count()).toBe(0);
+    await tab.click("End now");
+    await tab.sees(/^Off$/);
+    await tab.sees("Incident mode ended");
+    await turnOn();
+
+    await other.go("Incident mode");
+    await other.click("End incident mode");
+    await other.click("End now");
+
+    await other.sees(/^Off$/);
+    await other.sees("Incident mode ended");
+    await tab.sees(/^Off$/);
+    expect(await tab.page.getByText("Incident mode set").count()).toBe(0);
+  });
+
+  it("shortens long text in titles and dialogs, and explains an empty list", async () => {
+    const deployment = await startDeployment();
+    const subject = "W".repeat(200);
+    const device = { userAgent: "W".repeat(500), name: "W".repeat(128) };
+    await deployment.service("shop").create({ subject, device });
+    const tab = await openConsole(deployment.authority);
+    await tab.search("bob ");
+    await tab.page.getByRole("heading", { name: "bob␣" }).waitFor();
+    await tab.sees("begins or ends with a space");
+    await tab.search("bob");
+    await tab.sees("including their case");
+
+    await tab.search(subject);
+    await tab.sees("1 active session");
+    expect(await tab.page.getByRole("main").innerText()).not.toMatch(/W{61}/);
+    await tab.page.getByText("Details").click();
+    const details = await tab.page.getByRole("definition").allInnerTexts();
+    expect(details).toEqual(expect.arrayContaining([subject, device.userAgent, device.name]));
+    await tab.click("Revoke");
+    expect(await tab.page.getByRole("dialog").innerText()).not.toMatch(/W{61}/);
+    for (const viewport of [
+      { width: 390, height: 600 },
+      { width: 1280, height: 800 },
+    ]) {
+      await tab.page.setViewportSize(viewport);
+      const box = await tab.page.getByRole("button", { name: "Revoke session" }).boundingBox();
+      expect(box && box.y + box.height).toBeLessThan(viewport.height);
+    }
+    await tab.click("Cancel");
+    await tab.click("Revoke all");
+    await tab.click("Revoke all sessions");
+    await tab.sees("All sessions of this user have ended");
+  });
+
+  it.each([
+    ["memory", startDeployment],
+    ["Redis", startOnRedis],
+  ])(
+    "shows an eviction as a revocation, apart from its login, on the %s store",
+    async (_store, start) => {
+      const deployment = await start();
+      const shop = deployment.service("shop");
+      await shop.create({ subject: "ada", policy: "single" });
+      const visitor = await shop.create({ policy: "single" });
+      await shop.rotate(visitor.token, { trigger: "login", bindSubject: "ada", policy: "single" });
+      const tab = await openConsole(deployment.authority);
+
+      await tab.go("Audit trail");
+      await tab.sees("via RotateSession");
+
+      const rows = tab.page.getByRole("row").filter({ hasText: "via RotateSession" });
+      expect(await rows.filter({ hasText: "Login or token rotation" }).count()).toBe(1);
+      expect(
+        await rows.filter({ hasText: /Session revoked.*evicted by the session limit/ }).count(),
+      ).toBe(1);
+    },
+  );
+
+  it("drops a paused revocation from the page within an hour", async () => {
+    const deployment = await startDeployment();
+    const tab = await openConsole(deployment.authority);
+    await tab.go("Revocations");
+    await tab.sees(/^Live$/);
+    const shop = deployment.service("shop");
+    const { token, session } = await shop.create({ subject: "ada" });
+    await shop.revoke({ token });
+    await tab.sees(session.sessionId);
+    await tab.click("Pause");
+
+    await tab.page.clock.setSystemTime(Date.now() + 3_600_000);
+
+    await tab.sees("No recent revocations");
+    expect(await tab.page.content()).not.toContain(session.sessionId);
+  });
+});

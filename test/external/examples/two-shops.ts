@@ -1,0 +1,69 @@
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+
+import { createSessionClient, type SessionClient } from "@coatcheck/client";
+import { startTestAuthority } from "@coatcheck/server/testing";
+import type { TOTP } from "otpauth";
+import { onTestFinished } from "vitest";
+
+import { createShop } from "../../../examples/shop/app.js";
+import { Users } from "../../../examples/shop/users.js";
+import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
+import { PASSWORD } from "./shopper.js";
+
+interface TwoShops {
+  /** The origins of the instances. Cookies know no ports, so both are sent the same. */
+  readonly one: string;
+  readonly two: string;
+  readonly authenticator: TOTP;
+  /** The way from both instances to the authority. */
+  readonly network: CutProxy;
+  /** A client beside the shops, which no outage reaches. */
+  readonly sessions: SessionClient;
+}
+
+/** Starts an authority and two instances, each with its own cache, until the test ends. */
+export async function startTwoShops(users = new Users()): Promise<TwoShops> {
+  const authority = await startTestAuthority();
+  onTestFinished(() => authority.close());
+  const network = await startCutProxy({ targetPort: authority.port });
+  onTestFinished(() => network.close());
+  const secret = randomBytes(32).toString("hex");
+
+  async function startShop(): Promise<string> {
+    const sessions = connect(network.address);
+    await sessions.ready();
+    return `http://localhost:${await serve(createShop(sessions, users, secret))}`;
+  }
+
+  const [one, two, authenticator] = await Promise.all([
+    startShop(),
+    startShop(),
+    users.add("ada", PASSWORD),
+  ]);
+  return { one, two, authenticator, network, sessions: connect(authority.address) };
+}
+
+/** Serves on a free port until the test ends, and returns the port. */
+export async function serve(listener: RequestListener): Promise<number> {
+  const server = createServer({ keepAliveTimeout: 120_000 }, listener).listen(0, "127.0.0.1");
+  onTestFinished(() => {
+    server.close().closeAllConnections();
+  });
+  await once(server, "listening");
+  return (server.address() as AddressInfo).port;
+}
+
+function connect(target: string): SessionClient {
+  const sessions = createSessionClient({
+    target,
+    credentials: "plaintext",
+    tenantId: "acme",
+    clientName: "shop",
+    deadlineMs: 20_000,
+  });
+  onTestFinished(() => sessions.close());
+  return sessions;
+}

@@ -1,0 +1,122 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { SessionAuthorityError, type SessionClient, type Token } from "@coatcheck/client";
+import { PrometheusExporter } from "@opentelemetry/exporter-prometheus";
+import { MeterProvider } from "@opentelemetry/sdk-metrics";
+import { Redis } from "ioredis";
+
+import { ConfigurationOnDisk } from "../../kit/callers.js";
+import { TestCa } from "../../kit/certificates.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { freshNamespace, startReplica } from "../../kit/replica.js";
+import { createService } from "../../kit/services.js";
+
+/** A Redis, an authority whose certificate expires soon, and services that generate load. */
+export interface Deployment extends AsyncDisposable {
+  readonly redis: RedisServer;
+  readonly issuer: SessionClient;
+  /** A token that was rotated at the start. Presenting it more than 30 s later counts as reuse. */
+  readonly retired: Token;
+  /** The address of each metrics endpoint, by Prometheus job name. */
+  readonly jobs: Readonly<Record<string, string>>;
+  /** True if every service has a valid lease and cached sessions. */
+  readonly isWarm: () => boolean;
+  readonly tellRedis: (command: string, ...args: string[]) => Promise<void>;
+}
+
+const VALIDATORS = 4;
+const USERS = 20;
+const ROUND_MS = 100;
+
+/** Starts a deployment and its load. */
+export async function startDeployment(): Promise<Deployment> {
+  const redis = await startRedisServer({ config: { maxmemory: "16mb" } });
+  const ca = new TestCa();
+  const { certPath, keyPath } = ca.issue({ names: "DNS:localhost", days: 5 });
+  const file = new ConfigurationOnDisk({
+    policies: { default: { rotation_grace: "0s" } },
+    limits: { event_loop_delay_max: "0s" },
+  });
+  const coatcheck = `127.0.0.1:${await freePort()}`;
+  const replica = await startReplica({
+    redisUrl: redis.url,
+    namespace: freshNamespace(),
+    env: {
+      COATCHECK_CONFIG: file.path,
+      COATCHECK_METRICS_LISTEN: coatcheck,
+      COATCHECK_TLS_CERT: certPath,
+      COATCHECK_TLS_KEY: keyPath,
+    },
+  });
+  const port = await freePort();
+  const meterProvider = new MeterProvider({
+    readers: [new PrometheusExporter({ host: "127.0.0.1", port })],
+  });
+  function connect(): SessionClient {
+    const credentials = { rootCertificates: ca.cert };
+    return createService(`localhost:${replica.port}`, { credentials, meterProvider });
+  }
+  const issuer = connect();
+  await issuer.ready();
+  const retired = await eventually(async () => {
+    const { token } = await issuer.create({ subject: "ada" });
+    await issuer.rotate(token, { trigger: "periodic" });
+    return token;
+  });
+  const validators = Array.from({ length: VALIDATORS }, connect);
+  const stop = new AbortController();
+  const load = serveUsers(issuer, validators, stop.signal);
+  return {
+    redis,
+    issuer,
+    retired,
+    jobs: { coatcheck, orders: `127.0.0.1:${port}` },
+    isWarm: () =>
+      validators
+        .map((each) => each.status())
+        .every(({ state, entries }) => state === "fresh" && entries >= USERS / 2),
+    tellRedis: async (command, ...args) => {
+      const client = new Redis(redis.url);
+      await client.call(command, ...args).finally(() => {
+        client.disconnect();
+      });
+    },
+    [Symbol.asyncDispose]: async () => {
+      stop.abort();
+      await load;
+      await Promise.all([issuer, ...validators].map((client) => client.close()));
+      await Promise.all([meterProvider.shutdown(), replica.child.kill(), redis.stop()]);
+      ca.remove();
+      file.remove();
+    },
+  };
+}
+
+/**
+ * Generates load until aborted. Each round validates every user's token, logs one user in and logs
+ * the oldest out. The first validator accepts stale results during an outage.
+ */
+async function serveUsers(
+  issuer: SessionClient,
+  validators: readonly SessionClient[],
+  signal: AbortSignal,
+): Promise<void> {
+  const tokens: Token[] = [];
+  for (let round = 0; !signal.aborted; round += 1) {
+    const validations = validators.flatMap((validator, index) =>
+      tokens.map((token) =>
+        validator.validate(token, index === 0 ? { maxStaleOnErrorMs: 30_000 } : {}),
+      ),
+    );
+    await Promise.all([...validations, sleep(ROUND_MS)]);
+    try {
+      tokens.push((await issuer.create({ subject: `user-${round}` })).token);
+      const token = tokens.length > USERS ? tokens.shift() : undefined;
+      if (token !== undefined) await issuer.revoke({ token }, { reason: "user-logout" });
+    } catch (error) {
+      if (!(error instanceof SessionAuthorityError)) throw error;
+    }
+  }
+}

@@ -1,0 +1,78 @@
+// `npm run test:packages`: packs the three packages, installs them outside the repository and uses
+// them there. docs/internals/testing.md has the options.
+
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+
+import { pack } from "../../../scripts/release/pack.js";
+import { print } from "../../kit/print.js";
+import { verdictOf } from "./cell.js";
+import { INSTALL_CELLS } from "./install-cells.js";
+import { useLockedRegistry } from "./locked-registry.js";
+import { MANAGER_CELLS } from "./manager-cells.js";
+import { QUICKSTART_CELL } from "./quickstart-cell.js";
+import { README_CELLS } from "./readme-cells.js";
+import { RUNTIME_CELLS } from "./runtime-cells.js";
+import { Sandbox, shell } from "./sandbox.js";
+import { TYPESCRIPT_CELLS } from "./typescript-cells.js";
+
+const { values, positionals: words } = parseArgs({
+  allowPositionals: true,
+  options: {
+    core: { type: "boolean", default: false },
+    part: { type: "string", default: "1/1" },
+    tarballs: { type: "string" },
+  },
+});
+const [part = 0, parts = 0] = values.part.split("/").map(Number);
+assert(part >= 1 && part <= parts, "--part must be like 2/12");
+const cells = [
+  ...README_CELLS,
+  QUICKSTART_CELL,
+  ...INSTALL_CELLS,
+  ...MANAGER_CELLS,
+  ...RUNTIME_CELLS,
+  ...TYPESCRIPT_CELLS,
+]
+  .filter(({ isCore }, index) => isCore === true || (!values.core && index % parts === part - 1))
+  .filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)));
+assert(cells.length > 0, `No cell has in its name: ${words.join(", ")}`);
+
+Object.assign(process.env, {
+  // `npm run` adds our own commands, which a user does not have.
+  PATH: process.env["PATH"]?.replaceAll(/[^:]*node_modules\/\.bin:/g, ""),
+  // The full matrix installs versions that no lock file covers (S-52).
+  npm_config_ignore_scripts: "true",
+  npm_config_audit: "false",
+});
+
+const folder = realpathSync(mkdtempSync(join(tmpdir(), "coatcheck-packages-")));
+process.once("exit", () => {
+  rmSync(folder, { recursive: true, force: true });
+});
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
+
+const registry = (await shell("npm config get registry", folder)).trim();
+if (values.core) await useLockedRegistry(registry);
+
+const sandbox = new Sandbox(folder, registry);
+if (values.tarballs === undefined) await pack(sandbox.tarballs);
+else cpSync(values.tarballs, sandbox.tarballs, { recursive: true });
+
+const counts = { ok: 0, cannot: 0, "not run": 0, FAIL: 0 };
+const width = Math.max(...cells.map(({ name }) => name.length));
+for (const { name, run, refusal } of cells) {
+  const startedAtMs = performance.now();
+  const { kind, note } = await verdictOf(run(sandbox), refusal);
+  const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(0);
+  counts[kind] += 1;
+  print(`${kind.padEnd(8)}${name.padEnd(width)} ${seconds.padStart(3)} s  ${note}`.trimEnd());
+}
+print(
+  `\n${counts.ok} work, ${counts.cannot} are refused as expected, ${counts["not run"]} not run, ${counts.FAIL} failed`,
+);
+// The authorities end with this process.
+process.exit(counts.FAIL === 0 ? 0 : 1);

@@ -1,0 +1,168 @@
+import { TestCa } from "../../kit/certificates.js";
+import { startProcess } from "../../kit/child.js";
+import type { Cell } from "./cell.js";
+import { documentedLines } from "./documents.js";
+import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";
+import { type Sandbox, shell } from "./sandbox.js";
+
+const ESBUILD = "esbuild@0.28.2";
+const WEBPACK = "webpack@5.114.2 webpack-cli@6.0.1";
+const JEST = "jest@30.5.2 @babel/plugin-transform-modules-commonjs@7.27.1";
+const TS_JEST = "ts-jest@29.4.15 typescript@5.9.3 @types/jest@30.0.0";
+const TS_JEST_OPTIONS = { target: "es2022", module: "commonjs", strict: true, skipLibCheck: true };
+
+const DENO = "deno run --allow-net --allow-env --allow-read --allow-sys app.mjs";
+const BUN = "bun --no-install app.mjs";
+const CLI_AND_HEALTH = `
+node "$CLI/coatcheck.js" --target "$TARGET" --ca "$CA" sessions list acme ada
+node "$CLI/health.js" liveness "$TARGET"`;
+
+const JEST_TEST = 'test("a session", main, 180000);';
+const JEST_MANIFEST = JSON.stringify({ jest: { cacheDirectory: "cache" } });
+
+const NODES = ["Node 20", "Node 22", "Node 24", "Node 26"] as const;
+const ENDINGS = { import: "mjs", require: "cjs" } as const;
+
+type Node = (typeof NODES)[number];
+type Loader = keyof typeof ENDINGS;
+
+/** The cells of runtimes, bundlers and Jest. */
+export const RUNTIME_CELLS: readonly Cell[] = [
+  ...NODES.flatMap((node) => [onNode(node, "import"), onNode(node, "require")]),
+  onOther("Deno", DENO),
+  onOther("Bun", BUN),
+  overTls("Node 26", `node app.mjs\n${CLI_AND_HEALTH}`),
+  overTls("Deno", DENO),
+  overTls("Bun", BUN),
+  bundled("esbuild, cjs", ESBUILD, "esbuild app.mjs --bundle --platform=node --outfile=bundle.cjs"),
+  { ...bundled("esbuild, esm", ESBUILD, documentedLines("esbuild")), isCore: true },
+  {
+    ...bundled(
+      "esbuild, esm, without the banner",
+      ESBUILD,
+      documentedLines("esbuild").replace(/--banner.*/, ""),
+    ),
+    refusal: /Dynamic require of "[\w:]+" is not supported/,
+  },
+  bundled(
+    "webpack",
+    WEBPACK,
+    "webpack ./app.mjs --mode production --target node -o . --output-filename bundle.cjs",
+  ),
+  inJest("Node 20", "import"),
+  { ...inJest("Node 20", "require"), refusal: /Must use import to load ES Module/ },
+  inJest("Node 24", "require"),
+  inJestWith("Babel"),
+  inJestWith("ts-jest"),
+];
+
+function onNode(node: Node, loader: Loader): Cell {
+  return {
+    name: `${node}, ${loader}`,
+    isCore: node === "Node 20",
+    run: async (sandbox) => {
+      const file = `app.${ENDINGS[loader]}`;
+      const folder = await sandbox.folderWith({
+        [file]: program({ entries: ALL_ENTRIES, loader }),
+      });
+      const bins = [await sandbox.runtime(node)];
+      await runProgram(`node ${file}`, folder, bins);
+      return (await shell("node --version", folder, bins)).trim();
+    },
+  };
+}
+
+function onOther(name: "Deno" | "Bun", command: string): Cell {
+  return {
+    name,
+    run: async (sandbox) => {
+      await runProgram(command, await folderWithApp(sandbox), [await sandbox.runtime(name)]);
+    },
+  };
+}
+
+function overTls(runtime: Node | "Deno" | "Bun", lines: string): Cell {
+  return {
+    name: `${runtime}, TLS to an IP address`,
+    run: async (sandbox) => {
+      const bins = [await sandbox.runtime(runtime)];
+      const cli = `${await sandbox.service()}/node_modules/@coatcheck/server/dist/cli`;
+      const ca = new TestCa();
+      const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
+      const tls = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
+      const child = startProcess("node", [`${cli}/coatcheck.js`, "serve"], {
+        env: { ...tls, COATCHECK_LISTEN: "127.0.0.1:0", COATCHECK_REDIS_URL: undefined },
+      });
+      try {
+        const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
+        const app = program({ entries: [], address, ca: ca.cert });
+        const variables = Object.entries({ ...tls, CLI: cli, TARGET: address, CA: ca.path });
+        const exports = variables.map(([name, value]) => `export ${name}='${value}'\n`).join("");
+        await runProgram(exports + lines, await sandbox.folderWith({ "app.mjs": app }), bins);
+      } finally {
+        await child.kill();
+        ca.remove();
+      }
+    },
+  };
+}
+
+function bundled(name: string, tool: string, command: string): Cell {
+  return {
+    name,
+    run: async (sandbox) => {
+      const folder = await folderWithApp(sandbox);
+      await shell(command, folder, [await sandbox.tool(tool)]);
+      // The bundle runs where nothing is installed.
+      await runProgram("node bundle.?js", await sandbox.project(`cp "${folder}"/bundle.?js .`));
+    },
+  };
+}
+
+function inJest(node: Node, loader: Loader): Cell {
+  return {
+    name: `Jest on ${node}, ${loader}`,
+    run: async (sandbox) => {
+      const folder = await sandbox.folderWith({
+        "package.json": JEST_MANIFEST,
+        [`app.test.${ENDINGS[loader]}`]: program({
+          entries: ALL_ENTRIES,
+          loader,
+          start: JEST_TEST,
+        }),
+      });
+      const bins = [await sandbox.runtime(node), await sandbox.tool(JEST)];
+      await runProgram(documentedLines("jest"), folder, bins);
+    },
+  };
+}
+
+function inJestWith(transformer: "Babel" | "ts-jest"): Cell {
+  const isTyped = transformer === "ts-jest";
+  return {
+    name: `Jest on Node 20, require, with ${transformer}`,
+    run: async (sandbox) => {
+      const folder = await sandbox.folderWith({
+        "package.json": "{}",
+        "tsconfig.json": JSON.stringify({ compilerOptions: TS_JEST_OPTIONS }),
+        "jest.config.js": documentedLines(`jest with ${transformer}`),
+        [isTyped ? "app.test.ts" : "app.test.js"]: program({
+          entries: SDK_ENTRIES,
+          address: await sandbox.authority(),
+          loader: isTyped ? "import" : "require",
+          start: JEST_TEST,
+        }),
+      });
+      const jest = await sandbox.tool(isTyped ? `${JEST} ${TS_JEST}` : JEST);
+      // Jest and Babel look for transformers and plugins from the project's folder.
+      await shell(`ln -s "${jest}/.." node_modules`, folder);
+      const bins = [await sandbox.runtime("Node 20"), jest];
+      await runProgram("jest --cacheDirectory cache", folder, bins);
+    },
+  };
+}
+
+async function folderWithApp(sandbox: Sandbox): Promise<string> {
+  const address = await sandbox.authority();
+  return await sandbox.folderWith({ "app.mjs": program({ entries: SDK_ENTRIES, address }) });
+}

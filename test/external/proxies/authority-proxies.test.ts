@@ -1,0 +1,211 @@
+// The SDK's validation stream through real gRPC proxies with their default settings (P-120).
+
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import type { Authority } from "#server/authority/create-authority.js";
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { startCutProxy } from "../../kit/cut-proxy.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { parseSeries, scrape } from "../../kit/prometheus.js";
+import { launch } from "../../kit/proxies/start-proxy.js";
+import { startRedisServer } from "../../kit/redis-server.js";
+import { createService } from "../../kit/services.js";
+
+const HOST = "127.0.0.1";
+const CONCURRENCY = 32;
+/** An item takes more than 70 bytes, so this many exceed nginx's `client_max_body_size` of 1 MB. */
+const ITEMS = 16_000;
+/**
+ * The staleness bound and every timeout. A validation times out after half of the bound, so with
+ * the default one, a pause of the machine for 1.5 s would fail all validations in flight.
+ */
+const PATIENCE_MS = 30_000;
+
+const CONFIGURATIONS = {
+  nginx: (port: number, upstreams: readonly number[]) => `
+    pid nginx.pid;
+    error_log stderr;
+    events {}
+    http {
+      access_log off;
+      client_body_temp_path tmp; proxy_temp_path tmp;
+      fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+      upstream authority { ${upstreams.map((one) => `server ${HOST}:${one};`).join(" ")} }
+      server {
+        listen ${HOST}:${port} http2;
+        location / { grpc_pass grpc://authority; }
+      }
+    }`,
+  Envoy: (port: number, upstreams: readonly number[]) => `
+    static_resources:
+      listeners:
+      - address: ${envoyAddress(port)}
+        filter_chains:
+        - filters:
+          - name: http
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+              stat_prefix: authority
+              route_config:
+                virtual_hosts:
+                - { name: all, domains: ["*"], routes: [{ match: { prefix: / }, route: { cluster: authority } }] }
+              http_filters:
+              - name: router
+                typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router }
+      clusters:
+      - name: authority
+        load_assignment:
+          cluster_name: authority
+          endpoints:
+          - lb_endpoints: [${upstreams.map((one) => `{ endpoint: { address: ${envoyAddress(one)} } }`).join(", ")}]
+        typed_extension_protocol_options:
+          envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+            "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+            explicit_http_config: { http2_protocol_options: {} }`,
+};
+
+function envoyAddress(port: number): string {
+  return `{ socket_address: { address: ${HOST}, port_value: ${port} } }`;
+}
+
+async function startInstance(url: string, port = 0): Promise<Authority> {
+  const authority = await createAuthority({
+    listen: { host: HOST, port },
+    metricsListen: { host: HOST, port: 0 },
+    drainReconnectMs: 100,
+    maxStalenessMs: PATIENCE_MS,
+    createStore: (options) =>
+      createRedisStore({ ...options, url, dangerousRedis: true, commandTimeoutMs: PATIENCE_MS }),
+  });
+  onTestFinished(() => authority.close());
+  await eventually(() => authority.isReady);
+  return authority;
+}
+
+/** Starts a proxy in front of the instances, and returns its address. */
+async function startProxy(
+  name: keyof typeof CONFIGURATIONS,
+  instances: readonly Authority[],
+): Promise<string> {
+  const port = await freePort();
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-proxies-"));
+  const file = join(folder, name === "Envoy" ? "envoy.yaml" : "nginx.conf");
+  const upstreams = instances.map((instance) => instance.port);
+  writeFileSync(file, CONFIGURATIONS[name](port, upstreams));
+  const child = launch(name, file, port);
+  onTestFinished(async () => {
+    await child.kill();
+    rmSync(folder, { recursive: true });
+  });
+  await eventually(async () => {
+    if (child.hasEnded) return true;
+    const socket = connect(port, HOST);
+    await once(socket, "connect");
+    return socket.destroy();
+  });
+  if (child.hasEnded) throw new Error(`${name} did not start: ${child.stderr}`);
+  return `${HOST}:${port}`;
+}
+
+/** Returns how many calls of a method the instances have completed with OK. */
+async function callsOf(method: string, ...instances: readonly Authority[]): Promise<number> {
+  const scrapes = await Promise.all(instances.map((one) => scrape(one.metricsAddress ?? "")));
+  return scrapes
+    .flatMap(({ text }) => parseSeries(text))
+    .filter(({ name }) => name === "rpc_server_call_duration_count")
+    .filter(({ labels }) => labels["rpc_method"]?.endsWith(`/${method}`) === true)
+    .filter(({ labels }) => labels["rpc_response_status_code"] === "OK")
+    .reduce((sum, { value }) => sum + value, 0);
+}
+
+describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
+  /** Starts two instances behind the proxy, and an SDK that validates without pause. */
+  async function startLoad() {
+    const redis = await startRedisServer();
+    onTestFinished(() => redis.stop());
+    const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
+    const options = { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 };
+    const service = createService(await startProxy(name, instances), options);
+    onTestFinished(() => service.close());
+    const sessions = await Promise.all(
+      Array.from({ length: CONCURRENCY }, (_, user) => service.create({ subject: `user-${user}` })),
+    );
+    const load = { valid: 0, others: [] as unknown[], isRunning: true };
+    const workers = sessions.map(async ({ token }) => {
+      while (load.isRunning && load.others.length === 0) {
+        const result = await service.validate(token);
+        if (result.kind === "valid") load.valid += 1;
+        else load.others.push(result);
+      }
+    });
+    async function validateMore(count: number): Promise<void> {
+      const goal = load.valid + count;
+      await eventually(() => load.valid >= goal || load.others.length > 0);
+    }
+    async function stop(): Promise<unknown[]> {
+      load.isRunning = false;
+      await Promise.all(workers);
+      return load.others;
+    }
+    return { redis, instances, validateMore, stop };
+  }
+
+  it("all succeed past 1 MB of requests, on a few streams", async () => {
+    const { instances, validateMore, stop } = await startLoad();
+
+    await validateMore(ITEMS);
+
+    expect(await stop()).toEqual([]);
+    expect(await callsOf("ValidateSession", ...instances)).toBeGreaterThanOrEqual(ITEMS);
+    expect(await callsOf("StreamValidations", ...instances)).toBeGreaterThanOrEqual(3);
+    expect(await callsOf("StreamValidations", ...instances)).toBeLessThan(20);
+  });
+
+  it("all succeed while the instance that serves the stream restarts", async () => {
+    const { redis, instances, validateMore, stop } = await startLoad();
+    await validateMore(100);
+    const [first, second] = instances;
+    const [serving, other] =
+      (await callsOf("StreamValidations", first)) > 0 ? [first, second] : [second, first];
+
+    await serving.drain();
+    await validateMore(100);
+    await startInstance(redis.url, serving.port);
+    await validateMore(100);
+
+    expect(await stop()).toEqual([]);
+    expect(await callsOf("StreamValidations", other)).toBeGreaterThan(0);
+  });
+});
+
+describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
+  it("is served while one of two instances has lost Redis (P-118)", async () => {
+    const redis = await startRedisServer();
+    onTestFinished(() => redis.stop());
+    const path = await startCutProxy({ targetPort: redis.port });
+    onTestFinished(() => path.close());
+    const sick = await startInstance(`redis://${HOST}:${path.port}`);
+    const address = await startProxy(name, [sick, await startInstance(redis.url)]);
+    await path.close();
+    await eventually(() => !sick.isReady);
+
+    // Each client opens its own stream, so some of them start on the instance without Redis.
+    for (let client = 0; client < 4; client += 1) {
+      const service = createService(address, { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 });
+      onTestFinished(() => service.close());
+      for (let user = 0; user < 10; user += 1) {
+        const { token } = await service.create({ subject: `user-${client}-${user}` });
+        expect(await service.validate(token)).toMatchObject({ kind: "valid" });
+        await service.revoke({ token });
+      }
+    }
+  });
+});

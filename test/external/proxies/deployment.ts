@@ -1,0 +1,73 @@
+import { execFileSync } from "node:child_process";
+import type { RequestListener } from "node:http";
+
+import type { TlsFiles } from "#server/transport/certificate-files.js";
+import { onTestFinished } from "vitest";
+
+import { startWorld, type World } from "../../api/edge/world.js";
+import { ROOT } from "../../kit/child.js";
+import { type ProxyName, startProxy } from "../../kit/proxies/start-proxy.js";
+import { ownServer } from "./site.js";
+
+export const RULES = {
+  public: { session: "optional" },
+  user: { audience: "shop" },
+  payment: { min_aal: 2 },
+};
+
+/** An edge in this process, a proxy and a service. All end with the test. */
+export interface Deployment extends World {
+  /** The proxy's port. */
+  readonly port: number;
+}
+
+interface DeploymentOptions {
+  /** The keys of the edge's file. */
+  readonly keys?: object;
+  /** The certificates of the edge's listeners. */
+  readonly tls?: TlsFiles;
+  /** Changes the proxy's sample file. */
+  readonly edit?: (sample: string) => string;
+  /** By default, the service responds with the request's headers. */
+  readonly service?: RequestListener;
+}
+
+export async function deploy(
+  name: ProxyName,
+  { keys, tls, edit = String, service = echo }: DeploymentOptions,
+): Promise<Deployment> {
+  const any = { host: "127.0.0.1", port: 0 };
+  const listen = { http: any, grpc: any, metrics: any };
+  const world = await startWorld({ rules: RULES, ...keys }, { listen, tls });
+  const { http = "", grpc = "" } = world.edge.addresses;
+  function defer(cleanUp: () => unknown): void {
+    onTestFinished(async () => {
+      await cleanUp();
+    });
+  }
+  const { port } = await startProxy({ folder: world.folder, defer }, name, {
+    http: Number(http.split(":")[1]),
+    grpc: Number(grpc.split(":")[1]),
+    service: await ownServer(service),
+    edit,
+  });
+  return { ...world, port };
+}
+
+/** Responds with the request's headers. Repeated headers are joined with a line break. */
+function echo(...[{ headersDistinct }, response]: Parameters<RequestListener>): void {
+  const headers = Object.entries(headersDistinct).map(([name, all]) => [name, all?.join("\n")]);
+  response.end(JSON.stringify(Object.fromEntries(headers)));
+}
+
+/** Returns a proxy's sample file from a release. */
+export function releasedSample(name: ProxyName, commit: string): string {
+  const file = {
+    nginx: "nginx.conf",
+    Caddy: "Caddyfile",
+    Envoy: "envoy.yaml",
+    Traefik: "traefik.yaml",
+  };
+  const args = ["show", `${commit}:server/edge/${file[name]}`];
+  return execFileSync("git", args, { cwd: ROOT, encoding: "utf8" });
+}

@@ -1,0 +1,60 @@
+import { copyFileSync } from "node:fs";
+
+import { expect, it, onTestFinished } from "vitest";
+
+import { TestCa } from "../../kit/certificates.js";
+import { manualBlock } from "../../kit/manual-blocks.js";
+import { PROXIES } from "../../kit/proxies/start-proxy.js";
+import { deploy, type Deployment } from "./deployment.js";
+import { send } from "./site.js";
+
+type Name = (typeof PROXIES)[number];
+
+/** Adds the manual's settings to a sample file, at the place that the manual names. */
+function withTls(name: Name, sample: string): string {
+  const page = "edge-production.md";
+  switch (name) {
+    case "nginx":
+      return sample.replace("proxy_pass http://edge/;", manualBlock(page, "proxy_ssl_verify"));
+    case "Caddy":
+      return sample.replace("transport http {\n", `$&${manualBlock(page, "tls_client_auth")}`);
+    case "Envoy": {
+      const settings = manualBlock(page, "transport_socket").replaceAll(/^(?=.)/gm, "    ");
+      return sample.replaceAll(/^ {2}- name: edge_(?:http|grpc)\n/gm, `$&${settings}`);
+    }
+  }
+}
+
+async function deployWithTls(name: Name, edgeName: string): Promise<Deployment> {
+  const [edgeCa, proxyCa] = [new TestCa("edge"), new TestCa("proxy")];
+  onTestFinished(() => {
+    for (const ca of [edgeCa, proxyCa]) ca.remove();
+  });
+  const { certPath, keyPath } = proxyCa.issue({ names: "DNS:proxy" });
+  copyFileSync(certPath, `${proxyCa.folder}/proxy.pem`);
+  copyFileSync(keyPath, `${proxyCa.folder}/proxy.key`);
+  copyFileSync(edgeCa.path, `${proxyCa.folder}/edge-ca.pem`);
+  return await deploy(name, {
+    tls: { ...edgeCa.issue({ names: `DNS:${edgeName}` }), clientCaPath: proxyCa.path },
+    edit: (sample) => withTls(name, sample).replaceAll("/etc/proxy", proxyCa.folder),
+  });
+}
+
+it.each(PROXIES)("%s checks and ends a session over mutual TLS", async (name) => {
+  const { port, logIn } = await deployWithTls(name, "edge.internal");
+  const token = await logIn({ subject: "ada" });
+  const headers = { "sec-fetch-site": "same-origin" };
+
+  const before = await send(port, "/orders", { token });
+  const logout = await send(port, "/session/logout", { token, method: "POST", headers });
+  const after = await send(port, "/orders", { token });
+
+  expect(before.json["x-session-subject"]).toBe("ada");
+  expect([logout.verdict, after.verdict]).toEqual(["204", "401 revoked"]);
+});
+
+it.each(PROXIES)("%s refuses an edge whose certificate has another name", async (name) => {
+  const { port, logIn } = await deployWithTls(name, "other.internal");
+
+  expect((await send(port, "/orders", { token: await logIn() })).verdict).toMatch(/^503/);
+});

@@ -1,0 +1,496 @@
+// One table for the shipped configurations, each on its real proxy in front of a Python service.
+
+import { once } from "node:events";
+import { createServer, type IncomingMessage, request } from "node:http";
+
+import { identityHeaders } from "#server/edge/identity.js";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { WebSocket } from "ws";
+
+import { startCutProxy } from "../../kit/cut-proxy.js";
+import { eventually } from "../../kit/eventually.js";
+import { listeningPort } from "../../kit/free-port.js";
+import { print } from "../../kit/print.js";
+import { type Ports, PROXIES, type ProxyName, startProxy } from "../../kit/proxies/start-proxy.js";
+import {
+  ALL,
+  type Answer,
+  BOUND_MS,
+  importedCookie,
+  ownServer,
+  send,
+  type Sent,
+  type Site,
+  startEdgeProcess,
+  startSite,
+} from "./site.js";
+
+const IDENTITY = Object.keys(identityHeaders());
+const ROUTES = ["/", "/public/", "/payment", "/login"];
+const COOKIES = [
+  "__Host-session",
+  "__Host-session-csrf",
+  "__Secure-session-recovery",
+  "connect.sid",
+];
+const EVIL = "https://evil.example";
+/** A port on which nothing listens. */
+const DEAD = 1;
+
+const cleanUps: (() => unknown)[] = [];
+let site: Site;
+
+beforeAll(async () => {
+  site = await startSite((step) => cleanUps.unshift(step));
+});
+beforeEach(async () => {
+  site.line.heal();
+  const token = await site.logIn();
+  await eventually(
+    async () => (await send(site.ports.http, "/v1/me/user", { token })).verdict === "200",
+  );
+});
+afterAll(async () => {
+  for (const step of cleanUps) await step();
+});
+
+/** Starts a proxy that ends with the test, and returns its port. */
+async function ownProxy(name: ProxyName, ports: Partial<Ports> = {}): Promise<number> {
+  const { port, child } = await startProxy(site, name, { ...site.ports, ...ports });
+  onTestFinished(async () => {
+    await child.kill();
+  });
+  return port;
+}
+
+function cookiesIn({ headers }: Answer): string[] {
+  return (headers["set-cookie"] ?? []).map((cookie) => cookie.replace(/=.*/, "")).sort();
+}
+
+function bearer(token: string): { authorization: string } {
+  return { authorization: `Bearer ${token}` };
+}
+
+function expectRefusal({ verdict, headers, json }: Answer, expected: string): void {
+  expect(verdict).toBe(expected);
+  expect(json["message"]).toMatch(/\w/);
+  expect(headers).toMatchObject({
+    "content-type": "application/json",
+    "cache-control": "no-store",
+    ...(expected.startsWith("401") && { "www-authenticate": "Bearer" }),
+    ...(expected.startsWith("503") && { "retry-after": "1" }),
+  });
+}
+
+describe.each(ALL)("%s", (name) => {
+  // It cannot do all that the others do: docs/operations/edge.md has the list.
+  const isTraefik = name === "Traefik";
+  let port: number;
+  beforeAll(async () => {
+    ({ port } = await startProxy(site, name, site.ports));
+  });
+
+  async function verdictOf(path: string, sent?: Sent): Promise<string> {
+    return (await send(port, path, sent)).verdict;
+  }
+
+  it("tells the service all of a large session, and passes the body", async () => {
+    const [note, body] = ["ä".repeat(2_000), "x".repeat(200_000)];
+    const token = await site.logIn({
+      ...{
+        subject: "{env.HOME}$host",
+        clientId: "web",
+        actor: "help",
+        aal: 2,
+        amr: ["pwd", "otp"],
+      },
+      ...{ authenticatedAtMs: 1_700_000_000_000, attributes: { note } },
+    });
+
+    const { json } = await send(port, "/", { method: "POST", headers: bearer(token), body });
+
+    expect(json["body"]?.length).toBe(body.length);
+    expect(json).toMatchObject({
+      X_SESSION_ID: token.slice(4, 28),
+      X_SESSION_SUBJECT: "%7Benv.HOME%7D%24host",
+      X_SESSION_TENANT: "acme",
+      X_SESSION_CLIENT: "web",
+      X_SESSION_AAL: "2",
+      X_SESSION_AMR: "pwd,otp",
+      X_SESSION_AUTH_TIME: "1700000000",
+      X_SESSION_ACTOR: "help",
+      X_SESSION_ATTRIBUTES: `note=${encodeURIComponent(note)}`,
+      verdict: "valid for {env.HOME}$host",
+    });
+  });
+
+  it("keeps no checked request waiting for a body that is held back", async () => {
+    const arrived: IncomingMessage[] = [];
+    const own = await ownProxy(name, { service: await ownServer((got) => arrived.push(got)) });
+    const user = bearer(await site.logIn());
+
+    for (const framing of [{ "content-length": 1 }, { "transfer-encoding": "chunked" }]) {
+      request(`http://127.0.0.1:${own}/`, { method: "POST", headers: { ...user, ...framing } })
+        .on("error", () => undefined)
+        .flushHeaders();
+    }
+
+    await eventually(() => arrived.length === 2);
+    expect(arrived.map(({ headers }) => headers["x-session-tenant"])).toEqual(["acme", "acme"]);
+  });
+
+  it("logs no token and no assertion where the service breaks off", async () => {
+    const service = await ownServer(({ url, socket }, response) => {
+      if (url === "/late") response.write("a", () => socket.destroy());
+      else socket.destroy();
+    });
+    const { port: own, child } = await startProxy(site, name, { ...site.ports, service });
+    const token = await site.logIn();
+
+    await expect(send(own, "/late", { token })).rejects.toThrow();
+    expect((await send(own, "/", { token })).verdict).toMatch(/^50[023]$/);
+
+    await child.kill();
+    expect(child.stdout + child.stderr).not.toMatch(/cc1_|eyJ/);
+  });
+
+  it("is closed by default, and keeps 401 and 403 apart", async () => {
+    const token = await site.logIn();
+
+    for (const path of ["/", "/a.html", "/publicity", "/PUBLIC/", "/login/a", "/?/public/"]) {
+      expectRefusal(await send(port, path), "401 no-token");
+    }
+    expectRefusal(await send(port, "/", { method: "POST", body: "a" }), "401 no-token");
+    expectRefusal(await send(port, "/payment", { token }), "403 insufficient-aal");
+  });
+
+  it("passes no forged identity on any route, in any spelling (S-62)", async () => {
+    const token = await site.logIn({ subject: "ada", aal: 2, authenticatedAtMs: Date.now() });
+    const spellings = IDENTITY.flatMap((header) => [
+      header.toUpperCase(),
+      header.replaceAll("-", "_"),
+      header.replace("n-", "n_"),
+      header.replaceAll("-", "."),
+    ]);
+    const headers = Object.fromEntries(spellings.map((header) => [header, ["forged", "forged"]]));
+
+    for (const path of ROUTES) {
+      const [user, nobody] = [
+        await send(port, path, { token, headers }),
+        await send(port, path, { headers }),
+      ];
+
+      expect(user.verdict).toBe("200");
+      expect(user.json["X_SESSION_SUBJECT"]).toBe(path === "/login" ? undefined : "ada");
+      expect(JSON.stringify(user.json)).not.toContain("forged");
+      expect(nobody.verdict).toBe(/public|login/.test(path) ? "200" : "401 no-token");
+      expect(JSON.stringify(nobody.json)).not.toMatch(/X.SESSION/);
+    }
+  });
+
+  it("lets no client drop a header by Connection, or add one as a trailer", async () => {
+    const token = await site.logIn({ subject: "ada", actor: "help" });
+    const headers = {
+      ...bearer(token),
+      connection: "close, X-Session-Actor,x-session-subject",
+      trailer: "x-session-subject",
+      "transfer-encoding": "chunked",
+    };
+
+    const { json } = await send(port, "/", {
+      method: "POST",
+      headers,
+      body: "a",
+      trailers: { "x-session-subject": "forged" },
+    });
+
+    expect(json).toMatchObject({ X_SESSION_SUBJECT: "ada", X_SESSION_ACTOR: "help" });
+    expect(json["body"]).not.toContain("forged");
+  });
+
+  it("says itself what the method, the host and the address are", async () => {
+    const bound = { subject: "bob", policy: "bound" };
+    const token = await site.logIn({ ...bound, device: { ipAddress: "127.0.0.1" } });
+    const lies = {
+      "x-forwarded-method": "GET",
+      "x-forwarded-host": "evil.example",
+      "x-forwarded-for": "192.0.2.1",
+    };
+
+    for (const path of ["/", "/session/logout"]) {
+      const post = { method: "POST", token };
+      const origin = `http://127.0.0.1:${port}`;
+      expect(await verdictOf(path, { ...post, headers: { ...lies, origin: EVIL } })).toBe(
+        "403 cross-origin",
+      );
+      expect(await verdictOf(path, { ...post, headers: { ...lies, origin } })).toBe(
+        "403 csrf-token",
+      );
+    }
+    for (const path of ["/", "/session/me"]) {
+      const stolen = await site.logIn({ ...bound, device: { ipAddress: "192.0.2.1" } });
+      expect(await verdictOf(path, { token: stolen, headers: lies })).toBe("401 binding-mismatch");
+    }
+    expect((await send(port, "/", { token, headers: lies })).json).toMatchObject({
+      X_FORWARDED_FOR: "127.0.0.1",
+      X_FORWARDED_HOST: `127.0.0.1:${port}`,
+    });
+  });
+
+  it("gives no spelling of a path a weaker rule", async () => {
+    const token = await site.logIn();
+    const tricks = String.raw`/public/../payment /public/%2e%2E/payment /public/.%2e/payment
+      /public/..%2fpayment /public%2f..%2fpayment /public/..;/payment /public/..\payment
+      /public/%252e%252e/payment /public/.%09./payment /payment/../public/ /payment/..%2fpublic/
+      //payment /./payment /;a/payment /payment;a /%70ayment /pay%4Dent /PAYMENT /payment.json
+      /payment#/../public/ /login/../payment /public/ÿ/../../payment /%70ayment/ÿ /public/.. /%70ublic/
+      http://127.0.0.1:${port}/public/../payment x:http://a/payment http:payment`;
+    const headers = { "x-forwarded-uri": "/", connection: "close, x-forwarded-uri" };
+
+    for (const path of tricks.split(/\s+/)) {
+      const { verdict, json } = await send(port, path, { token, headers });
+      // Traefik mends some paths, and the service gets the one that was matched.
+      if (isTraefik && verdict === "200") expect(["/", "/public/"], path).toContain(json["path"]);
+      else
+        expect(["400", "400 bad-request", "418", "403 insufficient-aal"], path).toContain(verdict);
+    }
+    expect(await verdictOf("/public/.a/b%20%C3%A4%40.c?to=http://a/../%2f;")).toBe("200");
+  });
+
+  it("hands on every cookie with no-store, whatever the answer is", async () => {
+    const own = "set-cookie=own%3D1&cache-control=max-age%3D60&cdn-cache-control=max-age%3D60";
+    const rows = [
+      [port, "/payment", /^403 insufficient-aal/, COOKIES],
+      [port, `/public/?${own}`, /^200/, [...COOKIES, "own"]],
+      [port, `/public/?${own}&status=500`, /^500/, [...COOKIES, "own"]],
+      [await ownProxy(name, { service: DEAD }), "/public/", /^50[23]$/, COOKIES],
+    ] as const;
+
+    for (const [to, path, verdict, cookies] of rows) {
+      const answer = await send(to, path, { headers: { cookie: await importedCookie(site) } });
+
+      expect(answer.verdict).toMatch(verdict);
+      expect(cookiesIn(answer), path).toEqual(cookies);
+      expect(answer.headers["cache-control"], path).toContain("no-store");
+      if (path.includes(own)) expect(answer.headers["cdn-cache-control"]).toContain("no-store");
+      expect(Object.keys(answer.headers).join()).not.toMatch(/x-coatcheck|x-session/);
+    }
+    const login = await send(port, "/login?set-cookie=__Host-session%3Dnew", {
+      headers: { cookie: await importedCookie(site) },
+    });
+    expect(login.headers["set-cookie"]).toEqual(["__Host-session=new"]);
+  });
+
+  it("leaves the service its statuses, and its caching if it names any", async () => {
+    const headers = bearer(await site.logIn());
+
+    for (const status of ["200", "401", "403", "404", "500", "502", "503"]) {
+      const answer = await send(port, `/?status=${status}&cache-control=private`, { headers });
+      expect(answer).toMatchObject({
+        verdict: status,
+        headers: { "cache-control": isTraefik ? "no-store" : "private" },
+        json: { X_SESSION_TENANT: "acme" },
+      });
+    }
+    expect((await send(port, "/", { headers })).headers["cache-control"]).toBe("no-store");
+    expect((await send(port, "/public/")).headers["cache-control"]).toBe(
+      isTraefik ? "no-store" : undefined,
+    );
+  });
+
+  it("passes a user's WebSocket, none from another site, and no other upgrade", async () => {
+    const cookie = `__Host-session=${await site.logIn({ subject: "ada" })}`;
+    async function firstMessage(headers: Record<string, string>): Promise<string> {
+      const socket = new WebSocket(`ws://127.0.0.1:${port}/`, { headers });
+      const message = String((await once(socket, "message"))[0]);
+      socket.terminate();
+      return message;
+    }
+
+    expect(await firstMessage({ cookie, "x-session-subject": "forged" })).toBe("ada");
+    await expect(firstMessage({ cookie, origin: EVIL })).rejects.toThrow("403");
+    await expect(firstMessage({})).rejects.toThrow("401");
+    for (const upgrade of ["h2c", ["h2c", "websocket"]]) {
+      const { json } = await send(port, "/public/", {
+        headers: { connection: "upgrade", Upgrade: upgrade },
+      });
+      expect(json["UPGRADE"] ?? "").not.toContain("h2c");
+    }
+  });
+
+  it("serves me, logout and the keys, and nothing else of the edge", async () => {
+    const token = await site.logIn({ subject: "ada" });
+    const post = { method: "POST", headers: bearer(token), body: JSON.stringify({ token }) };
+    expect((await send(port, "/session/me?a", { token })).json).toMatchObject({
+      session: { sub: "ada" },
+    });
+    expect((await send(port, "/.well-known/jwks.json")).json["keys"]).toHaveLength(1);
+
+    for (const start of ["/v1", "/_edge/v1", "/session", "/session/me/../../v1"]) {
+      for (const end of ["/auth", "/auth/user", "/validate", "/validate/user"]) {
+        const { headers, json } = await send(port, start + end, post);
+        expect(headers["x-session-id"] ?? json["session"], start + end).toBeUndefined();
+      }
+    }
+
+    expect(await verdictOf("/session/logout", post)).toBe("204");
+    const after = await send(port, "/session/me", { token });
+    expectRefusal(after, "401 revoked");
+    expect(cookiesIn(after)).toEqual(["__Host-session", "__Host-session-csrf"]);
+  });
+
+  it("keeps its connection to the edge, through refusals too", async () => {
+    const protocol = name === "Envoy" ? "grpc" : "http";
+    const counted = await startCutProxy({ targetPort: site.ports[protocol] });
+    onTestFinished(() => counted.close());
+    const own = await ownProxy(name, { [protocol]: counted.port });
+
+    for (let round = 0; round < 10; round += 1) {
+      expect((await send(own, "/public/", { method: "POST", body: "a" })).verdict).toBe("200");
+      expect((await send(own, "/")).verdict).toBe("401 no-token");
+    }
+
+    // A request may come just before the last one's connection is free again.
+    expect(counted.acceptedCount).toBeLessThanOrEqual(2);
+  });
+
+  it("lets nothing pass where the edge says what is no verdict", async () => {
+    let status = 0;
+    const wrong = createServer((_, response) => response.writeHead(status).end());
+    await once(wrong.listen(0, "127.0.0.1"), "listening");
+    site.defer(() => wrong.close());
+    // The authority speaks gRPC, but has no such method.
+    const own = await ownProxy(name, {
+      http: listeningPort(wrong.address()),
+      grpc: site.line.port,
+    });
+
+    for (status of [302, 400, 404, 431, 500]) {
+      const answer = await send(own, "/public/");
+      if (isTraefik) expect(answer.verdict).toBe(String(status));
+      else expectRefusal(answer, "503 unavailable");
+    }
+    wrong.close().closeAllConnections();
+    expect((await send(own, "/public/")).verdict).toBe(isTraefik ? "500" : "503 unavailable");
+  });
+
+  it("refuses a revoked session as soon as the edge has heard", async () => {
+    const times = [];
+    for (let round = 0; round < 9; round += 1) {
+      const token = await site.logIn({ subject: name });
+      expect(await verdictOf("/", { token })).toBe("200");
+
+      await site.sessions.revokeSubject(name);
+      const { answer, afterMs } = await firstRefusal(port, token, performance.now());
+
+      expectRefusal(answer, "401 revoked");
+      times.push(Math.ceil(afterMs));
+    }
+    // Without the stream each round would wait for the next Sync, a third of L.
+    expect(times.toSorted((one, other) => one - other)[4]).toBeLessThan(BOUND_MS / 6);
+    print(`${name}: refused ${times.join(", ")} ms after the revocation`);
+  });
+});
+
+/** Asks until it is refused. No request that was sent after the bound may pass. */
+async function firstRefusal(
+  port: number,
+  token: string,
+  revokedAtMs: number,
+): Promise<{ answer: Answer; afterMs: number; lastPassedMs: number }> {
+  let lastPassedMs = 0;
+  const answer = await eventually(async () => {
+    const sentMs = performance.now() - revokedAtMs;
+    const next = await send(port, "/", { token });
+    if (next.verdict !== "200") return next;
+    lastPassedMs = sentMs;
+    return false;
+  });
+  expect(lastPassedMs).toBeLessThan(BOUND_MS);
+  return { answer, afterMs: performance.now() - revokedAtMs, lastPassedMs };
+}
+
+describe("every proxy", () => {
+  it("refuses a revoked session within the bound while the edge hears nothing", async () => {
+    const proxies = await Promise.all(
+      ALL.map(async (name) => ({ name, port: await ownProxy(name) })),
+    );
+    const token = await site.logIn({ subject: "cut" });
+    for (const { port } of proxies) expect((await send(port, "/", { token })).verdict).toBe("200");
+
+    site.line.blackhole();
+    await site.sessions.revokeSubject("cut");
+
+    const revokedAtMs = performance.now();
+    await Promise.all(
+      proxies.map(async ({ name, port }) => {
+        const { answer, lastPassedMs } = await firstRefusal(port, token, revokedAtMs);
+        expectRefusal(answer, "503 unavailable");
+        expect(cookiesIn(answer)).not.toContain("__Host-session");
+        print(`${name}, cut off: last passed after ${Math.ceil(lastPassedMs)} of ${BOUND_MS} ms`);
+      }),
+    );
+  });
+
+  it("but Traefik answers 503 while the edge is frozen, and when it is killed", async () => {
+    const edge = await startEdgeProcess(site);
+    const ports = await Promise.all(PROXIES.map((name) => ownProxy(name, edge)));
+    const token = await site.logIn({ subject: "ada", aal: 2, authenticatedAtMs: Date.now() });
+    const paths = ["/", "/public/", "/payment", "/session/me", "/.well-known/jwks.json"];
+    async function askAll(): Promise<Answer[]> {
+      return await Promise.all(
+        ports.flatMap((port) => paths.map((path) => send(port, path, { token }))),
+      );
+    }
+    async function allPass(): Promise<boolean> {
+      return (await askAll()).every(({ verdict }) => verdict === "200");
+    }
+    await eventually(allPass);
+
+    edge.child.pause();
+    const frozen = await askAll();
+    edge.child.resume();
+    await eventually(allPass);
+    edge.child.pause();
+    const underWay = askAll();
+    await Promise.all(ports.map((port) => send(port, "/login")));
+    await edge.child.kill();
+
+    for (const answer of [...frozen, ...(await underWay), ...(await askAll())]) {
+      expectRefusal(answer, "503 unavailable");
+    }
+  });
+});
+
+describe("a Python service that is reached past the proxy", () => {
+  /** Returns a function that shows the service an assertion, which it has just accepted. */
+  async function replayFor(subject: string): Promise<() => Promise<string | undefined>> {
+    const [port, token] = [await ownProxy("nginx"), await site.logIn({ subject })];
+    return await eventually(async () => {
+      const { json } = await send(port, "/", { token });
+      const headers = { "x-session-assertion": json["X_SESSION_ASSERTION"] };
+      async function replay(): Promise<string | undefined> {
+        return (await send(site.ports.service, "/", { headers })).json["verdict"];
+      }
+      return (await replay()) === `valid for ${subject}` && replay;
+    });
+  }
+
+  it("refuses the assertion of a revoked session after L (S-63)", async () => {
+    const replay = await replayFor("eve");
+
+    await site.sessions.revokeSubject("eve");
+
+    const endsAtMs = performance.now() + BOUND_MS;
+    await eventually(async () => performance.now() >= endsAtMs || (await replay()) === "expired");
+    expect(await replay()).toBe("expired");
+  });
+
+  it("refuses it once EVERYWHERE has returned", async () => {
+    const replay = await replayFor("mallory");
+
+    await site.sessions.revokeSubject("mallory", { propagation: "everywhere" });
+
+    expect(await replay()).toBe("expired");
+  });
+});

@@ -1,0 +1,64 @@
+import { Redis } from "ioredis";
+
+import type { RedisServer } from "../../kit/redis-server.js";
+import type { Finding } from "../../kit/scenario.js";
+import { sharedMs } from "../../kit/service-fleet.js";
+
+const WINDOW_MS = 1_000;
+/** The most that the load on Redis may grow by after a fault, as a factor: B-12. */
+const FACTOR_MAX = 3;
+
+/** The commands that a Redis ran in about a second, those in scripts included. */
+interface Window {
+  readonly toMs: number;
+  readonly perSecond: number;
+}
+
+/** Counts what a Redis has to do, second by second, from its INFO commandstats. */
+export class RedisLoad {
+  readonly #redis: Redis;
+  readonly #windows: Window[] = [];
+  readonly #timer: NodeJS.Timeout;
+  #last: { readonly atMs: number; readonly commands: number } | undefined;
+
+  constructor(server: RedisServer) {
+    this.#redis = new Redis(server.url);
+    this.#timer = setInterval(() => {
+      this.#look().catch(() => undefined);
+    }, WINDOW_MS);
+  }
+
+  /** Ends counting. */
+  close(): void {
+    clearInterval(this.#timer);
+    this.#redis.disconnect();
+  }
+
+  /** Compares the busiest second after `sinceMs` with the mean of those up to `untilMs`. */
+  findPeak({ untilMs, sinceMs }: { untilMs: number; sinceMs: number }): Finding {
+    const before = this.#windows.filter(({ toMs }) => toMs <= untilMs);
+    const after = this.#windows.filter(({ toMs }) => toMs > sinceMs);
+    const usual = before.reduce((sum, { perSecond }) => sum + perSecond, 0) / before.length;
+    const peak = Math.max(...after.map(({ perSecond }) => perSecond));
+    return {
+      name: "commands of Redis",
+      value:
+        `${usual.toFixed(0)} a second before, ${peak.toFixed(0)} in the busiest second after: ` +
+        `${(peak / usual).toFixed(2)} times, at most ${String(FACTOR_MAX)}`,
+      isWithin: peak <= FACTOR_MAX * usual,
+    };
+  }
+
+  async #look(): Promise<void> {
+    const stats = await this.#redis.info("commandstats");
+    const toMs = sharedMs();
+    const calls = [...stats.matchAll(/^cmdstat_(?!info)[^:]+:calls=(\d+)/gm)];
+    const commands = calls.reduce((sum, [, count]) => sum + Number(count), 0);
+    if (this.#last !== undefined) {
+      const { atMs: fromMs, commands: earlier } = this.#last;
+      const perSecond = ((commands - earlier) / (toMs - fromMs)) * 1000;
+      this.#windows.push({ toMs, perSecond });
+    }
+    this.#last = { atMs: toMs, commands };
+  }
+}

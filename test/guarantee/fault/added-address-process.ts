@@ -1,0 +1,34 @@
+// A busy service on a manual clock. For each message, it works for that many `seconds`, and replies
+// with the number of watch streams that it has opened. It exits if a call fails.
+
+import assert from "node:assert/strict";
+
+import { eventually } from "../../kit/eventually.js";
+import { ManualClock } from "../../kit/manual-clock.js";
+import { createService } from "../../kit/services.js";
+
+const STEP_SECONDS = 2;
+
+const [target = ""] = process.argv.slice(2);
+// grpc-js compares deadlines with the real time, which must not overtake this clock.
+const clock = new ManualClock(Date.now() + 3_600_000);
+const service = createService(target, { clock, deadlineMs: 60_000, cacheEntriesMax: 0 });
+
+async function work(seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second += STEP_SECONDS) {
+    // With an even number of unary calls, round-robin alternates the streams between two instances.
+    const [{ token, session }] = await Promise.all([service.create(), service.create()]);
+    assert.equal((await service.validate(token)).kind, "valid");
+    await service.revoke({ sessionId: session.sessionId });
+    await eventually(() => service.status().isStreaming);
+    await clock.advanceAsync(STEP_SECONDS * 1_000);
+  }
+  process.send?.(service.status().counters.streamsOpened);
+}
+
+process.on("message", ({ seconds }: { seconds: number }) => {
+  work(seconds).catch((error: unknown) => {
+    throw error;
+  });
+});
+process.stdout.write("started\n");

@@ -1,0 +1,184 @@
+import type { Authority } from "#server/authority/create-authority.js";
+import { systemClock } from "#server/base/clock.js";
+import { partitionOf } from "#server/session/partition.js";
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import type { SessionClient } from "@coatcheck/client";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { eventually } from "../../kit/eventually.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
+import { freshNamespace } from "../../kit/replica.js";
+import { createService, msUntilDropped, say, warm } from "../../kit/services.js";
+
+/*
+ * F-17, F-20: services of two authorities that share a cluster of Redis, while one of its primaries
+ * is frozen or replaced.
+ */
+
+const L_MS = 1_000;
+/** The time that a call may take on a busy machine, in ms. */
+const PATIENCE_MS = 10_000;
+/** So many subjects that every node of the cluster has sessions. */
+const SUBJECTS = 40;
+/** The partitions whose slots are all at the first node, and those that have none there. */
+const FROZEN_LAST = 4;
+const OTHERS_FIRST = 6;
+
+let cluster: RedisCluster;
+let authorities: readonly Authority[];
+let services: readonly SessionClient[];
+let issuer: SessionClient;
+let listener: SessionClient;
+
+beforeEach(async () => {
+  // Nobody takes over by himself: a busy machine makes a living node late.
+  const config = { "cluster-node-timeout": "600000", "repl-diskless-sync-delay": "0" };
+  cluster = await startRedisCluster(config);
+  const namespace = freshNamespace();
+  async function start(): Promise<Authority> {
+    return await createAuthority({
+      maxStalenessMs: L_MS,
+      createStore: (options) =>
+        createRedisStore({
+          dangerousRedis: true,
+          ...options,
+          url: cluster.url,
+          clock: systemClock,
+          namespace,
+          commandTimeoutMs: PATIENCE_MS,
+          // Nudges would hide what a pull misses.
+          pubSub: false,
+        }),
+    });
+  }
+  authorities = await Promise.all([start(), start()]);
+  services = authorities.map(({ address }) => createService(address, { deadlineMs: PATIENCE_MS }));
+  [issuer, listener] = services as [SessionClient, SessionClient];
+  await Promise.all(
+    services.map(async (service) => {
+      await service.ready({ signal: AbortSignal.timeout(60_000) });
+    }),
+  );
+});
+
+afterEach(async () => {
+  for (const server of cluster.servers) server.resume();
+  await Promise.all(services.map((service) => service.close()));
+  await Promise.all(authorities.map((authority) => authority.close()));
+  await cluster.stop();
+});
+
+describe("services on a cluster", () => {
+  it("cannot tell where a primary is frozen, and go on with all other partitions", async () => {
+    const sessions = await Promise.all(
+      Array.from({ length: SUBJECTS }, async (_none, index) => {
+        const { session, token } = await issuer.create({ subject: `user-${String(index)}` });
+        await warm(listener, token.reveal());
+        return { sessionId: session.sessionId, token: token.reveal() };
+      }),
+    );
+    const frozen = sessions.filter(({ sessionId }) => partitionOf(sessionId) <= FROZEN_LAST);
+    const others = sessions.filter(({ sessionId }) => partitionOf(sessionId) >= OTHERS_FIRST);
+    const [ended, ...living] = others;
+    function kindsOf(these: typeof sessions): ReadonlySet<string | undefined> {
+      return new Set(these.map(({ token }) => listener.peek(token)?.kind));
+    }
+
+    cluster.servers[0]?.pause();
+    // At one and the same moment: the leases of the others have been renewed meanwhile.
+    await eventually(() => !kindsOf(frozen).has("valid") && isOnly(kindsOf(others), "valid"));
+    expect(await say(listener, frozen[0]?.token ?? "")).toBe("unavailable");
+    await issuer.revoke({ sessionId: ended?.sessionId ?? "" });
+    await eventually(() => listener.peek(ended?.token)?.kind !== "valid");
+    expect(await say(listener, ended?.token ?? "")).toBe("revoked");
+
+    cluster.servers[0]?.resume();
+    await eventually(async () => {
+      const said = [...frozen, ...living].map(async ({ token }) => await say(listener, token));
+      return isOnly(new Set(await Promise.all(said)), "valid");
+    });
+  });
+
+  it.each([
+    { how: "that has all", isBehind: false },
+    { how: "by force that lacks the latest", isBehind: true },
+  ])("hear of every revocation while a replica takes over $how", async ({ isBehind }) => {
+    const replica = await cluster.addReplica({ "repl-diskless-sync-delay": "0" });
+    const rounds = new Rounds();
+    await rounds.more();
+
+    if (isBehind) {
+      // It is refused from now on, since the primary wants no password.
+      await replica.config("SET", "masterauth", "wrong");
+      await replica.call("CLIENT", "KILL", "TYPE", "master");
+      await rounds.more();
+    }
+    await replica.call("CLUSTER", "FAILOVER", ...(isBehind ? ["FORCE"] : []));
+    await eventually(async () => (await replica.info("replication")).includes("role:master"));
+    await rounds.more();
+    await rounds.end();
+
+    expect(Math.max(...rounds.acceptedMs)).toBeLessThanOrEqual(L_MS * 1.05);
+    const said = rounds.ended.flatMap((token) => services.map((service) => say(service, token)));
+    expect(await Promise.all(said)).not.toContain("valid");
+  });
+});
+
+/** Sessions that begin, are kept by both services, and end, until there were enough. */
+class Rounds {
+  readonly ended: string[] = [];
+  /** The times for which memory accepted a session after its revocation was answered. */
+  readonly acceptedMs: number[] = [];
+  readonly #work: Promise<unknown>;
+  #isOver = false;
+
+  constructor() {
+    this.#work = Promise.all(
+      Array.from({ length: 4 }, async (_none, worker) => {
+        while (!this.#isOver) await this.#play(`worker-${String(worker)}`);
+      }),
+    );
+  }
+
+  /** Waits until so many more sessions have ended. */
+  async more(count = 20): Promise<void> {
+    const before = this.ended.length;
+    await eventually(() => this.ended.length >= before + count);
+  }
+
+  async end(): Promise<void> {
+    this.#isOver = true;
+    await this.#work;
+  }
+
+  async #play(worker: string): Promise<void> {
+    const subject = `${worker}-${String(this.ended.length)}`;
+    // A call that a failover cuts off is made again.
+    const { session, token } = await eventually(async () => await issuer.create({ subject }));
+    const secret = token.reveal();
+    // A session that a failover has lost is no longer any of ours.
+    const kept = await Promise.all(services.map(async (service) => await isKept(service, secret)));
+    if (kept.includes(false)) return;
+    await eventually(async () => await issuer.revoke({ sessionId: session.sessionId }));
+    const sinceMs = performance.now();
+    const accepted = services.map(
+      async (service) => await msUntilDropped(service, secret, sinceMs),
+    );
+    this.acceptedMs.push(...(await Promise.all(accepted)));
+    this.ended.push(secret);
+  }
+}
+
+/** Validates until the answer comes from memory; false where there is no such session. */
+async function isKept(service: SessionClient, token: string): Promise<boolean> {
+  const answer = await eventually(async () => {
+    const now = await service.validate(token);
+    return (now.kind === "invalid" || (now.kind === "valid" && now.source === "cache")) && now;
+  });
+  return answer.kind === "valid";
+}
+
+function isOnly<T>(values: ReadonlySet<T>, value: T): boolean {
+  return values.size === 1 && values.has(value);
+}

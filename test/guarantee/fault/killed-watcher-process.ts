@@ -1,0 +1,18 @@
+// A watcher that appends each event to a file, and then saves the event's checkpoint.
+
+import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+
+import { createService } from "../../kit/services.js";
+
+const [target = "", folder = ""] = process.argv.slice(2);
+const saved = `${folder}/checkpoint`;
+const checkpoint = existsSync(saved) ? readFileSync(saved, "utf8") : undefined;
+
+for await (const event of createService(target).watch({ checkpoint })) {
+  const isSession = event.kind === "revoked" && event.target.kind === "session";
+  if (isSession) appendFileSync(`${folder}/events`, `${event.target.sessionId}\n`);
+  if (event.kind === "gap") appendFileSync(`${folder}/events`, `gap ${event.reason}\n`);
+  writeFileSync(`${saved}.new`, event.checkpoint);
+  renameSync(`${saved}.new`, saved);
+  process.stdout.write(`${event.kind}\n`);
+}

@@ -1,0 +1,142 @@
+// Tests watchers that are processes of their own, with an authority process on Redis.
+
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import type { SessionClient } from "@coatcheck/client";
+import { buildSync } from "esbuild";
+import { beforeAll, expect, inject, it, onTestFinished } from "vitest";
+
+import { ConfigurationOnDisk } from "../../kit/callers.js";
+import { type Child, ROOT, startProcess } from "../../kit/child.js";
+import { createTemporaryFolder } from "../../kit/compile.js";
+import { eventually } from "../../kit/eventually.js";
+import { startRedisServer } from "../../kit/redis-server.js";
+import { freshNamespace, startReplica } from "../../kit/replica.js";
+import { createService } from "../../kit/services.js";
+
+const KILLS = 50;
+const REVOCATIONS = 10_000;
+
+interface Stage {
+  readonly issuer: SessionClient;
+  readonly startWatcher: () => Child;
+  /** The lines that the watchers have recorded: session ids and gaps. */
+  readonly recorded: () => string[];
+}
+
+let bundle = "";
+
+beforeAll(() => {
+  // A bundle starts several times faster than the sources do.
+  bundle = join(createTemporaryFolder("watcher"), "watcher.mjs");
+  buildSync({
+    entryPoints: [`${ROOT}test/guarantee/fault/killed-watcher-process.ts`],
+    outfile: bundle,
+    ...{ bundle: true, platform: "node", format: "esm", target: "es2023" },
+    conditions: ["@coatcheck/source"],
+    banner: {
+      js: 'const require = (await import("node:module")).createRequire(import.meta.url), __dirname = "";',
+    },
+  });
+});
+
+async function createStage(limits: object = {}, redisUrl = inject("redisUrl")): Promise<Stage> {
+  const patient = { store_wait_max: "10s", event_loop_delay_max: "0s" };
+  const configuration = new ConfigurationOnDisk({ limits: { ...patient, ...limits } });
+  const env = { COATCHECK_CONFIG: configuration.path };
+  const { child, address } = await startReplica({ redisUrl, namespace: freshNamespace(), env });
+  const issuer = createService(address, { deadlineMs: 60_000 });
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-watcher-"));
+  writeFileSync(join(folder, "events"), "");
+  const children = [child];
+  onTestFinished(async () => {
+    await issuer.close();
+    await Promise.all(children.map((each) => each.kill()));
+    configuration.remove();
+    rmSync(folder, { recursive: true });
+  });
+  await issuer.ready();
+  return {
+    issuer,
+    startWatcher: () => {
+      const watcher = startProcess(process.execPath, [bundle, address, folder]);
+      children.push(watcher);
+      return watcher;
+    },
+    recorded: () => readFileSync(join(folder, "events"), "utf8").split("\n").slice(0, -1),
+  };
+}
+
+/** Makes `count` calls, 50 at a time, and returns their results. */
+async function repeat<T>(count: number, call: () => Promise<T>): Promise<T[]> {
+  const results: T[] = [];
+  while (results.length < count) {
+    const length = Math.min(50, count - results.length);
+    results.push(...(await Promise.all(Array.from({ length }, call))));
+  }
+  return results;
+}
+
+async function createAndRevoke(issuer: SessionClient): Promise<string> {
+  const { sessionId } = (await issuer.create()).session;
+  await issuer.revoke({ sessionId });
+  return sessionId;
+}
+
+it("a watcher that is killed 50 times during 10,000 revocations sees every one", async () => {
+  const { issuer, startWatcher, recorded } = await createStage();
+  const revoked: string[] = [];
+  let watcher = startWatcher();
+  await watcher.waitForLine(/connected/);
+
+  for (let kill = 0; kill < KILLS; kill += 1) {
+    // Half of a round's revocations race the watcher's start, and the other half race its death.
+    const half = REVOCATIONS / KILLS / 2;
+    revoked.push(...(await repeat(half, () => createAndRevoke(issuer))));
+    await watcher.waitForLine(/connected/);
+    const revoking = repeat(half, () => createAndRevoke(issuer));
+    await watcher.waitForLine(/revoked/);
+    expect(await watcher.kill("SIGKILL")).toEqual({ code: null, signal: "SIGKILL" });
+    watcher = startWatcher();
+    revoked.push(...(await revoking));
+  }
+  await eventually(() => new Set(recorded()).size >= REVOCATIONS, { intervalMs: 200 });
+
+  expect(new Set(revoked).size).toBe(REVOCATIONS);
+  expect([...new Set(recorded())].sort()).toEqual(revoked.sort());
+  // Only the event that was being handled at a kill is delivered again.
+  expect(recorded().length).toBeLessThanOrEqual(REVOCATIONS + KILLS);
+}, 600_000);
+
+it("a watcher whose checkpoint has been trimmed sees a gap, and then new events", async () => {
+  const { issuer, startWatcher, recorded } = await createStage({
+    log_events: 1_000,
+    watch_ring_events: 1_024,
+  });
+  const killed = startWatcher();
+  await killed.waitForLine(/connected/);
+  await killed.kill();
+  // One subject's events are in one partition.
+  await repeat(1_100, () => issuer.revokeSubject("alice"));
+
+  await startWatcher().waitForLine(/gap/);
+  const sessionId = await createAndRevoke(issuer);
+  await eventually(() => recorded().includes(sessionId));
+
+  expect(recorded()).toEqual(["gap too-old", sessionId]);
+});
+
+it("a watcher sees a gap after Redis has restarted", async () => {
+  const redis = await startRedisServer({ config: { appendonly: "yes", appendfsync: "always" } });
+  onTestFinished(() => redis.stop());
+  const { startWatcher, recorded } = await createStage({}, redis.url);
+  const watcher = startWatcher();
+  await watcher.waitForLine(/connected/);
+
+  await redis.restart();
+  await watcher.waitForLine(/gap/);
+
+  expect(new Set(recorded())).toEqual(new Set(["gap new-generation"]));
+});

@@ -1,0 +1,201 @@
+import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
+import { credentials } from "@grpc/grpc-js";
+import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from "vitest";
+
+import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
+import { eventually } from "../../kit/eventually.js";
+import { HealthClient } from "../../kit/health.js";
+import { freshNamespace, type Replica, startReplica } from "../../kit/replica.js";
+import { createService, say } from "../../kit/services.js";
+import { startTcpBalancer } from "../../kit/tcp-balancer.js";
+
+/*
+ * P-118: authority instances lose their connections to a Redis that keeps running. The benchmark
+ * fleet/lost-redis measures how soon calls succeed again.
+ */
+
+interface Instance {
+  readonly process: Replica;
+  readonly toRedis: CutProxy;
+  /** The path from the SDK, which counts connections and bytes. */
+  readonly fromSdk: CutProxy;
+  readonly health: HealthClient;
+}
+
+let failing: Instance;
+let other: Instance;
+let issuer: SessionClient;
+const cleanUps: (() => Promise<void>)[] = [];
+
+async function startInstance(namespace: string, env = {}): Promise<Instance> {
+  const redisUrl = new URL(inject("redisUrl"));
+  const toRedis = await startCutProxy({
+    targetPort: +redisUrl.port,
+    targetHost: redisUrl.hostname,
+  });
+  redisUrl.host = toRedis.address;
+  const process = await startReplica({ redisUrl: redisUrl.href, namespace, env });
+  const fromSdk = await startCutProxy({ targetPort: process.port });
+  const health = new HealthClient(process.address, credentials.createInsecure());
+  return { process, toRedis, fromSdk, health };
+}
+
+async function storeCheckReturns(status: string, ...instances: Instance[]): Promise<void> {
+  for (const { health } of instances) {
+    await eventually(async () => (await health.check("store")) === status);
+  }
+}
+
+beforeAll(async () => {
+  const namespace = freshNamespace();
+  // The default store_wait_max applies to the instance whose Redis goes silent.
+  [failing, other] = await Promise.all([
+    startInstance(namespace, { COATCHECK_CONFIG: undefined }),
+    startInstance(namespace),
+  ]);
+  issuer = createService(other.process.address, { deadlineMs: 30_000 });
+  await storeCheckReturns("SERVING", failing, other);
+});
+
+afterEach(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+  for (const proxy of [failing.toRedis, other.toRedis, other.fromSdk]) proxy.heal();
+  await storeCheckReturns("SERVING", failing, other);
+});
+
+afterAll(async () => {
+  await issuer.close();
+  for (const { process, toRedis, fromSdk, health } of [failing, other]) {
+    health.close();
+    await process.child.kill();
+    await Promise.all([toRedis.close(), fromSdk.close()]);
+  }
+});
+
+function open(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
+  const service = createService(target, { deadlineMs: 30_000, ...options });
+  cleanUps.push(() => service.close());
+  return service;
+}
+
+async function bothAddresses(): Promise<string> {
+  return await Promise.resolve(`ipv4:${failing.fromSdk.address},${other.fromSdk.address}`);
+}
+
+/** The first three connections, which are all that one SDK opens, go to the failing instance. */
+async function oneAddress(): Promise<string> {
+  const balancer = await startTcpBalancer(
+    (index) => (index < 3 || index % 2 === 0 ? failing : other).fromSdk.port,
+  );
+  cleanUps.push(() => balancer.close());
+  return balancer.address;
+}
+
+/** Makes a create, a validation that misses the cache, and a revocation. Throws if one fails. */
+async function useOnce(service: SessionClient): Promise<void> {
+  const { token } = await issuer.create({ subject: "ada" });
+  expect(await service.validate(token.reveal())).toMatchObject({ kind: "valid" });
+  await service.create({ subject: "bob" });
+  await service.revoke({ token });
+}
+
+async function expectNoFailures(service: SessionClient): Promise<void> {
+  await eventually(async () => {
+    await useOnce(service);
+    return true;
+  });
+  for (let round = 0; round < 10; round += 1) await useOnce(service);
+  await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
+}
+
+describe.each([
+  { topology: "two addresses", target: bothAddresses },
+  { topology: "one load-balanced address", target: oneAddress },
+])("an SDK with $topology", ({ target }) => {
+  it.each(["cut", "blackhole"] as const)(
+    "moves its calls, Syncs and streams off an instance that loses Redis (%s)",
+    async (fault) => {
+      const service = open(await target());
+      await service.ready();
+      await expectNoFailures(service);
+
+      failing.toRedis[fault]();
+      await storeCheckReturns("NOT_SERVING", failing);
+
+      await expectNoFailures(service);
+      await eventually(() => failing.fromSdk.connectionCount === 0);
+      expect(service.status().counters.resets).toEqual({ first: 16 });
+    },
+  );
+
+  it("that starts during the fault works with unary validations too", async () => {
+    failing.toRedis.cut();
+    await storeCheckReturns("NOT_SERVING", failing);
+
+    await expectNoFailures(open(await target(), { batching: false }));
+  });
+
+  it("does not keep reconnecting if every instance loses Redis, and resumes with it", async () => {
+    const { token } = await issuer.create({ subject: "ada" });
+    const service = open(await target(), { cacheEntriesMax: 0 });
+    await service.ready();
+    await expectNoFailures(service);
+    function accepted(): number {
+      return failing.fromSdk.acceptedCount + other.fromSdk.acceptedCount;
+    }
+    for (const { toRedis } of [failing, other]) toRedis.cut();
+    await storeCheckReturns("NOT_SERVING", failing, other);
+    const [before, sinceMs] = [accepted(), performance.now()];
+
+    while (performance.now() < sinceMs + 3_000) {
+      const result = await service.validate(token.reveal());
+      expect(result).toMatchObject({ kind: "unavailable", reason: "store-unavailable" });
+      await expect(service.revoke({ token })).rejects.toMatchObject({
+        reason: "store-unavailable",
+      });
+    }
+
+    // Three channels may dial at once until one has met both instances. Then one dials every 4 s.
+    expect(accepted() - before).toBeLessThanOrEqual(10 + (performance.now() - sinceMs) / 4_000);
+    other.toRedis.heal();
+    await eventually(async () => (await say(service, token.reveal())) === "valid");
+    await eventually(() => service.status().state === "fresh");
+  });
+});
+
+describe("an SDK that has ejected an instance", () => {
+  it.each(["loses Redis", "is unreachable"])("returns to it if the other one %s", async (fault) => {
+    failing.toRedis.cut();
+    await storeCheckReturns("NOT_SERVING", failing);
+    const service = open(`ipv4:${other.fromSdk.address},${failing.fromSdk.address}`);
+    await expectNoFailures(service);
+    await eventually(() => failing.fromSdk.connectionCount === 0);
+
+    (fault === "loses Redis" ? other.toRedis : other.fromSdk).cut();
+    failing.toRedis.heal();
+
+    await eventually(() => service.create({ subject: "ada" }));
+    await eventually(() => service.revokeSubject("ada"));
+  });
+
+  it("probes it without failing a call, and uses it again once it has Redis", async () => {
+    failing.toRedis.cut();
+    await storeCheckReturns("NOT_SERVING", failing);
+    const service = open(await bothAddresses());
+    await expectNoFailures(service);
+    await eventually(() => failing.fromSdk.connectionCount === 0);
+
+    const { acceptedCount } = failing.fromSdk;
+    while (failing.fromSdk.acceptedCount < acceptedCount + 3) await useOnce(service);
+    failing.toRedis.heal();
+    await storeCheckReturns("SERVING", failing);
+
+    const { sessionId } = (await issuer.create({ subject: "ada" })).session;
+    await eventually(async () => {
+      const before = failing.fromSdk.bytes["server-to-client"];
+      for (let call = 0; call < 40; call += 1) await service.get(sessionId);
+      // Probes and Syncs alone are far smaller than twenty sessions.
+      return failing.fromSdk.bytes["server-to-client"] - before > 3_000;
+    });
+  });
+});

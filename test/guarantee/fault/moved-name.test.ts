@@ -1,0 +1,77 @@
+import { promises as dns, type LookupAddress } from "node:dns";
+
+import type { Authority } from "#server/authority/create-authority.js";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { eventually } from "../../kit/eventually.js";
+import { createService, say } from "../../kit/services.js";
+
+/*
+ * J-35: a name whose only address died, and that leads to a live one by now. Test files have
+ * processes of their own, so nobody else's names are looked up here.
+ */
+
+const NAME = "authority.test";
+/** An address of this machine where nobody listens. */
+const DEAD = "127.0.0.2";
+/** Far above the interval at which the name may be looked up, far below the 30 s of grpc-js. */
+const PATIENCE_MS = 20_000;
+
+let authority: Authority;
+/** The address that the name leads to; undefined: none. */
+let address: string | undefined;
+let lookups: number;
+
+beforeEach(async () => {
+  authority = await createAuthority();
+  address = DEAD;
+  lookups = 0;
+  vi.spyOn(dns, "lookup").mockImplementation((async (name: string): Promise<LookupAddress[]> => {
+    expect(name).toBe(NAME);
+    lookups += 1;
+    if (address === undefined) throw new Error("ENOTFOUND");
+    return await Promise.resolve([{ address, family: 4 }]);
+  }) as unknown as typeof dns.lookup);
+});
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await authority.close();
+});
+
+describe("a name that leads to another address than before", () => {
+  it("is looked up again soon, and calls reach the authority there", async () => {
+    const { token } = await createAt(authority.address);
+    const service = createService(`dns:///${NAME}:${String(authority.port)}`);
+    await eventually(async () => (await say(service, token)) === "unavailable");
+    const lookupsBefore = lookups;
+
+    address = "127.0.0.1";
+
+    await eventually(async () => (await say(service, token)) === "valid", {
+      timeoutMs: PATIENCE_MS,
+    });
+    expect(lookups).toBeGreaterThan(lookupsBefore);
+    await service.close();
+  });
+
+  it("logs nobody out while it cannot be looked up, and is asked for again", async () => {
+    const { token } = await createAt(authority.address);
+    address = undefined;
+    const service = createService(`dns:///${NAME}:${String(authority.port)}`);
+    await eventually(async () => (await say(service, token)) === "unavailable" && lookups > 1);
+
+    address = "127.0.0.1";
+
+    await eventually(async () => (await say(service, token)) === "valid");
+    await service.close();
+  });
+});
+
+async function createAt(target: string): Promise<{ token: string }> {
+  const issuer = createService(target);
+  const { token } = await issuer.create({ subject: "ada" });
+  await issuer.close();
+  return { token: token.reveal() };
+}

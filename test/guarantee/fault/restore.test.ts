@@ -1,0 +1,197 @@
+// Follows docs/operations/backup.md with real processes, by running the commands on that page.
+
+import { execFileSync } from "node:child_process";
+import {
+  copyFileSync,
+  cpSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+
+import type { SessionClient } from "@coatcheck/client";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+
+import { ROOT } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { runOperator } from "../../kit/operator.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { startReplica } from "../../kit/replica.js";
+import { createService, say, warm } from "../../kit/services.js";
+
+const GUIDE = readFileSync(join(ROOT, "docs/operations/backup.md"), "utf8");
+
+let redis: RedisServer;
+let folder: string;
+let kept: string;
+const ended: string[] = [];
+const stops: (() => Promise<unknown>)[] = [];
+
+/** Returns the shell block of the guide that contains `text`. */
+function block(text: string): string {
+  const found = [...GUIDE.matchAll(/```sh\n(.*?)```/gs)].find(([, code = ""]) =>
+    code.includes(text),
+  );
+  if (found?.[1] === undefined) throw new Error(`The guide has no commands with ${text}`);
+  return found[1];
+}
+
+function shell(text: string, cwd: string): void {
+  const env = { ...process.env, REDIS_ADMIN_URL: redis.url, BACKUP: join(folder, "backup.rdb") };
+  execFileSync("bash", ["-ec", block(text)], { cwd, env, stdio: "pipe" });
+}
+
+async function startAuthority(env: Record<string, string> = {}, port?: number) {
+  const replica = await startReplica({ redisUrl: redis.url, namespace: "cc:", env, port });
+  const service = createService(replica.address, { deadlineMs: 30_000 });
+  stops.push(
+    () => replica.child.kill("SIGKILL"),
+    () => service.close(),
+  );
+  await eventually(() => service.create({ subject: "probe" }));
+  return { ...replica, service };
+}
+
+async function stopAll(): Promise<void> {
+  for (const stop of stops.splice(0).reverse()) await stop();
+}
+
+async function restoreBackup(): Promise<void> {
+  await redis.kill();
+  shell("appendonly.aof.manifest", redis.folder);
+  await redis.start();
+}
+
+async function restore(...args: string[]) {
+  return await runOperator(["--json", "restore", ...args], { COATCHECK_REDIS_URL: redis.url });
+}
+
+async function outcomes(service: SessionClient, tokens: readonly string[]) {
+  return [...new Set(await Promise.all(tokens.map((token) => say(service, token))))];
+}
+
+/** Copies a journal, so that a test can change it. */
+function copyOf(name: string): string {
+  const copy = mkdtempSync(join(folder, "copy-"));
+  cpSync(join(folder, name), copy, { recursive: true });
+  return copy;
+}
+
+// Two instances end five tokens each. They never run together, and Redis loses the first
+// instance's events before the second starts, so neither journal has the other's events.
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), "coatcheck-restore-"));
+  redis = await startRedisServer({
+    config: { appendonly: "yes", "repl-diskless-sync-delay": "0" },
+  });
+  const a = await startAuthority({ COATCHECK_JOURNAL_DIR: join(folder, "journal-a") });
+  const sessions = await Promise.all(
+    Array.from({ length: 11 }, (_, index) => a.service.create({ subject: `user-${index}` })),
+  );
+  kept = sessions.pop()?.token ?? "";
+  ended.push(...sessions.map(({ token }) => token));
+  shell("--rdb", folder);
+  for (const token of ended.slice(0, 4)) await a.service.revoke({ token });
+  await a.service.rotate(ended[4] ?? "", { trigger: "login" });
+  await stopAll();
+  await restoreBackup();
+  const b = await startAuthority({ COATCHECK_JOURNAL_DIR: join(folder, "journal-b") });
+  for (let index = 5; index < 10; index += 1) await b.service.revokeSubject(`user-${index}`);
+  await stopAll();
+});
+
+afterEach(stopAll);
+
+afterAll(async () => {
+  await redis.stop();
+  rmSync(folder, { recursive: true });
+});
+
+describe("after a restore", () => {
+  it("without a journal, the authority warns, raises the alert and revokes nothing", async () => {
+    await restoreBackup();
+    const port = await freePort();
+
+    const { child, service } = await startAuthority({ COATCHECK_METRICS_LISTEN: String(port) });
+
+    expect(await outcomes(service, ended)).toEqual(["valid"]);
+    await eventually(() => child.stderr.includes('"history":"restarted"'));
+    const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    expect(metrics).toMatch(/^coatcheck_store_went_back\{history="restarted"\} 1$/m);
+  });
+
+  it("the command applies all journals, and can be repeated", async () => {
+    await restoreBackup();
+    const [, ...args] = block("--journal").trim().split(" ").slice(1);
+    const paths = args.map((word) => (word.startsWith("--") ? word : join(folder, word)));
+
+    const runs = [await restore(...paths), await restore(...paths)];
+
+    expect(runs.map(({ stdout }): unknown => JSON.parse(stdout))).toMatchObject([
+      { revocations_applied: 10 },
+      { revocations_applied: 0 },
+    ]);
+    const { service } = await startAuthority();
+    expect(await outcomes(service, ended)).toEqual(["revoked"]);
+    expect(await say(service, kept)).toBe("valid");
+  });
+
+  it("a cache drops a subject's session when another instance replays its journal", async () => {
+    await restoreBackup();
+    const { service } = await startAuthority();
+    const token = ended[9] ?? "";
+    await warm(service, token);
+
+    await startAuthority({ COATCHECK_JOURNAL_DIR: copyOf("journal-b") });
+
+    await eventually(() => service.peek(token)?.kind !== "valid");
+    expect([await say(service, token), await say(service, kept)]).toEqual(["revoked", "valid"]);
+  });
+
+  it("an incomplete journal makes the command ask to revoke everything, which it then does", async () => {
+    await restoreBackup();
+    const incomplete = copyOf("journal-a");
+    writeFileSync(join(incomplete, "cc.overflow.incomplete"), "");
+
+    const refused = await restore("--journal", incomplete, "--journal", join(folder, "journal-b"));
+
+    expect(refused).toMatchObject({ code: 1, stdout: "" });
+    expect(refused.stderr).toContain("cc.overflow.incomplete");
+    expect(refused.stderr).toContain(block("--revoke-all").trim());
+    expect(await restore("--revoke-all")).toMatchObject({ code: 2 });
+    expect(await restore("--revoke-all", "--confirm", "revoke all sessions")).toMatchObject({
+      code: 0,
+    });
+    const { service } = await startAuthority();
+    expect(await outcomes(service, [...ended, kept])).toEqual(["revoked"]);
+  });
+
+  it("the command ignores a loss from before the backup", async () => {
+    await restoreBackup();
+    const marker = join(copyOf("journal-a"), "cc.overflow.incomplete");
+    writeFileSync(marker, "");
+    utimesSync(marker, new Date(), new Date(Date.now() - 3_600_000));
+
+    const run = await restore("--journal", dirname(marker), join(folder, "journal-b"));
+
+    expect(run).toMatchObject({ code: 0, stderr: "" });
+    expect(JSON.parse(run.stdout)).toMatchObject({ revocations_applied: 10 });
+  });
+
+  it("a dump.rdb under appendonly yes gives an empty Redis, which the command reports", async () => {
+    await redis.kill();
+    rmSync(join(redis.folder, "appendonlydir"), { recursive: true });
+    copyFileSync(join(folder, "backup.rdb"), join(redis.folder, "dump.rdb"));
+    await redis.start();
+
+    const { code, stderr } = await restore("--journal", join(folder, "journal-a"));
+
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/no Coatcheck data.*ignores dump\.rdb/);
+  });
+});

@@ -1,0 +1,152 @@
+import type { Authority } from "#server/authority/create-authority.js";
+import type { SessionClient } from "@coatcheck/client";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import type { Seen } from "../../kit/actors/messages.js";
+import { startService, type Service } from "../../kit/actors/start.js";
+import { createAuthority } from "../../kit/authority.js";
+import { startCutProxy, type CutProxy } from "../../kit/cut-proxy.js";
+import { eventually } from "../../kit/eventually.js";
+import { createService, msUntilDropped, say, warm } from "../../kit/services.js";
+
+/*
+ * F-03, F-04, F-05, F-07, J-10: an SDK between healthy processes and
+ * a network that is not. What must hold is I1: nothing is accepted from memory
+ * later than L after its revocation committed.
+ */
+
+const L_MS = 1_000;
+/** 500 ppm of L is half a millisecond; the rest is this test's own polling. */
+const SLACK_MS = 60;
+
+let authority: Authority;
+let calls: CutProxy;
+let streams: CutProxy;
+let issuer: SessionClient;
+
+beforeEach(async () => {
+  authority = await createAuthority({ maxStalenessMs: L_MS });
+  calls = await startCutProxy({ targetPort: authority.port });
+  streams = await startCutProxy({ targetPort: authority.port });
+  issuer = createService(authority.address);
+});
+
+afterEach(async () => {
+  await issuer.close();
+  await authority.close();
+  await Promise.all([calls.close(), streams.close()]);
+});
+
+/** The ways a network takes the truth away from a client without telling it. */
+const FAULTS: readonly { readonly name: string; readonly begin: () => void }[] = [
+  {
+    name: "only what comes from the server is held back, so that it arrives late and looks new",
+    begin: () => {
+      calls.stall("server-to-client");
+      streams.stall("server-to-client");
+    },
+  },
+  {
+    name: "only what goes to the server is held back",
+    begin: () => {
+      calls.stall("client-to-server");
+      streams.stall("client-to-server");
+    },
+  },
+  {
+    name: "everything is lost and no connection notices",
+    begin: () => {
+      calls.blackhole();
+      streams.blackhole();
+    },
+  },
+  {
+    name: "every connection is reset",
+    begin: () => {
+      calls.cut();
+      streams.cut();
+    },
+  },
+];
+
+describe.each(FAULTS)("while $name", ({ begin }) => {
+  it("a revoked session is gone from memory within L, then nobody can say, and all recovers", async () => {
+    const service = createService(calls.address, { watchTarget: streams.address });
+    await service.ready({ signal: AbortSignal.timeout(60_000) });
+    const revoked = await issuer.create({ subject: "ada" });
+    const other = await issuer.create({ subject: "bob" });
+    const token = revoked.token.reveal();
+    const otherToken = other.token.reveal();
+    await warm(service, token);
+    await warm(service, otherToken);
+
+    begin();
+    await issuer.revoke({ sessionId: revoked.session.sessionId });
+    const committedAtMs = performance.now();
+    const droppedAfterMs = await msUntilDropped(service, token, committedAtMs);
+
+    expect(droppedAfterMs).toBeLessThanOrEqual(L_MS + SLACK_MS);
+    await eventually(() => service.peek(otherToken) === undefined);
+    expect(await say(service, otherToken)).toBe("unavailable");
+
+    calls.heal();
+    streams.heal();
+    await eventually(() => service.status().state === "fresh");
+    expect(await say(service, token)).toBe("revoked");
+    expect(await say(service, otherToken)).toBe("valid");
+    await service.close();
+  });
+});
+
+describe("the stream alone", () => {
+  it("does not keep the lease: with Sync blocked and the stream alive it lapses (F-07)", async () => {
+    const service = createService(calls.address, { watchTarget: streams.address });
+    await service.ready({ signal: AbortSignal.timeout(60_000) });
+    const { token } = await issuer.create({ subject: "ada" });
+    await warm(service, token.reveal());
+    await eventually(() => service.status().isStreaming);
+
+    calls.cut();
+    await eventually(() => service.peek(token) === undefined);
+
+    expect(service.status()).toMatchObject({ state: "jeopardy", isStreaming: true });
+    await service.close();
+  });
+});
+
+describe("a service process", () => {
+  let service: Service;
+
+  beforeEach(async () => {
+    service = await startService("stopped", {
+      target: calls.address,
+      watchTarget: streams.address,
+    });
+  });
+
+  afterEach(() => {
+    service.kill();
+  });
+
+  it("that was stopped (SIGSTOP) past L accepts nothing from memory when it goes on (F-03)", async () => {
+    const { token, session } = await issuer.create({ subject: "ada" });
+    async function ask(): Promise<Seen> {
+      return await service.ask("validate", { token: token.reveal() });
+    }
+    await eventually(async () => (await ask()).source === "cache");
+    // The answer must come from memory or not at all: nobody is there to be asked.
+    calls.stall("both");
+    streams.stall("both");
+
+    process.kill(service.pid, "SIGSTOP");
+    await issuer.revoke({ sessionId: session.sessionId });
+    const stoppedAtMs = performance.now();
+    await eventually(() => performance.now() - stoppedAtMs > L_MS + SLACK_MS);
+    process.kill(service.pid, "SIGCONT");
+
+    expect(await ask()).toMatchObject({ kind: "unavailable" });
+    calls.heal();
+    streams.heal();
+    await eventually(async () => (await ask()).outcome === "revoked");
+  });
+});

@@ -1,0 +1,110 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { Redis } from "ioredis";
+
+import { pick } from "../../../kit/seeded-random.js";
+import type { Site } from "../site/site.js";
+import { WallClock } from "../site/wall-clock.js";
+import type { Fault } from "./fault.js";
+
+const HOUR_S = 3_600;
+/** The time within which a process notices its new time, in ms. */
+const NOTICED_MS = 2_000;
+const LASTS_MS = 2 * NOTICED_MS;
+
+function impossible(): string | undefined {
+  return WallClock.canStep ? undefined : "libfaketime is not installed";
+}
+
+/** Clocks to step together, and the time that their owner reads there. */
+interface Owned {
+  readonly name: string;
+  readonly clocks: readonly WallClock[];
+  readonly wallMs: () => Promise<number | undefined> | number | undefined;
+}
+
+const OWNERS: readonly (readonly [string, (site: Site, random: () => number) => Owned])[] = [
+  [
+    "Redis",
+    ({ redis, redisClocks }) => ({
+      name: "Redis",
+      clocks: redisClocks,
+      wallMs: async () => await readTime(redis.admin),
+    }),
+  ],
+  [
+    "an authority",
+    ({ authorities }, random) => {
+      const authority = pick(random, authorities);
+      const { name, clock } = authority;
+      return { name, clocks: [clock], wallMs: async () => await authority.wallMs() };
+    },
+  ],
+  [
+    "a service",
+    ({ services }, random) => {
+      const service = pick(random, services);
+      const { name, clock } = service;
+      return { name, clocks: [clock], wallMs: () => service.wallMs };
+    },
+  ],
+];
+
+async function readTime(redis: Redis): Promise<number> {
+  const [seconds] = await redis.time();
+  return Number(seconds) * 1_000;
+}
+
+/** True if a clock is so many seconds off the true time, give or take half of that. */
+function isOff(wallMs: number | undefined, seconds: number): boolean {
+  return wallMs !== undefined && (wallMs - Date.now()) / 1_000 / seconds > 0.5;
+}
+
+/** A primary is killed, and the replica that takes over has a clock that is an hour behind. */
+const SLOW_SUCCESSOR: Fault = {
+  name: "a failover to a replica whose clock is behind",
+  rows: "J-23",
+  loses: "unreplicated",
+  impossible,
+  begin: async ({ redis, redisClocks }) => {
+    const { primary } = redis;
+    const hits = [{ name: "the primary of Redis", pid: primary.pid }];
+    for (const clock of redisClocks) if (clock.env !== primary.env) clock.step(-HOUR_S);
+    await sleep(NOTICED_MS);
+    await redis.failOver(() => Promise.resolve());
+    redis.turn();
+    return {
+      hits,
+      hasHit: async () => isOff(await readTime(redis.admin), -HOUR_S),
+      end: async () => {
+        for (const clock of redisClocks) clock.step(0);
+        await redis.revive();
+      },
+    };
+  },
+};
+
+/** Wall clocks that are stepped by an hour while their process runs. */
+const STEPPED = OWNERS.flatMap(([owner, clocksOf]) =>
+  [-HOUR_S, HOUR_S].map((seconds): Fault => ({
+    name: `the clock of ${owner} an hour ${seconds < 0 ? "behind" : "ahead"}`,
+    rows: "F-24, J-22",
+    lastsMs: LASTS_MS,
+    expires: owner === "Redis" && seconds > 0,
+    impossible,
+    begin: (site, random) => {
+      const { name, clocks, wallMs } = clocksOf(site, random);
+      for (const clock of clocks) clock.step(seconds);
+      return {
+        hits: [{ name }],
+        hasHit: async () => isOff(await wallMs(), seconds),
+        end: () => {
+          for (const clock of clocks) clock.step(0);
+        },
+      };
+    },
+  })),
+);
+
+/** Wall clocks that are wrong. */
+export const CLOCK_FAULTS: readonly Fault[] = [...STEPPED, SLOW_SUCCESSOR];

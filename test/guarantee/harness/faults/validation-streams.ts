@@ -1,0 +1,56 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import type { CutProxy } from "../../../kit/cut-proxy.js";
+import { pick } from "../../../kit/seeded-random.js";
+import { L_MS } from "../site/site.js";
+import type { Fault } from "./fault.js";
+
+/** Disturbs a service's links once, and ends the disturbance. */
+type Pulse = (links: readonly CutProxy[], random: () => number) => Promise<void>;
+
+/** Repeats `pulse` on one service. The fault has hit if that service's count of `proof` has risen. */
+function pulsed(about: Pick<Fault, "name" | "rows">, proof: "cut" | "late", pulse: Pulse): Fault {
+  return {
+    ...about,
+    lastsMs: 4 * L_MS,
+    begin: (site, random) => {
+      const service = pick(random, site.services);
+      const links = service.links.map(({ calls }) => calls);
+      const before = service.carried[proof];
+      const over = new AbortController();
+      const pulses = (async () => {
+        while (!over.signal.aborted) {
+          await pulse(links, random);
+          for (const link of links) link.heal();
+          await sleep(L_MS / 4);
+        }
+      })();
+      return {
+        hits: [{ name: service.name }],
+        hasHit: () => service.carried[proof] > before,
+        end: async () => {
+          over.abort();
+          await pulses;
+        },
+      };
+    },
+  };
+}
+
+/** Faults that hit a validation stream while results are in flight. */
+export const VALIDATION_STREAM_FAULTS: readonly Fault[] = [
+  pulsed({ name: "validation streams cut in mid-flight", rows: "J-13" }, "cut", async (links) => {
+    for (const link of links) link.stall("server-to-client");
+    await sleep(L_MS / 4);
+    for (const link of links) link.resetAll();
+  }),
+  // The held results arrive after their deadline of L/2, some before and some after L.
+  pulsed(
+    { name: "validation streams frozen in mid-flight", rows: "F-04" },
+    "late",
+    async (links, random) => {
+      for (const link of links) link.stall("server-to-client");
+      await sleep(L_MS * (0.7 + 0.7 * random()));
+    },
+  ),
+];

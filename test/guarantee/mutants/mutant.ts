@@ -1,0 +1,43 @@
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { ROOT } from "../../kit/child.js";
+
+const MUTANTS_FOLDER = join(ROOT, "test/guarantee/mutants");
+
+/** A guard that is taken out. */
+export interface Mutant {
+  readonly name: string;
+  /** From the repository's root. */
+  readonly file: string;
+  /** Occurs exactly once in the file. */
+  readonly find: string;
+  readonly replace: string;
+  /** Test files, from the repository's root. */
+  readonly tests: readonly string[];
+  /**
+   * Parts of the names of faults under which the fault harness must find it too, without any of
+   * these tests.
+   */
+  readonly faults?: readonly string[];
+}
+
+/** Reads the mutants of all tables. */
+export function loadMutants(): readonly Mutant[] {
+  const mutants = readdirSync(MUTANTS_FOLDER)
+    .filter((file) => file.endsWith("-mutants.json"))
+    .sort()
+    .flatMap((file) => JSON.parse(readFileSync(join(MUTANTS_FOLDER, file), "utf8")) as Mutant[]);
+  const twice = mutants.find(({ name }, at) => mutants.slice(0, at).some((m) => m.name === name));
+  if (twice !== undefined) throw new Error(`Two mutants have the name "${twice.name}"`);
+  return mutants;
+}
+
+/** Lists the reasons why a mutant cannot be applied to the working tree, or tested there. */
+export function problemsOf({ file, find, tests }: Mutant): string[] {
+  const missing = [file, ...tests].filter((path) => !existsSync(join(ROOT, path)));
+  const problems = missing.map((path) => `${path} does not exist`);
+  if (missing.includes(file)) return problems;
+  const count = readFileSync(join(ROOT, file), "utf8").split(find).length - 1;
+  return count === 1 ? problems : [...problems, `its text occurs ${count} times in ${file}`];
+}

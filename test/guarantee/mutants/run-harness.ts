@@ -1,0 +1,34 @@
+import { spawn } from "node:child_process";
+
+/** The time of one run, in s: enough for a few of the faults. */
+const SECONDS = 20;
+
+/**
+ * Runs the fault harness in a tree, under the faults with these parts in their names. Returns the
+ * promises that it found broken.
+ */
+export async function runHarness(
+  tree: string,
+  faults: readonly string[],
+): Promise<readonly string[]> {
+  const child = spawn(
+    process.execPath,
+    [
+      ...["--conditions=@coatcheck/source", "--import=tsx", "test/guarantee/harness/run.ts"],
+      ...["--seconds", String(SECONDS), ...faults],
+    ],
+    // The histories go with the tree.
+    { cwd: tree, env: { ...process.env, TMPDIR: tree }, stdio: ["ignore", "pipe", "inherit"] },
+  );
+  let output = "";
+  child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
+  await new Promise((resolve, reject) => {
+    child.once("error", reject);
+    child.once("close", resolve);
+  });
+  const found = [...output.matchAll(/^ {2}(\S+) at \d+ ms: (.+)$/gm)];
+  const labels = new Map(found.map(([, label = "", sentence = ""]) => [label, sentence]));
+  // A machine that is too busy for the harness says nothing of the mutant, nor does a fault that missed.
+  for (const label of ["I15", "no-fault"]) labels.delete(label);
+  return [...labels].map(([label, sentence]) => `${label}: ${sentence}`);
+}

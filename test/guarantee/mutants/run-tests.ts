@@ -1,0 +1,128 @@
+import { spawn } from "node:child_process";
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+
+import { ROOT } from "../../kit/child.js";
+
+/** Enough random schedules to meet each mutant that needs them many times over. */
+const SCHEDULES = "2000";
+
+/** A test that waits for what a mutant keeps from happening is red after this, not after a minute. */
+export const IMPATIENT_MS = 10_000;
+
+/** A run of tests in one copy of the tree. */
+export interface Run {
+  readonly tree: string;
+  readonly tests: readonly string[];
+  readonly redisUrl: string | undefined;
+  readonly msMax: number;
+  /** More options of vitest. */
+  readonly options: readonly string[];
+}
+
+/** The outcome of a run of tests. */
+interface Outcome {
+  readonly passed: number;
+  readonly failed: number;
+  /** The titles of the failed tests, in the order of the files. */
+  readonly titles: readonly string[];
+  /** True if nothing failed but by its time limit, which a busy machine does too. */
+  readonly isOnlyLate: boolean;
+  /** True if a file could not be loaded. */
+  readonly isUnloaded: boolean;
+}
+
+interface VitestReport {
+  readonly testResults: readonly {
+    readonly message: string;
+    readonly assertionResults: readonly {
+      readonly status: string;
+      readonly title: string;
+      readonly duration?: number;
+      readonly failureMessages: readonly string[];
+    }[];
+  }[];
+}
+
+/** Runs tests in a tree. */
+export async function runTests(run: Run): Promise<Outcome> {
+  const reportFile = join(run.tree, "report.json");
+  rmSync(reportFile, { force: true });
+  const stderr = await runVitest(run, reportFile);
+  let report: VitestReport;
+  try {
+    report = JSON.parse(readFileSync(reportFile, "utf8")) as VitestReport;
+  } catch {
+    return {
+      passed: 0,
+      failed: 1,
+      titles: [lastLine(stderr) ?? "the tests did not run"],
+      isOnlyLate: true,
+      isUnloaded: false,
+    };
+  }
+  const results = report.testResults.flatMap(({ assertionResults }) => assertionResults);
+  const titles = results.filter(({ status }) => status === "failed").map(({ title }) => title);
+  const passed = results.filter(({ status }) => status === "passed").length;
+  // A file that cannot be loaded has a message and no results.
+  const unloaded = report.testResults.filter(
+    ({ assertionResults, message }) => assertionResults.length === 0 && message !== "",
+  );
+  const late = results.filter(
+    ({ duration = 0, failureMessages }) =>
+      duration >= IMPATIENT_MS &&
+      failureMessages.some((text) => !text.startsWith("AssertionError")),
+  );
+  return {
+    isOnlyLate: late.length > 0 && late.length === titles.length,
+    isUnloaded: unloaded.length > 0,
+    passed,
+    failed: titles.length + unloaded.length,
+    titles: [...titles, ...unloaded.map(({ message }) => message)],
+  };
+}
+
+/** Runs vitest in a tree to its end and returns what it wrote to stderr. */
+async function runVitest(
+  { tree, tests, redisUrl, msMax, options }: Run,
+  reportFile: string,
+): Promise<string> {
+  const vitest = join(ROOT, "node_modules/vitest/vitest.mjs");
+  const child = spawn(
+    process.execPath,
+    [
+      ...["--conditions=@coatcheck/source", vitest, "run", "--config", "test/vitest.config.ts"],
+      // Kept by a file's content, so that only the mutated one is compiled again.
+      "--experimental.fsModuleCache",
+      ...["--reporter=json", `--outputFile=${reportFile}`, ...options, ...tests],
+    ],
+    {
+      cwd: tree,
+      env: {
+        ...process.env,
+        // The default seed: a mutant that only generated input kills must not survive by chance.
+        COATCHECK_TEST_SEED: undefined,
+        COATCHECK_TEST_REDIS_URL: redisUrl,
+        COATCHECK_TEST_SCHEDULES: SCHEDULES,
+      },
+      stdio: ["ignore", "ignore", "pipe"],
+      timeout: msMax,
+      killSignal: "SIGKILL",
+    },
+  );
+  let stderr = "";
+  child.stderr.setEncoding("utf8").on("data", (text: string) => {
+    stderr = (stderr + text).slice(-10_000);
+  });
+  return await new Promise((resolve, reject) => {
+    child.once("error", reject);
+    child.once("close", (_, signal) => {
+      resolve(signal === null ? stderr : `no end within ${msMax / 1000} s`);
+    });
+  });
+}
+
+/** The last line of what a process said. */
+function lastLine(text: string): string | undefined {
+  return text.trim().split("\n").at(-1);
+}

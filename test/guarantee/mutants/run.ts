@@ -1,0 +1,255 @@
+import { spawnSync } from "node:child_process";
+import { rmSync } from "node:fs";
+import { availableParallelism } from "node:os";
+import { parseArgs, styleText } from "node:util";
+
+import { acquireRedis } from "../../kit/acquire-redis.js";
+import { ROOT } from "../../kit/child.js";
+import { print } from "../../kit/print.js";
+import { loadMutants, type Mutant, problemsOf } from "./mutant.js";
+import { runHarness } from "./run-harness.js";
+import { IMPATIENT_MS, type Run, runTests } from "./run-tests.js";
+import { copyTree, withMutant } from "./tree.js";
+
+/*
+ * Does each guard have a test that fails without it (S-56)? Every mutant in
+ * `*-mutants.json` takes one guard out of a copy of the tree and runs the tests
+ * that claim to need it. A mutant that no test notices is a failure. So is a test
+ * that is red before anything was taken out, and a mutant under which every test
+ * is red, others too: code that does not run proves nothing about the tests.
+ *
+ * Two copies are worked on at a time, and all runs share one Redis, each test in
+ * a namespace of its own as always.
+ */
+
+type Verdict =
+  | { readonly kind: "killed"; readonly by: readonly string[]; readonly isOnlyLate?: boolean }
+  | { readonly kind: "survived" }
+  /** The mutant cannot be made or does not run, and why. */
+  | { readonly kind: "broken"; readonly why: string };
+
+const WORKERS = Math.min(2, availableParallelism());
+/** The slowest test file takes a quarter of this. A mutant that hangs the tests is noticed by them. */
+const MUTANT_MS_MAX = 120_000;
+/** All test files that any mutant names, one after the other on a slow machine. */
+const UNTOUCHED_MS_MAX = 900_000;
+/** One red test is enough, unless it is the very first: then others have to show that they run. */
+const FIRST_FAILURE = ["--bail=1"];
+const FIRST_PASS = ["--reporter=./test/guarantee/mutants/red-and-green.ts"];
+const IMPATIENT = [`--testTimeout=${IMPATIENT_MS}`];
+/** Chance decides what happens while a fault lasts, so one run that finds nothing says little. */
+const HARNESS_ATTEMPTS = 3;
+const NAME_WIDTH = 56;
+const FILE_WIDTH = 40;
+
+/** The mutants to try. */
+interface Selection {
+  /** Text in their names, or the beginning of the paths of their files. */
+  readonly only: string;
+  /** One of so many parts of them, from 1 on. */
+  readonly part: { readonly number: number; readonly of: number };
+  /** Files that changed: their mutants are tried whatever the part. */
+  readonly touched: ReadonlySet<string>;
+  /** True: all tests have just passed, and are not run before anything is taken out. */
+  readonly green: boolean;
+  /** After so many minutes no further mutant is begun. */
+  readonly minutes: number;
+  /** True: the fault harness has to find them, those that say under which faults. */
+  readonly byFaults: boolean;
+  /** True: list the mutants that no longer match the tree, and run no tests. */
+  readonly checkOnly: boolean;
+}
+
+function readSelection(): Selection {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: {
+      part: { type: "string", default: "1/1" },
+      touched: { type: "string" },
+      green: { type: "boolean", default: false },
+      minutes: { type: "string", default: "Infinity" },
+      check: { type: "boolean", default: false },
+      faults: { type: "boolean", default: false },
+    },
+  });
+  const [, number, of] = /^(\d+)\/(\d+)$/.exec(values.part) ?? [];
+  if (number === undefined || of === undefined) {
+    throw new Error(`Cannot take part ${values.part}: it must be like 1/2`);
+  }
+  const minutes = Number(values.minutes);
+  if (!(minutes > 0)) throw new Error(`Cannot take ${values.minutes} minutes: it must be above 0`);
+  return {
+    only: positionals[0] ?? "",
+    part: { number: Number(number), of: Number(of) },
+    touched: values.touched === undefined ? new Set() : changedSince(values.touched),
+    green: values.green || values.faults,
+    minutes,
+    byFaults: values.faults,
+    checkOnly: values.check,
+  };
+}
+
+/** The files that changed since a revision. */
+function changedSince(revision: string): ReadonlySet<string> {
+  const { status, stdout } = spawnSync("git", ["diff", "--name-only", revision], {
+    cwd: ROOT,
+    encoding: "utf8",
+  });
+  if (status !== 0) throw new Error(`Cannot compare with ${revision}: git does not know it`);
+  return new Set(stdout.split("\n"));
+}
+
+/** Those of touched files come first, because time may end before the others are tried. */
+function select({ only, part, touched, byFaults }: Selection): readonly Mutant[] {
+  const named = loadMutants().filter(
+    ({ name, file, faults }) =>
+      (name.includes(only) || file.startsWith(only)) && (!byFaults || faults !== undefined),
+  );
+  return [
+    ...named.filter(({ file }) => touched.has(file)),
+    ...named.filter(({ file }, at) => at % part.of === part.number - 1 && !touched.has(file)),
+  ];
+}
+
+async function main(selection: Selection): Promise<number> {
+  const mutants = select(selection);
+  if (mutants.length === 0) {
+    print(`No mutant has "${selection.only}" in its name and is of that part`);
+    return 1;
+  }
+  if (selection.checkOnly) return check(mutants);
+  const tests = [...new Set(mutants.flatMap((mutant) => mutant.tests))].sort();
+  const needsRedis = tests.some((file) => /^test\/(store|guarantee\/fault)\//.test(file));
+  const redis = needsRedis && !selection.byFaults ? await acquireRedis() : undefined;
+  // The harness needs the whole machine.
+  const workers = selection.byFaults ? 1 : Math.min(WORKERS, mutants.length);
+  const trees = Array.from({ length: workers }, copyTree);
+  try {
+    if (!selection.green && !(await isGreen(trees[0] ?? "", tests, redis?.url))) return 1;
+    return await killAll(mutants, trees, { ...selection, redisUrl: redis?.url });
+  } finally {
+    for (const tree of trees) rmSync(tree, { recursive: true, force: true });
+    await redis?.release();
+  }
+}
+
+/** Prints every mutant that no longer matches the tree. Returns the exit code. */
+function check(mutants: readonly Mutant[]): number {
+  const stale = mutants.filter((mutant) => problemsOf(mutant).length > 0);
+  for (const mutant of stale) print(`${mutant.name}: ${problemsOf(mutant).join("; ")}`);
+  print(`${mutants.length - stale.length} of ${mutants.length} mutants match the tree`);
+  return stale.length === 0 ? 0 : 1;
+}
+
+/** Runs the tests on the untouched tree: one that is red there says nothing of a mutant. */
+async function isGreen(
+  tree: string,
+  tests: readonly string[],
+  redisUrl: string | undefined,
+): Promise<boolean> {
+  const run = { tree, tests, redisUrl, msMax: UNTOUCHED_MS_MAX, options: [] };
+  const { passed, failed, titles } = await runTests(run);
+  if (failed > 0 || passed === 0) {
+    print(`Red before any mutation: ${titles.length === 0 ? "no test ran" : titles.join("; ")}`);
+    return false;
+  }
+  print(`${tests.length} test files are green on the untouched tree (${passed} tests)\n`);
+  return true;
+}
+
+/** Every mutant that there is time for, on as many trees as there are. Returns the exit code. */
+async function killAll(
+  mutants: readonly Mutant[],
+  trees: readonly string[],
+  { redisUrl, minutes, byFaults }: Selection & { readonly redisUrl: string | undefined },
+): Promise<number> {
+  const endMs = performance.now() + minutes * 60_000;
+  print(`          ${"mutant".padEnd(NAME_WIDTH)}  ${"file".padEnd(FILE_WIDTH)}  killed by`);
+  const waiting = [...mutants];
+  const left: Mutant[] = [];
+  async function work(tree: string): Promise<void> {
+    while (performance.now() < endMs) {
+      const mutant = waiting.shift();
+      if (mutant === undefined) return;
+      const verdict = byFaults
+        ? await withMutant(tree, mutant, async () => await judgeByFaults(tree, mutant))
+        : await judgeByTests(tree, mutant, redisUrl);
+      print(row(mutant, verdict));
+      if (verdict.kind !== "killed") left.push(mutant);
+    }
+  }
+  await Promise.all(trees.map(work));
+  if (waiting.length > 0) print(`\nnot tried, for want of time: ${waiting.length}`);
+  const tried = mutants.length - waiting.length;
+  print(`\n${tried - left.length} of ${tried} killed`);
+  return left.length === 0 ? 0 : 1;
+}
+
+/** Judges by the tests of a mutant. One that is only late counts where it is in time without it. */
+async function judgeByTests(
+  tree: string,
+  mutant: Mutant,
+  redisUrl: string | undefined,
+): Promise<Verdict> {
+  const run = { tree, tests: mutant.tests, redisUrl, msMax: MUTANT_MS_MAX, options: IMPATIENT };
+  const verdict = await withMutant(tree, mutant, async () => await judgeRun(run, mutant));
+  if (verdict.kind === "killed" && verdict.isOnlyLate === true) {
+    const { titles } = await runTests(run);
+    if (verdict.by.some((title) => !titles.includes(title))) return verdict;
+  } else if (verdict.kind !== "broken") {
+    return verdict;
+  }
+  const patient = { ...run, msMax: UNTOUCHED_MS_MAX, options: [] };
+  return await withMutant(tree, mutant, async () => await judgeRun(patient, mutant));
+}
+
+async function judgeRun(run: Run, mutant: Mutant): Promise<Verdict> {
+  const quickRun = { ...run, options: [...run.options, ...FIRST_FAILURE] };
+  let quick = await runTests(quickRun);
+  // On a busy machine another guard may step in, such as that of a late Sync for a dead call.
+  if (quick.failed === 0) quick = await runTests(quickRun);
+  if (quick.failed === 0) return { kind: "survived" };
+  const { titles, isOnlyLate, isUnloaded } = quick;
+  const isRunning =
+    !isUnloaded &&
+    (quick.passed > 0 ||
+      (await runTests({ ...run, options: [...run.options, ...FIRST_PASS] })).passed > 0 ||
+      (await runTests({ ...run, tests: [broadTestOf(mutant)] })).passed > 0);
+  return isRunning
+    ? { kind: "killed", by: titles, isOnlyLate }
+    : { kind: "broken", why: `no test can pass: ${titles[0] ?? ""}` };
+}
+
+/** Judges by the fault harness: under the mutant's faults it has to find a broken promise. */
+async function judgeByFaults(tree: string, { faults = [] }: Mutant): Promise<Verdict> {
+  for (let attempt = 1; attempt <= HARNESS_ATTEMPTS; attempt += 1) {
+    const found = await runHarness(tree, faults);
+    if (found.length > 0) return { kind: "killed", by: found };
+  }
+  return { kind: "survived" };
+}
+
+/** Names a file with many tests of the mutant's package: where one passes, its code runs. */
+function broadTestOf({ file }: Mutant): string {
+  return file.startsWith("client/")
+    ? "test/api/sdk/follow.test.ts"
+    : "test/store/redis/rpc.redis.test.ts";
+}
+
+function row(mutant: Mutant, verdict: Verdict): string {
+  const file = mutant.file.replace(/^(client|server)\/(src\/)?/, "$1/");
+  const columns = `${mutant.name.padEnd(NAME_WIDTH)}  ${file.padEnd(FILE_WIDTH)}`;
+  switch (verdict.kind) {
+    case "killed": {
+      const [first = "", ...more] = verdict.by;
+      const others = more.length === 0 ? "" : ` (and ${more.length} more)`;
+      return `${styleText("green", "killed  ")}  ${columns}  ${first}${others}`;
+    }
+    case "survived":
+      return `${styleText("red", "SURVIVED")}  ${columns}`;
+    case "broken":
+      return `${styleText("red", "BROKEN  ")}  ${columns}  ${verdict.why}`;
+  }
+}
+
+process.exitCode = await main(readSelection());

@@ -1,0 +1,69 @@
+import { readFileSync } from "node:fs";
+
+import { describe, expect, it } from "vitest";
+
+import { filesUnder } from "../../kit/files.js";
+import { pageFiles } from "./page-files.js";
+import { parsePage } from "./page.js";
+
+const PROTOCOL = filesUnder("docs/protocol", ".md")
+  .map(({ text }) => text)
+  .join("\n\n");
+const DEFINITION = /^(?:- |\| )\*\*(P-\d+)\*\*/;
+
+interface Rule {
+  readonly label: string;
+  readonly pages: readonly string[];
+  /** True if the rule says why no page can show it. */
+  readonly isExcused: boolean;
+}
+
+const pages = pageFiles().map(({ name, path }) => ({
+  name,
+  ...parsePage(readFileSync(path, "utf8")),
+}));
+const rules = readRules(PROTOCOL);
+
+/** Reads the rules of the document, each with the text up to the next rule or blank line. */
+function readRules(text: string): readonly Rule[] {
+  const found: { readonly label: string; text: string }[] = [];
+  let isInRule = false;
+  for (const line of text.split("\n")) {
+    const [, label] = DEFINITION.exec(line) ?? [];
+    isInRule = label !== undefined || (isInRule && line.startsWith("  "));
+    const last = found.at(-1);
+    if (label !== undefined) found.push({ label, text: line });
+    else if (isInRule && last !== undefined) last.text += `\n${line}`;
+  }
+  return found.map(({ label, text: rule }) => ({
+    label,
+    pages: [...rule.matchAll(/`([a-z-]+\/[a-z-]+\.txt)`/g)].map(([, page = ""]) => page),
+    isExcused: /No scenario: \S|\| none: \S/.test(rule),
+  }));
+}
+
+describe("the rules of the protocol", () => {
+  it("are defined once each and without a gap", () => {
+    const labels = rules
+      .map(({ label }) => label)
+      .sort(new Intl.Collator("en", { numeric: true }).compare);
+
+    expect(labels).toEqual(labels.map((_, index) => `P-${String(index + 1).padStart(2, "0")}`));
+  });
+
+  it("are mentioned nowhere under a number that none has", () => {
+    const mentioned = [PROTOCOL, ...pages.map(({ rules: cited }) => cited.join(" "))].join(" ");
+    const known = new Set(rules.map(({ label }) => label));
+
+    expect((mentioned.match(/P-\d+/g) ?? []).filter((label) => !known.has(label))).toEqual([]);
+  });
+
+  it("cite pages that list them, or explain why there is none", () => {
+    for (const { label, pages: cited, isExcused } of rules) {
+      const listing = pages.filter((page) => page.rules.includes(label)).map(({ name }) => name);
+
+      expect(listing, label).toEqual(expect.arrayContaining([...cited]));
+      expect(isExcused, label).toBe(cited.length === 0);
+    }
+  });
+});

@@ -1,0 +1,67 @@
+import fc from "fast-check";
+import { describe, expect, inject, it } from "vitest";
+
+import { createMemoryHarness } from "../../kit/memory-harness.js";
+import { createRedisHarness } from "../../kit/redis-harness.js";
+import { SEED } from "../../kit/seed.js";
+import type { StoreHarness } from "../../kit/store-harness.js";
+import { SequenceRun, SessionNames } from "./sequences/sequence-run.js";
+import { sequenceOf, type Step } from "./sequences/step.js";
+import { PARTITION, START_MS } from "./world.js";
+
+// The contract cases cover situations that were anticipated. Random sequences of operations find
+// other differences between the two stores. `npm run test:stores` runs 100,000 steps, and `npm
+// test` runs a small part of them.
+
+const STEPS_PER_SEQUENCE = 60;
+
+/**
+ * Disables the replay of lost revocations, so that a simulated failover loses only log events and
+ * leaves session records unchanged.
+ */
+const NO_MEMORY = { rememberForMs: 0 };
+
+async function opened(harness: StoreHarness): Promise<StoreHarness> {
+  await harness.store.log.pull(PARTITION, undefined, 1);
+  await harness.setNow(PARTITION, START_MS);
+  return harness;
+}
+
+/** Runs the same steps on both stores, and fails at the first result that differs. */
+async function takeBoth(steps: readonly Step[]): Promise<number> {
+  const names = new SessionNames();
+  const memory = await opened(await createMemoryHarness());
+  const redis = await opened(await createRedisHarness(inject("redisUrl"), NO_MEMORY));
+  try {
+    const [inMemory, inRedis] = [new SequenceRun(memory, names), new SequenceRun(redis, names)];
+    for (const [index, step] of steps.entries()) {
+      const [expected, found] = await Promise.all([inMemory.take(step), inRedis.take(step)]);
+      expect(found, `step ${index}, ${step.kind}: Redis differs from memory`).toEqual(expected);
+    }
+    return steps.length;
+  } finally {
+    await Promise.all([memory.close(), redis.close()]);
+  }
+}
+
+describe("the memory store and the Redis store", () => {
+  it(
+    "both stores return identical results for random sequences of operations",
+    { timeout: 3_600_000 },
+    async () => {
+      const wanted = inject("storeSteps");
+      const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
+        taken += await takeBoth(steps);
+      });
+      let taken = 0;
+
+      // Sequences vary in length, so keep generating them until enough steps have run.
+      while (taken < wanted) {
+        const numRuns = Math.ceil((wanted - taken) / STEPS_PER_SEQUENCE);
+        await fc.assert(property, { seed: SEED + taken, numRuns, endOnFailure: true });
+      }
+
+      process.stdout.write(`both stores returned identical results for ${taken} operations\n`);
+    },
+  );
+});

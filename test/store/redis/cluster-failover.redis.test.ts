@@ -1,0 +1,127 @@
+// Redis only: a node of a cluster is replaced, or gives a slot away, while sessions begin and end (F-20).
+
+import { systemClock } from "#server/base/clock.js";
+import type { Revision } from "#server/session/revision.js";
+import type { Redis } from "ioredis";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { SlotMove } from "../../kit/slot-move.js";
+import { World } from "../contract/world.js";
+import { SessionLoad } from "./session-load.js";
+
+/** Of the first node, which has a replica. The hash tags of partitions are in the order of the slots. */
+const REPLACED = 0;
+/** Of the last node. */
+const OTHER = 15;
+
+describe("a cluster under load", () => {
+  let cluster: RedisCluster;
+  let replica: Redis;
+  let harness: RedisHarness;
+  let world: World;
+  let load: SessionLoad;
+  let other: SessionLoad;
+
+  beforeEach(async () => {
+    cluster = await startRedisCluster({ "repl-diskless-sync-delay": "0" });
+    replica = await cluster.addReplica({ "repl-diskless-sync-delay": "0" });
+    harness = await createRedisHarness(cluster.url, {
+      adminUrl: cluster.servers[0]?.url ?? "",
+      clock: systemClock,
+      commandTimeoutMs: 1_000,
+    });
+    world = await eventually(async () => await World.join(harness));
+    load = SessionLoad.start(world, { partition: REPLACED });
+    other = SessionLoad.start(world, { partition: OTHER, workers: 1 });
+    await load.revokeMore();
+    await other.revokeMore();
+  });
+
+  afterEach(async () => {
+    await Promise.all([load.stop(), other.stop()]);
+    await harness.store.close();
+    harness.redis.disconnect();
+    await cluster.stop();
+  });
+
+  async function headOf(partition: number): Promise<Revision> {
+    return (await harness.store.log.pull(partition, undefined, 1)).head;
+  }
+
+  /** The states of all sessions whose revocation is in the log, each once. */
+  async function revokedStates({ generation }: Revision): Promise<ReadonlySet<unknown>> {
+    const ids: string[] = [];
+    for (let from = { partition: REPLACED, generation, sequence: 0 }; ;) {
+      const { events, through } = await harness.store.log.pull(REPLACED, from, 1_000);
+      if (events.length === 0) break;
+      for (const { kind, target } of events) {
+        if (kind === "revoked" && target.kind === "session") ids.push(target.sessionId);
+      }
+      from = through;
+    }
+    expect(new Set(ids).size).toBe(ids.length);
+    return new Set(
+      await Promise.all(ids.map(async (sessionId) => await world.state({ sessionId }))),
+    );
+  }
+
+  /** Waits for a new generation, and ends the load when there was enough of it since. */
+  async function goOnAfter(before: Revision): Promise<void> {
+    await eventually(async () => (await headOf(REPLACED)).generation > before.generation);
+    await load.revokeMore();
+    await other.revokeMore();
+    await Promise.all([load.stop(), other.stop()]);
+  }
+
+  it("un-revokes nothing where a replica takes over that has all", async () => {
+    const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
+
+    await replica.call("CLUSTER", "FAILOVER");
+    await goOnAfter(before);
+
+    expect([...load.lies, ...other.lies]).toEqual([]);
+    expect(await load.endedAnswers()).not.toContain("valid");
+    expect(await load.livingAnswers()).toEqual(new Set(["valid"]));
+    expect(load.lost).toEqual([]);
+    expect(other.lost).toEqual([]);
+    expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);
+  });
+
+  it("un-revokes nothing where a replica is forced to take over that lacks the latest", async () => {
+    const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
+
+    // It is refused from now on, since the primary wants no password.
+    await replica.config("SET", "masterauth", "wrong");
+    await replica.call("CLIENT", "KILL", "TYPE", "master");
+    await load.revokeMore();
+    await replica.call("CLUSTER", "FAILOVER", "FORCE");
+    await goOnAfter(before);
+
+    expect([...load.lies, ...other.lies]).toEqual([]);
+    expect(await load.endedAnswers()).not.toContain("valid");
+    expect(harness.store.condition().eventsLost).toBeGreaterThan(0);
+    expect(other.lost).toEqual([]);
+    expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);
+  });
+
+  it("loses and halves nothing where a slot goes to another node", async () => {
+    const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
+    const move = await SlotMove.of(cluster, harness.keys.head(REPLACED));
+
+    // Every revocation writes there, after its event.
+    await move.begin((name) => name.endsWith(":x"));
+    await other.revokeMore();
+    await move.finish();
+    await goOnAfter(before);
+
+    expect([...load.lies, ...other.lies]).toEqual([]);
+    expect(await load.endedAnswers()).not.toContain("valid");
+    expect(await load.livingAnswers()).toEqual(new Set(["valid"]));
+    expect([...load.lost, ...other.lost]).toEqual([]);
+    expect(await revokedStates(before)).toEqual(new Set(["revoked"]));
+    expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);
+  });
+});

@@ -1,0 +1,354 @@
+// Redis only: revocations and creations while a slot of a cluster is being moved.
+
+import { systemClock } from "#server/base/clock.js";
+import { mintSessionId } from "#server/session/token.js";
+import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import type { Store } from "#server/store/store.js";
+import { Cluster } from "ioredis";
+import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it, vi } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
+import { SlotMove } from "../../kit/slot-move.js";
+import type { StoreHarness } from "../../kit/store-harness.js";
+import { PARTITION, request, SUBJECT, TENANT, type Ticket, World } from "../contract/world.js";
+
+const NAMESPACE = "cc:";
+const AUDIT = { method: "coatcheck.v1.SessionService/Test", caller: "shop" };
+const FIRST_PAGE = { tenantId: TENANT, subject: SUBJECT, limit: 10, after: undefined };
+const HEAD = createKeySpace(NAMESPACE).head(PARTITION);
+
+describe("a slot that is being moved, J-30", () => {
+  let cluster: RedisCluster;
+  let store: Store;
+  let world: World;
+  let move: SlotMove;
+
+  beforeAll(async () => {
+    cluster = await startRedisCluster();
+  });
+
+  afterAll(async () => {
+    await cluster.stop();
+  });
+
+  beforeEach(async () => {
+    await Promise.all(cluster.admins.map(async (admin) => await admin.flushall()));
+    store = createRedisStore(options());
+    await store.start();
+    // A cluster that still tells its nodes of the last move may break a connection.
+    world = await eventually(
+      async () => await World.open(async () => await Promise.resolve(harnessOf(store))),
+    );
+    // A key that no node has is refused by itself, and would hide what the others do.
+    await world.create({ tenantId: "globex", subject: "bob" });
+    await world.revoke(await world.create({ subject: "carol", audit: AUDIT }), { audit: AUDIT });
+    move = await SlotMove.of(cluster, HEAD);
+  });
+
+  afterEach(async () => {
+    await move.finish();
+    await store.close();
+  });
+
+  function options(): RedisStoreOptions {
+    return {
+      dangerousRedis: true,
+      url: cluster.url,
+      namespace: NAMESPACE,
+      clock: systemClock,
+      maxStalenessMs: 3_000,
+      logRetention: 1_000,
+      commandTimeoutMs: 1_000,
+      reapIntervalMs: 0,
+    };
+  }
+
+  /** The revocations of a session in the log. */
+  async function revocationsOf({ sessionId }: Ticket): Promise<number> {
+    const events = await world.events();
+    return events.filter(
+      ({ kind, target }) =>
+        kind === "revoked" && target.kind === "session" && target.sessionId === sessionId,
+    ).length;
+  }
+
+  /** The sessions that count: the one of another tenant, and those of the test. */
+  async function liveCount(): Promise<number | undefined> {
+    const sizes = await world.store.measure();
+    return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
+  }
+
+  it("answers for a session that has not moved, whatever else is asked in its turn", async () => {
+    const [stayed, moved] = [await world.create(), await world.create()];
+    const madeUp = { ...stayed, sessionId: mintSessionId(PARTITION) };
+    await move.begin((name) => name.endsWith(moved.sessionId));
+    expect(await eventually(async () => await world.outcome(stayed))).toBe("valid");
+    using sent = vi.spyOn(Cluster.prototype, "sendCommand");
+
+    const others = Promise.allSettled([world.outcome(moved), world.outcome(madeUp)]);
+
+    expect(await world.outcome(stayed)).toBe("valid");
+    expect(await others).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
+    // Once with the others and once alone: it did not wait for their tries.
+    const own = sent.mock.calls.filter(([{ args }]) => args.join().includes(stayed.sessionId));
+    expect(own).toHaveLength(2);
+  });
+
+  it.each([
+    ["the session", (name: string) => name.includes(":s:")],
+    ["the head and the session", (name: string) => name.includes(":s:") || name === HEAD],
+    ["the queue", (name: string) => name.endsWith(":x")],
+    ["the log", (name: string) => name.endsWith(":log")],
+    ["the subject's index", (name: string) => name.includes(":u:")],
+    ["nothing", () => false],
+  ])(
+    "refuses a revocation for what has moved, with nothing applied: %s",
+    async (_what, isMoved) => {
+      const session = await world.create();
+      await move.begin(isMoved);
+
+      const failure = await world
+        .revoke(session, { request: request(session.sessionId) })
+        .catch((error: unknown) => error);
+
+      expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
+      await move.finish();
+      expect(await eventually(async () => await world.outcome(session))).toBe("valid");
+      expect(await eventually(async () => await revocationsOf(session))).toBe(0);
+    },
+  );
+
+  // With a request id, its key is asked for first, and it is in no node yet.
+  it.each([
+    ["the queue", (name: string) => name.endsWith(":x")],
+    ["the log", (name: string) => name.endsWith(":log")],
+    ["the subject's index", (name: string) => name.includes(":u:")],
+  ])(
+    "refuses a revocation without a request id too, with nothing applied: %s",
+    async (_what, isMoved) => {
+      const session = await world.create();
+      await move.begin(isMoved);
+
+      const failure = await world.revoke(session).catch((error: unknown) => error);
+
+      expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
+      await move.finish();
+      expect(await eventually(async () => await world.outcome(session))).toBe("valid");
+      expect(await eventually(async () => await revocationsOf(session))).toBe(0);
+    },
+  );
+
+  it.each([
+    ["its index", (name: string) => name.includes(":u:")],
+    ["its sessions", (name: string) => name.includes(":s:")],
+    ["nothing", () => false],
+  ])(
+    "refuses a revocation of a subject for what has moved, with nothing applied: %s",
+    async (_what, isMoved) => {
+      const session = await world.create();
+      const before = await world.events();
+      await move.begin(isMoved);
+
+      const failure = await world.revokeSubject().catch((error: unknown) => error);
+
+      expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
+      await move.finish();
+      expect(await eventually(async () => await world.outcome(session))).toBe("valid");
+      expect(await world.events()).toHaveLength(before.length);
+      expect((await world.revokeSubject()).kind).toBe("revoked");
+      expect(await world.outcome(session)).toBe("revoked");
+    },
+  );
+
+  it.each([
+    ["a page of sessions", async () => await world.store.sessions.list(FIRST_PAGE)],
+    [
+      "a revocation of a device",
+      async () => await world.store.sessions.revokeDevice(world.deviceCommand()),
+    ],
+  ])("refuses %s for sessions that have moved, and says so", async (_what, call) => {
+    await world.create();
+    await move.begin((name) => name.includes(":s:"));
+
+    await expect(call()).rejects.toMatchObject({ name: "StoreUnavailableError", applied: "no" });
+  });
+
+  it("sets no incident mode whose audit entry has to wait", async () => {
+    await move.begin((name) => name.endsWith(":audit"));
+
+    const setting = world.store.setIncident({
+      partition: PARTITION,
+      maxStalenessMs: undefined,
+      stopCaching: true,
+      stopCreating: false,
+      lastsMs: 60_000,
+      rank: systemClock.wallMs(),
+      leads: true,
+      eventId: "incident",
+      audit: AUDIT,
+      reasonAdmin: "a test",
+    });
+
+    await expect(setting).rejects.toMatchObject({ applied: "no" });
+    await move.finish();
+    const { incident } = await eventually(
+      async () => await world.store.log.pull(PARTITION, undefined, 1),
+    );
+    expect(incident).toBeUndefined();
+  });
+
+  it("settles no end by halves", async () => {
+    await world.create();
+    await world.revokeTenant();
+    await move.begin((name) => name.includes(":u:"));
+
+    async function settle(): Promise<unknown> {
+      return await world.store.sessions.settle(PARTITION, 0);
+    }
+
+    await expect(settle()).rejects.toMatchObject({ applied: "no" });
+    await move.finish();
+    expect(await eventually(settle)).toMatchObject({ settled: 1 });
+    expect(await liveCount()).toBe(1);
+  });
+
+  it("reaps no session by halves", async () => {
+    const session = await world.create({ policy: { idleTimeoutMs: 1 } });
+    await eventually(async () => (await world.outcome(session)) === "expired-idle");
+    await move.begin((name) => name.includes(":u:"));
+
+    async function reap(): Promise<unknown> {
+      return await world.store.sessions.reap(PARTITION, 100);
+    }
+
+    await expect(reap()).rejects.toMatchObject({ applied: "no" });
+    await move.finish();
+    expect(await eventually(reap)).toBe(1);
+    expect(await liveCount()).toBe(1);
+  });
+
+  it("keeps the reaper from no other partition", async () => {
+    const reaping = createRedisStore({ ...options(), reapIntervalMs: 10 });
+    await move.begin(() => false);
+    const next = PARTITION + 1;
+    const sessionId = mintSessionId(next);
+    await store.sessions.create(
+      world.createCommand({ sessionId, subject: "", policy: { idleTimeoutMs: 1, retentionMs: 1 } }),
+    );
+
+    await reaping.start();
+
+    try {
+      await eventually(async () => (await store.sessions.read(sessionId)) === undefined);
+    } finally {
+      await reaping.close();
+    }
+  });
+
+  it.each([
+    ["the trail", /:a:audit$/],
+    ["the tenant's own places", /:a:audit:o:/],
+  ])("refuses a revocation whose audit entry cannot be written: %s", async (_what, moved) => {
+    const audit = { method: "coatcheck.v1.SessionService/RevokeSession", caller: "shop" };
+    const session = await world.create({ audit });
+    await move.begin((name) => moved.test(name));
+
+    const failure = await world.revoke(session, { audit }).catch((error: unknown) => error);
+
+    expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
+    await move.finish();
+    expect(await eventually(async () => await world.outcome(session))).toBe("valid");
+    expect(await eventually(async () => await revocationsOf(session))).toBe(0);
+  });
+
+  it("refuses a creation, with nothing applied and nothing begun at the other node", async () => {
+    await world.create();
+    await move.begin((name) => name.includes(":s:") || name === HEAD);
+    const there = await move.targetKeys();
+
+    const failure = await world.tryCreate().catch((error: unknown) => error);
+
+    expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
+    expect(await move.targetKeys()).toEqual(there);
+  });
+
+  it("revokes once, where the move ends while the call waits, in a new generation", async () => {
+    const session = await world.create();
+    const before = await world.head();
+    await move.begin((name) => name.includes(":s:"));
+
+    const revoking = world.revoke(session, { request: request(session.sessionId) });
+    await move.finish();
+
+    expect((await revoking).kind).toBe("revoked");
+    expect(await eventually(async () => await world.outcome(session))).toBe("revoked");
+    expect(await revocationsOf(session)).toBe(1);
+    expect((await world.head()).generation).toBeGreaterThan(before.generation);
+  });
+
+  it("answers a validation that waits for the move in a new generation", async () => {
+    const session = await world.create();
+    const before = await world.head();
+    await move.begin((name) => name.includes(":s:"));
+
+    const validating = world.validate(session);
+    await move.finish();
+
+    const { outcome, asOf } = await validating;
+    expect(outcome).toBe("valid");
+    expect(asOf.generation).toBeGreaterThan(before.generation);
+  });
+
+  it("loses and doubles nothing while calls go on, and every failure was nothing, F-20", async () => {
+    const sessions = [];
+    for (let number = 0; number < 30; number += 1) {
+      sessions.push(await world.create({ subject: world.createCommand().subject }));
+    }
+    const unknown: unknown[] = [];
+    /** Repeats a revocation until it is answered, as a caller does. */
+    const revoking = sessions.map(async (session) => {
+      await eventually(async () => {
+        try {
+          return await world.revoke(session, { request: request(session.sessionId) });
+        } catch (error) {
+          if ((error as { applied?: unknown }).applied !== "no") unknown.push(error);
+          throw error;
+        }
+      });
+    });
+    await move.begin((name) => name.includes(":s:"));
+    await move.finish();
+    await Promise.all(revoking);
+
+    expect(unknown).toEqual([]);
+    for (const session of sessions) {
+      expect(await world.outcome(session)).toBe("revoked");
+      expect(await revocationsOf(session)).toBe(1);
+    }
+  });
+});
+
+/** The harness that `World` needs where time is not set. */
+function harnessOf(store: Store): StoreHarness {
+  return {
+    store,
+    elapse: async () => {
+      await Promise.resolve();
+    },
+    setNow: async () => {
+      await Promise.resolve();
+    },
+    recoveryDigest: async () => {
+      await Promise.resolve();
+      return undefined;
+    },
+    openGeneration: async () => {
+      await Promise.resolve();
+    },
+    close: async () => {
+      await Promise.resolve();
+    },
+  };
+}

@@ -1,0 +1,61 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { mintSessionId } from "#server/session/token.js";
+import { applyJournals } from "#server/store/redis/restore.js";
+import { expect, it, onTestFinished } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { backUp } from "../../kit/redis-backup.js";
+import { startRedisCluster } from "../../kit/redis-cluster.js";
+import { createRedisHarness } from "../../kit/redis-harness.js";
+import { subjectOf, World } from "../contract/world.js";
+
+it("applies a journal to the one cluster node that was restored (F-23)", async () => {
+  const cluster = await startRedisCluster();
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-journal-"));
+  onTestFinished(async () => {
+    await cluster.stop();
+    rmSync(folder, { recursive: true });
+  });
+  for (const admin of cluster.admins) admin.on("error", () => undefined);
+  const [first] = cluster.servers;
+  if (first === undefined) throw new Error("The cluster has no node");
+  const options = { url: cluster.url, namespace: "cc:", maxStalenessMs: 3_000, logRetention: 100 };
+  async function withWorld<Result>(work: (world: World) => Promise<Result>, journalPath?: string) {
+    const harness = await createRedisHarness(cluster.url, {
+      ...options,
+      adminUrl: first?.url ?? "",
+      journalPath,
+    });
+    try {
+      return await work(await eventually(() => World.join(harness)));
+    } finally {
+      await harness.store.close();
+      harness.redis.disconnect();
+    }
+  }
+  const { sessions, restore } = await withWorld(async (world) => {
+    // The first partition is on the first node, and the last partition on the last node.
+    const created = await Promise.all(
+      [0, 15].map((each) =>
+        eventually(() =>
+          world.create({ sessionId: mintSessionId(each), subject: subjectOf(each) }),
+        ),
+      ),
+    );
+    const backup = await backUp(first);
+    for (const session of created) await world.revoke(session);
+    return { sessions: created, restore: backup };
+  }, folder);
+  await restore();
+  await eventually(async () => (await cluster.admins[0]?.cluster("INFO"))?.includes("state:ok"));
+
+  expect(await applyJournals(options, [folder])).toMatchObject({ revocations: 1 });
+
+  const outcomes = await withWorld((world) =>
+    Promise.all(sessions.map((session) => eventually(() => world.outcome(session)))),
+  );
+  expect(outcomes).toEqual(["revoked", "revoked"]);
+});

@@ -1,0 +1,259 @@
+// Runs the store on a Redis Cluster, to show that every script accesses only one hash slot.
+
+import { systemClock } from "#server/base/clock.js";
+import { PARTITION_COUNT } from "#server/session/partition.js";
+import { mintSessionId } from "#server/session/token.js";
+import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import type { Store } from "#server/store/store.js";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { CollectedLog } from "../../kit/collected-log.js";
+import { eventually } from "../../kit/eventually.js";
+import { CLUSTER_RIGHTS, RIGHTS } from "../../kit/least-rights.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
+import { SessionApi } from "../../kit/session-api.js";
+import type { StoreHarness } from "../../kit/store-harness.js";
+import { TestValidations } from "../../kit/validation-stream.js";
+import { cause, freshDigest, request, subjectOf, TENANT, World } from "../contract/world.js";
+
+describe("the store on a Redis Cluster of three nodes", () => {
+  let cluster: RedisCluster;
+  let store: Store;
+  const log = new CollectedLog();
+
+  beforeAll(async () => {
+    cluster = await startRedisCluster();
+    // The store's Redis user has only the permissions that the manual lists (S-33).
+    for (const admin of cluster.admins) {
+      await admin.call("ACL", "SETUSER", "coatcheck", "on", ">pw", ...RIGHTS, ...CLUSTER_RIGHTS);
+    }
+    store = createRedisStore({
+      dangerousRedis: true,
+      url: cluster.url.replace("://", "://coatcheck:pw@"),
+      log,
+      clock: systemClock,
+      maxStalenessMs: 3_000,
+      logRetention: 1_000,
+      commandTimeoutMs: 5_000,
+      reapIntervalMs: 0,
+    });
+    await store.start();
+  });
+
+  afterAll(async () => {
+    await store.close();
+    await cluster.stop();
+  });
+
+  it("fails calls to a frozen node immediately after one timeout, and keeps serving other nodes", async () => {
+    const impatient = createRedisStore({
+      dangerousRedis: true,
+      url: cluster.url,
+      clock: systemClock,
+      maxStalenessMs: 3_000,
+      logRetention: 1_000,
+      commandTimeoutMs: 1_000,
+      reapIntervalMs: 0,
+    });
+    await impatient.start();
+    async function read(partition: number): Promise<string> {
+      return await impatient.sessions.read(mintSessionId(partition)).then(() => "none", String);
+    }
+    // Partitions are in slot order, so the first and the last are on different nodes.
+    const [frozen, other] = [0, PARTITION_COUNT - 1];
+    await eventually(async () => (await read(frozen)) === "none" && (await read(other)) === "none");
+
+    cluster.servers[0]?.pause();
+    const answers = [await read(frozen), await read(frozen), await read(other)];
+    cluster.servers[0]?.resume();
+    await impatient.close();
+
+    expect(answers).toEqual([
+      expect.stringContaining("Redis did not reply within store_wait_max"),
+      expect.stringContaining("within store_wait_max; this request was not sent"),
+      "none",
+    ]);
+  });
+
+  it("sends the results of a validation stream past those of a frozen node (P-120)", async () => {
+    const authority = await createAuthority({
+      createStore: (options) =>
+        createRedisStore({
+          ...options,
+          dangerousRedis: true,
+          url: cluster.url,
+          namespace: "items:",
+        }),
+    });
+    const api = new SessionApi(authority.address);
+    onTestFinished(async () => {
+      cluster.servers[0]?.resume();
+      api.close();
+      await authority.close();
+    });
+    await eventually(() => authority.isReady);
+    const frozen = await api.create({ tenantId: TENANT, subject: subjectOf(0) });
+    const other = await api.create({ tenantId: TENANT, subject: subjectOf(PARTITION_COUNT - 1) });
+    const stream = new TestValidations(api);
+
+    cluster.servers[0]?.pause();
+    stream.send([frozen, other].map(({ token }) => ({ tenantId: TENANT, token })));
+
+    expect(await stream.outcomeOf(2)).toBe("VALID");
+    expect(stream.results.map(({ id }) => id)).toEqual([2]);
+    cluster.servers[0]?.resume();
+    expect(await stream.outcomeOf(1)).toBe("VALID");
+  });
+
+  it("serves every partition, each from the node of its slot", async () => {
+    const deployment = await store.deploymentId();
+
+    for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+      const world = await World.open(async () => await Promise.resolve(harnessOf(store)));
+      const command = world.createCommand({
+        sessionId: mintSessionId(partition),
+        subject: subjectOf(partition),
+        request: request(`create-${partition}`),
+      });
+      const created = await store.sessions.create(command);
+      const repeat = await store.sessions.create(command);
+      if (created.kind !== "created") expect.fail(created.kind);
+      expect(repeat).toMatchObject({ repeated: true, sessionId: created.sessionId });
+      expect(await world.outcome(created, { touch: true })).toBe("valid");
+      expect(
+        await world.validateTogether([
+          world.validateCommand(created),
+          world.validateCommand({
+            sessionId: mintSessionId(partition),
+            tokenDigest: freshDigest(),
+          }),
+        ]),
+      ).toMatchObject([{ outcome: "valid" }, { outcome: "not-found" }]);
+      const successor = await world.rotate(created, "login");
+      const listed = await store.sessions.list({
+        tenantId: TENANT,
+        subject: subjectOf(partition),
+        limit: 10,
+        after: undefined,
+      });
+      expect(listed.records).toHaveLength(1);
+      expect((await world.revoke(successor)).kind).toBe("revoked");
+      expect(await world.outcome(successor)).toBe("revoked");
+      expect((await store.log.pull(partition, created.revision, 10)).events).toHaveLength(2);
+      expect(await store.sessions.reap(partition, 10)).toBe(0);
+    }
+
+    expect(deployment).toHaveLength(22);
+    const sizes = await Promise.all(cluster.admins.map(async (admin) => await admin.dbsize()));
+    expect(Math.min(...sizes)).toBeGreaterThan(0);
+  });
+
+  it("needs no Redis permission beyond the documented ones", async () => {
+    await store.deploymentId();
+
+    expect(log.entries.filter(({ fields }) => "denied" in fields)).toEqual([]);
+  });
+
+  it("gets doctor findings for each node, and one finding for the data as a whole", async () => {
+    const findings = await inspectRedis({
+      url: cluster.url,
+      namespace: "cc:",
+      clock: systemClock,
+    });
+
+    const evictions = findings.filter(({ check }) => check === "eviction-policy");
+    expect(evictions.map(({ detail }) => detail).sort()).toEqual(
+      cluster.servers.map(({ port }) => `127.0.0.1:${port}: maxmemory-policy is noeviction`).sort(),
+    );
+    expect(findings.filter(({ check }) => check === "schema")).toHaveLength(1);
+  });
+
+  it("receives a Pub/Sub notification of a new event from every partition, on any node", async () => {
+    const nudged = new Set<number>();
+    const unsubscribe = store.log.onNudge((partition) => nudged.add(partition));
+
+    for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+      await eventually(async () => {
+        if (nudged.has(partition)) return true;
+        const revoked = store.sessions.revokeScope({
+          partition,
+          scope: { kind: "all" },
+          cause: cause(),
+          request: undefined,
+          eventId: `all-${partition}`,
+        });
+        // Discard the notification that the store emits locally when it sends the command, because
+        // it does not come through Pub/Sub.
+        nudged.delete(partition);
+        await revoked;
+        return nudged.has(partition);
+      });
+    }
+
+    unsubscribe();
+    expect(nudged.size).toBe(PARTITION_COUNT);
+  });
+});
+
+/** Wraps a store in the harness that `World` needs, for tests that do not control time. */
+function harnessOf(store: Store): StoreHarness {
+  return {
+    store,
+    setNow: async () => {
+      await Promise.resolve();
+    },
+    elapse: async () => {
+      await Promise.resolve();
+    },
+    recoveryDigest: async () => {
+      await Promise.resolve();
+      return undefined;
+    },
+    openGeneration: async () => {
+      await Promise.resolve();
+    },
+    close: async () => {
+      await Promise.resolve();
+    },
+  };
+}
+
+describe("the store on a cluster in which one node has min-replicas-to-write set", () => {
+  it("serves that node's partitions only while its replica is alive, and other partitions regardless", async () => {
+    const config = { "repl-diskless-sync-delay": "0" };
+    const cluster = await startRedisCluster(config);
+    await cluster.addReplica(config);
+    await cluster.admins[0]?.config("SET", "min-replicas-max-lag", "1");
+    await cluster.admins[0]?.config("SET", "min-replicas-to-write", "1");
+    const store = createRedisStore({
+      dangerousRedis: true,
+      url: cluster.url,
+      clock: systemClock,
+      maxStalenessMs: 3_000,
+      logRetention: 1_000,
+      commandTimeoutMs: 2_000,
+      reapIntervalMs: 0,
+    });
+    await store.start();
+    async function read(partition: number): Promise<string> {
+      return await store.sessions.read(mintSessionId(partition)).then(() => "none", String);
+    }
+    // Partitions are in slot order, so the first and the last are on different nodes.
+    const [demanding, other] = [0, PARTITION_COUNT - 1];
+    await eventually(async () => (await read(demanding)) === "none");
+    // Wait until the first replication proof has expired, so that the next read needs a new one.
+    const laterMs = performance.now() + 4_000;
+    await eventually(() => performance.now() > laterMs);
+    await eventually(async () => (await read(demanding)) === "none");
+
+    await cluster.servers.at(-1)?.kill();
+    await eventually(async () => (await read(demanding)).includes("NOREPLICAS"));
+    const answer = await read(other);
+    await store.close();
+    await cluster.stop();
+
+    expect(answer).toBe("none");
+  });
+});

@@ -1,0 +1,154 @@
+// Encrypted attributes in a real Redis: a change of the key (S-58).
+
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import fc from "fast-check";
+import { describe, expect, inject, it, onTestFinished } from "vitest";
+
+import { startChild } from "../../kit/child.js";
+import { type Keys, startKeyedAuthority } from "../../kit/keyed-authority.js";
+import { runOperator } from "../../kit/operator.js";
+import { createRedisHarness, keysOf } from "../../kit/redis-harness.js";
+import { SEED } from "../../kit/seed.js";
+import type { SessionApi } from "../../kit/session-api.js";
+import { boundStore } from "../../kit/wrapped-store.js";
+
+const url = inject("redisUrl");
+const CANARY = "canary/";
+const RECORDS = 48;
+
+const text = fc.string({ unit: "binary", maxLength: 100, size: "max" });
+const attributes = fc
+  .array(
+    fc.tuple(
+      fc.nat(9).map((number) => `${CANARY}${number}`),
+      text,
+    ),
+  )
+  .map((entries) => new Map(entries));
+const record = fc.record({
+  first: attributes,
+  updates: fc.array(attributes, { maxLength: 3 }),
+  isRevoked: fc.boolean(),
+});
+
+async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<void>) {
+  const harness = await createRedisHarness(url);
+  onTestFinished(() => harness.close());
+  const { namespace, redis } = harness;
+  const authority = await startKeyedAuthority(keys, {
+    createStore: (options) => {
+      const store = createRedisStore({
+        ...options,
+        url,
+        namespace,
+        dangerousRedis: true,
+      });
+      const rewrite: typeof store.sessions.rewrite = async (command) => {
+        await beforeRewrite?.(command.sessionId);
+        return await store.sessions.rewrite(command);
+      };
+      return { ...boundStore(store), sessions: { ...store.sessions, rewrite } };
+    },
+  });
+  onTestFinished(authority.close);
+  async function stored(): Promise<string> {
+    const records = (await keysOf(redis, namespace)).filter((key) => key.includes(":s:"));
+    return (await Promise.all(records.map((key) => redis.hvals(key)))).join();
+  }
+  return { ...authority, namespace, redis, stored };
+}
+
+/** Makes the records of a seed, and returns a function that reads all their state. */
+async function fill(api: SessionApi, seed: number) {
+  const made: { sessionId: string; token: string }[] = [];
+  for (const { first, updates, isRevoked } of fc.sample(record, { seed, numRuns: RECORDS / 2 })) {
+    const { session, token } = await api.create({
+      subject: `${seed}/${made.length}`,
+      attributes: first,
+    });
+    const sessionId = session?.sessionId ?? "";
+    for (const set of updates) {
+      await api.update({
+        sessionId,
+        set,
+        remove: [...first.keys()].filter((key) => !set.has(key)),
+      });
+    }
+    if (isRevoked) await api.revoke({ target: { $case: "token", value: token } });
+    made.push({ sessionId, token });
+  }
+  return async () => {
+    const states = [];
+    for (const { sessionId, token } of made) {
+      const { session, history } = await api.get(sessionId, { includeHistory: true });
+      const versions = [session, ...(history?.entries ?? []), (await api.validate(token)).session];
+      expect(history?.entries).toHaveLength(Math.min(2, Number(session?.version) - 1));
+      states.push(versions.map((each) => [each?.version, each?.attributes]));
+    }
+    return states;
+  };
+}
+
+describe("an encrypted record", () => {
+  it("has no attribute in plain, and a version that earlier scripts cannot read", async () => {
+    const { api, stored } = await start({ ids: ["a"], write: "a" });
+
+    await api.create({ attributes: new Map([[CANARY, CANARY]]) });
+
+    expect(await stored()).not.toContain(CANARY);
+    expect((await stored()).split(",")).toContain("e1");
+  });
+
+  it("leaves no digest by which a guess at its attributes could be checked", async () => {
+    const { api, redis, namespace } = await start({ ids: ["a"], write: "a" });
+
+    for (const requestId of ["one", "one", "another"]) {
+      const creation = { requestId, retrySecret: Buffer.alloc(32, 1) };
+      const { session } = await api.create({ ...creation, attributes: new Map([[CANARY, "1"]]) });
+      const sessionId = session?.sessionId ?? "";
+      await api.update({ sessionId, requestId, set: new Map([[CANARY, "2"]]) });
+    }
+
+    const requests = (await keysOf(redis, namespace)).filter((key) => key.includes("}:r:"));
+    const digests = (await redis.mget(requests)).map((lines) => lines?.split("\n")[1]);
+    expect([digests.length, new Set(digests).size]).toEqual([4, 4]);
+  });
+});
+
+describe("random records", () => {
+  it("have the same state with and without encryption, before and after a key rotation killed midway", async () => {
+    let rewrites = 0;
+    const plain = await start({ ids: [] });
+    const keyed = await start({ ids: [] }, async () => {
+      rewrites += 1;
+      if (rewrites !== RECORDS / 2) return;
+      await killed.kill("SIGKILL");
+      throw new Error("The replica goes no further either");
+    });
+    const expected = [
+      await (await fill(plain.api, SEED))(),
+      await (await fill(plain.api, SEED + 1))(),
+    ];
+    const fromBefore = await fill(keyed.api, SEED);
+    keyed.useKeys({ ids: ["old-key"], write: "old-key" });
+    const encrypted = await fill(keyed.api, SEED + 1);
+    async function compare(): Promise<void> {
+      expect([await fromBefore(), await encrypted()]).toEqual(expected);
+    }
+    await compare();
+    keyed.useKeys({ ids: ["old-key", "new-key"], write: "new-key" });
+    const args = ["--target", keyed.address, "--json", "sessions", "reencrypt", "--to", "new-key"];
+
+    const killed = startChild("server/src/cli/coatcheck.ts", { args });
+    expect(await killed.exited).toMatchObject({ signal: "SIGKILL" });
+
+    expect(await keyed.stored()).toMatch(/old-key|canary/);
+    expect(await keyed.stored()).toContain("new-key");
+    await compare();
+    const place = /--resume (\S+)/.exec(killed.stderr)?.[1] ?? "";
+    expect(await runOperator([...args, "--resume", place])).toMatchObject({ code: 0 });
+    keyed.useKeys({ ids: ["new-key"], write: "new-key" });
+    await compare();
+    expect(await keyed.stored()).not.toMatch(/old-key|canary/);
+  });
+});

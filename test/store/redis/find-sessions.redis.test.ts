@@ -1,0 +1,52 @@
+// Redis only: a search whose place was in the memory of another process, and the length of a script.
+
+import { afterEach, beforeEach, expect, inject, it } from "vitest";
+
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { PARTITION, World } from "../contract/world.js";
+
+let harness: RedisHarness;
+let world: World;
+
+beforeEach(async () => {
+  harness = await createRedisHarness(inject("redisUrl"));
+  world = await World.open(async () => await Promise.resolve(harness));
+});
+
+afterEach(async () => {
+  await world.close();
+});
+
+it("begins anew where another Redis took over that no replica has pulled from yet", async () => {
+  const sessions = await Promise.all(
+    Array.from({ length: 200 }, () => world.create({ policy: { maxSessionsPerSubject: 0 } })),
+  );
+  const filter = { tenantId: undefined, state: undefined, createdBeforeMs: undefined };
+  const query = { partition: PARTITION, filter: { ...filter, factsWith: [] }, most: 50 };
+  let { next: after } = await world.store.sessions.find({ ...query, after: undefined });
+
+  // As a promotion leaves it: the data is the same, and its run is not the one that wrote it.
+  await harness.redis.hset(harness.keys.head(PARTITION), "rid", "0".repeat(40));
+  const found = new Set<string>();
+  while (after !== undefined) {
+    const step = await world.store.sessions.find({ ...query, after });
+    for (const { sessionId } of step.records) found.add(sessionId);
+    after = step.next;
+  }
+
+  expect([...found].sort()).toEqual(sessions.map(({ sessionId }) => sessionId).sort());
+});
+
+it("reads a few sessions in one step, also where none matches", async () => {
+  for (let made = 0; made < 300; made += 1) await world.create({ subject: "" });
+  const filter = { tenantId: undefined, state: undefined, createdBeforeMs: 1, factsWith: [] };
+
+  const step = await world.store.sessions.find({
+    partition: PARTITION,
+    filter,
+    most: 50,
+    after: undefined,
+  });
+
+  expect(step.read).toBeLessThan(100);
+});

@@ -1,0 +1,133 @@
+import type { Authority } from "#server/authority/create-authority.js";
+import { partitionOf } from "#server/session/partition.js";
+import { mintSessionId } from "#server/session/token.js";
+import { createRedisStore } from "#server/store/redis/redis-store.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import type { SessionClient } from "@coatcheck/client";
+import { Propagation } from "@coatcheck/proto";
+import { Redis } from "ioredis";
+import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { freshNamespace } from "../../kit/replica.js";
+import { createService, say, warm } from "../../kit/services.js";
+import { failure, SessionApi } from "../../kit/session-api.js";
+
+/*
+ * Redis forgets a session without an event where its clock goes ahead, or somebody deletes the key.
+ * Caches hold it by their own clocks, and a logout has to reach them all the same (R1).
+ */
+
+const url = inject("redisUrl");
+const EVERYWHERE = { propagation: Propagation.EVERYWHERE };
+
+let namespace: string;
+let authority: Authority;
+let api: SessionApi;
+let holder: SessionClient;
+
+beforeEach(async () => {
+  namespace = freshNamespace();
+  authority = await createAuthority({
+    limits: { emptyRevocationsPerCallerMax: 1, rateWindowMs: 600_000 },
+    createStore: (options) =>
+      createRedisStore({
+        dangerousRedis: true,
+        ...options,
+        commandTimeoutMs: 10_000,
+        url,
+        namespace,
+      }),
+  });
+  api = new SessionApi(authority.address);
+  // The report of a use would find the session gone, and hide a missing event.
+  holder = createService(authority.address, { touchFlushMs: 60_000 });
+});
+
+afterEach(async () => {
+  api.close();
+  await holder.close();
+  await authority.close();
+});
+
+async function forgotten(): Promise<{ sessionId: string; token: string }> {
+  const { session, token } = await api.create();
+  const sessionId = session?.sessionId ?? "";
+  await warm(holder, token);
+  const redis = new Redis(url);
+  await redis.del(createKeySpace(namespace).session(partitionOf(sessionId), sessionId));
+  redis.disconnect();
+  return { sessionId, token };
+}
+
+describe("a session that Redis has forgotten", () => {
+  it("is accepted by no cache once its revocation is everywhere (R1)", async () => {
+    const { token } = await forgotten();
+
+    const target = { $case: "token", value: token } as const;
+    const answer = await api.revoke({ target, tenantId: "acme", ...EVERYWHERE });
+
+    expect(answer).toMatchObject({ found: false, achieved: Propagation.EVERYWHERE });
+    expect(holder.peek(token)).toBeUndefined();
+  });
+
+  it("leaves the caches where an operator names it in a list, and no tenant", async () => {
+    const { sessionId, token } = await forgotten();
+
+    const answer = await api.batchRevoke({ sessionIds: [sessionId], ...EVERYWHERE });
+
+    expect(answer).toMatchObject({ notFound: 1, achieved: Propagation.EVERYWHERE });
+    expect(holder.peek(token)).toBeUndefined();
+  });
+
+  it("leaves the caches where it is named by its id from before a recovery", async () => {
+    const { sessionId, token } = await forgotten();
+    const former = (await api.create()).session?.sessionId ?? "";
+    const target = { $case: "sessionId", value: former } as const;
+    await api.revoke({ target });
+    // As a recovery leaves it.
+    const redis = new Redis(url);
+    await redis.hset(
+      createKeySpace(namespace).session(partitionOf(former), former),
+      "heir",
+      sessionId,
+    );
+    redis.disconnect();
+
+    await api.revoke({ target, ...EVERYWHERE });
+
+    expect(holder.peek(token)).toBeUndefined();
+  });
+
+  it("ends the connections that follow it", async () => {
+    const { sessionId, token } = await forgotten();
+    const { signal } = holder.follow(token);
+    const ended = new Promise((resolve) => {
+      signal.addEventListener("abort", resolve);
+    });
+
+    await api.revoke({ target: { $case: "sessionId", value: sessionId } });
+    await ended;
+
+    expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "not-found" });
+  });
+});
+
+describe("revocations of sessions without a record", () => {
+  it("have a rate, which keeps no session that is there from ending (S-39)", async () => {
+    const { session, token } = await api.create();
+    const sessionId = session?.sessionId ?? "";
+    const target = { $case: "sessionId", value: mintSessionId(partitionOf(sessionId)) } as const;
+    await api.revoke({ target });
+
+    expect(await failure(api.revoke({ target }))).toMatchObject({ reason: "RATE_LIMITED" });
+    expect(await api.batchRevoke({ sessionIds: [target.value, sessionId] })).toMatchObject({
+      revoked: 1,
+      notFound: 1,
+    });
+    expect(await api.revokeSubject({ subject: "nobody" })).toMatchObject({
+      revokedCountEstimate: 0n,
+    });
+    expect(await say(holder, token)).toBe("revoked");
+  });
+});

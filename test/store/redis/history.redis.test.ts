@@ -1,0 +1,239 @@
+// Redis only: older data that takes the place of newer, and a primary that was replaced (F-23, J-07).
+
+import type { Revision } from "#server/session/revision.js";
+import type { Redis } from "ioredis";
+import { afterEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { dump, restore } from "../../kit/redis-dump.js";
+import { startRedisEndpoint } from "../../kit/redis-endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
+import { mustBe, PARTITION, World } from "../contract/world.js";
+
+const cleanups: (() => Promise<unknown>)[] = [];
+
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
+  const server = await startRedisServer({ config });
+  cleanups.push(async () => {
+    await server.stop();
+  });
+  return server;
+}
+
+async function startWorld(
+  url: string,
+  namespace?: string,
+): Promise<{ harness: RedisHarness; world: World }> {
+  const harness = await createRedisHarness(url, namespace === undefined ? {} : { namespace });
+  cleanups.push(async () => {
+    await harness.store.close();
+    harness.redis.disconnect();
+  });
+  return { harness, world: await World.join(harness) };
+}
+
+async function revokeTimes(world: World, count: number): Promise<Revision> {
+  for (let event = 0; event < count; event += 1) await world.revokeSubject();
+  return await world.head();
+}
+
+describe("older data restored into the same run of Redis, F-23", () => {
+  it("opens a generation with a fork where the older data ends", async () => {
+    const { harness, world } = await startWorld((await startServer()).url);
+    const third = await revokeTimes(world, 3);
+    await revokeTimes(world, 2);
+    const older = await dump(harness.redis, harness.namespace);
+    const tenth = await revokeTimes(world, 5);
+    const last = await revokeTimes(world, 5);
+
+    await restore(harness.redis, older);
+    await world.head();
+    await revokeTimes(world, 10);
+
+    const head = await world.head();
+    expect(head.generation).toBeGreaterThan(last.generation);
+    expect((await world.store.log.pull(PARTITION, tenth, 100)).verdict).toBe("history-forked");
+    expect((await world.store.log.pull(PARTITION, last, 100)).verdict).toBe("history-forked");
+    const kept = await world.store.log.pull(PARTITION, third, 100);
+    expect(kept.verdict).toBe("continue");
+    expect(kept.events.map(({ revision }) => revision.sequence)).toEqual([
+      4, 5, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10,
+    ]);
+  });
+
+  it("is noticed by whatever comes first, which is answered in the new generation", async () => {
+    const { harness, world } = await startWorld((await startServer()).url);
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revoke(session);
+    const lost = await world.head();
+
+    await restore(harness.redis, older);
+    const [answer, revoked] = await Promise.all([world.validate(session), world.revokeSubject()]);
+
+    expect(answer.asOf.generation).toBeGreaterThan(lost.generation);
+    expect(mustBe(revoked, "revoked").revision.generation).toBe(answer.asOf.generation);
+  });
+
+  it("is noticed after FLUSHALL, RESTORE", async () => {
+    const { harness, world } = await startWorld((await startServer()).url);
+    await revokeTimes(world, 5);
+    const older = await dump(harness.redis, harness.namespace);
+    const last = await revokeTimes(world, 10);
+
+    await harness.redis.flushall();
+    await restore(harness.redis, older);
+
+    expect((await world.head()).generation).toBeGreaterThan(last.generation);
+    expect((await world.store.log.pull(PARTITION, last, 100)).verdict).toBe("history-forked");
+  });
+
+  it("is noticed after DEBUG RELOAD NOSAVE", async () => {
+    const server = await startServer({ "enable-debug-command": "yes" });
+    const { harness, world } = await startWorld(server.url);
+    await revokeTimes(world, 5);
+    await harness.redis.save();
+    const last = await revokeTimes(world, 10);
+
+    await harness.redis.call("DEBUG", "RELOAD", "NOSAVE");
+
+    expect((await world.head()).generation).toBeGreaterThan(last.generation);
+    expect((await world.store.log.pull(PARTITION, last, 100)).verdict).toBe("history-forked");
+  });
+});
+
+describe("a Redis that was promoted under an open connection", () => {
+  it("takes what comes next in a new generation, also before any pull", async () => {
+    const { harness, world } = await startWorld(
+      (await startServer({ "enable-debug-command": "yes" })).url,
+    );
+    const session = await world.create();
+    const before = await world.head();
+
+    await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
+    const result = await world.revoke(session);
+
+    expect(result.kind === "revoked" && result.revision.generation).toBeGreaterThan(
+      before.generation,
+    );
+  });
+});
+
+describe("a primary that was replaced and does not know it, J-07", () => {
+  it.each([
+    ["by this replica", false],
+    ["by another one", true],
+  ])(
+    "is not written to, and answers nothing, once the newer one was found %s",
+    async (_name, isUsed) => {
+      const old = await startServer({ "repl-diskless-sync-delay": "0" });
+      const promoted = await startServer({
+        replicaof: `127.0.0.1 ${old.port}`,
+        "enable-debug-command": "yes",
+      });
+      const endpoint = await startRedisEndpoint();
+      cleanups.push(endpoint.close);
+      endpoint.turnTo(old);
+      const { harness, world } = await startWorld(endpoint.url);
+      const session = await world.create();
+      await world.revoke(await world.create());
+      // Long ago: the test's clock runs ahead of Redis.
+      await harness.redis.hset(harness.keys.head(PARTITION), "opened", Date.now() - 7_200_000);
+      const { redis: newer } = await startWorldless(promoted);
+      await eventually(async () => (await newer.dbsize()) === (await harness.redis.dbsize()));
+      await eventually(async () => {
+        const head = harness.keys.head(PARTITION);
+        return (await newer.hget(head, "seq")) === "1";
+      });
+      await newer.replicaof("NO", "ONE");
+      // As one that was restarted since: nothing but its log says whom it replaced.
+      await newer.call("DEBUG", "CHANGE-REPL-ID");
+      const otherDoor = await startRedisEndpoint();
+      cleanups.push(otherDoor.close);
+      otherDoor.turnTo(promoted);
+      const other = isUsed ? await startWorld(otherDoor.url, harness.namespace) : undefined;
+      endpoint.turnTo(promoted);
+      const followed = await eventually(async () => await world.head().catch(() => undefined));
+      await world.revoke(session);
+
+      endpoint.turnTo(old);
+      const older = (await startWorldless(old)).redis;
+      const before = await older.hgetall(harness.keys.head(PARTITION));
+      const refusals = await eventually(async () => {
+        const errors = await Promise.all([
+          world.validate(session).catch((error: unknown) => error),
+          world.create().catch((error: unknown) => error),
+          world.head().catch((error: unknown) => error),
+        ]);
+        return errors.every((error) => String(error).includes("DEPOSED")) ? errors : undefined;
+      });
+
+      for (const refusal of refusals) expect(refusal).toMatchObject({ applied: "no" });
+      expect(await older.hgetall(harness.keys.head(PARTITION))).toEqual(before);
+
+      endpoint.turnTo(promoted);
+      const again = await eventually(async () => await world.head().catch(() => undefined));
+      expect(again.generation).toBe(followed.generation);
+      // Validations use the store's other connection, which reconnects separately.
+      expect(await eventually(() => world.outcome(session))).toBe("revoked");
+
+      endpoint.turnTo(old);
+      otherDoor.turnTo(old);
+      for (const each of other === undefined ? [world] : [world, other.world]) {
+        await each.elapse(3_600_000);
+        const late = await eventually(async () => {
+          const error: unknown = await each.head().catch((thrown: unknown) => thrown);
+          return String(error).includes("connection") ? undefined : error;
+        });
+        expect(String(late)).toContain("DEPOSED");
+      }
+    },
+  );
+
+  it("is told from data that another replica opened under a slow clock", async () => {
+    const server = await startServer({ "enable-debug-command": "yes" });
+    const { harness, world } = await startWorld(server.url);
+    const head = harness.keys.head(PARTITION);
+    await revokeTimes(world, 5);
+    const older = await dump(harness.redis, harness.namespace);
+    // As another run of Redis would have it, with a generation that is in the future.
+    await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
+    const future = Date.now() * 1_000 + 600_000_000;
+    await harness.redis.hset(head, "gen", future);
+    const seen = await world.head();
+    expect(seen.generation).toBeGreaterThan(future);
+    // The line of calls opens the partition by itself, and would find what comes next.
+    await eventually(async () => {
+      await world.head();
+      return harness.store.condition().openPartitions === 1;
+    });
+
+    // All of it is lost, and a replica that knows nothing opens what was restored.
+    await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
+    await restore(harness.redis, older);
+    await world.elapse(20_000);
+    const { world: other } = await startWorld(server.url, harness.namespace);
+    expect((await other.head()).generation).toBeLessThan(seen.generation);
+
+    const opened = await world.head();
+
+    expect(opened.generation).toBeGreaterThan(seen.generation);
+    expect(opened).toEqual(await other.head());
+    expect((await world.store.log.pull(PARTITION, seen, 100)).verdict).toBe("history-forked");
+  });
+});
+
+/** A plain connection to a server. */
+async function startWorldless(server: RedisServer): Promise<{ redis: Redis }> {
+  const { harness } = { harness: await createRedisHarness(server.url, { namespace: "none:" }) };
+  cleanups.push(async () => {
+    await harness.store.close();
+    harness.redis.disconnect();
+  });
+  return { redis: harness.redis };
+}

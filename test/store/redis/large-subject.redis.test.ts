@@ -1,0 +1,45 @@
+// Redis only: the operator's commands handle a subject with 10,000 sessions in one run each.
+
+import { Redis } from "ioredis";
+import { expect, inject, it, onTestFinished } from "vitest";
+
+import { ConfigurationOnDisk } from "../../kit/callers.js";
+import { runOperator } from "../../kit/operator.js";
+import { freshNamespace, startReplica } from "../../kit/replica.js";
+import { SessionApi } from "../../kit/session-api.js";
+
+const SESSIONS = 10_000;
+const AT_ONCE = 50;
+
+it("exports and erases them, with progress on stderr", { timeout: 900_000 }, async () => {
+  const configuration = new ConfigurationOnDisk({
+    policies: { default: { max_sessions_per_subject: 0 } },
+    limits: { creates_per_subject_max: 0, store_wait_max: "10s" },
+  });
+  const [redisUrl, namespace] = [inject("redisUrl"), freshNamespace()];
+  const env = { COATCHECK_CONFIG: configuration.path };
+  const { child, address } = await startReplica({ redisUrl, namespace, env });
+  const [api, redis] = [new SessionApi(address), new Redis(redisUrl)];
+  onTestFinished(async () => {
+    api.close();
+    redis.disconnect();
+    await child.kill();
+    configuration.remove();
+  });
+  for (let created = 0; created < SESSIONS; created += AT_ONCE) {
+    await Promise.all(Array.from({ length: AT_ONCE }, () => api.create({ subject: "ada" })));
+  }
+  const records = `${namespace}*}:s:*`;
+  expect(await redis.keys(records)).toHaveLength(SESSIONS);
+  const subjects = ["--target", address, "--json", "subjects"];
+
+  const exported = await runOperator([...subjects, "export", "acme", "ada"]);
+  const erased = await runOperator([...subjects, "erase", "acme", "ada", "--yes"]);
+
+  expect([exported.code, erased.code], exported.stderr + erased.stderr).toEqual([0, 0]);
+  expect(JSON.parse(exported.stdout)).toHaveProperty("sessions.length", SESSIONS);
+  expect(JSON.parse(erased.stdout)).toMatchObject({ sessions_erased: SESSIONS, newer_sessions: 0 });
+  expect(await redis.keys(records)).toEqual([]);
+  expect(erased.stderr).toMatch(/^(\d+ sessions erased\n){5,10}$/);
+  expect(exported.stderr).toMatch(/^(\d+ sessions and \d+ audit events read\n){5,20}$/);
+});

@@ -1,0 +1,185 @@
+// Redis only: memory and disk that are full.
+
+import { StoreFullError } from "#server/store/store-error.js";
+import { Redis } from "ioredis";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { createRedisHarness, keysOf, type RedisHarness } from "../../kit/redis-harness.js";
+import {
+  failSaving,
+  startRedisServer,
+  type RedisServer,
+  untilFollowing,
+} from "../../kit/redis-server.js";
+import { PARTITION, request, World } from "../contract/world.js";
+
+let server: RedisServer;
+let harness: RedisHarness;
+let world: World;
+
+async function start(): Promise<void> {
+  harness = await createRedisHarness(server.url);
+  world = await World.open(async () => await Promise.resolve(harness));
+}
+
+beforeEach(async () => {
+  server = await startRedisServer();
+});
+
+afterEach(async () => {
+  await harness.store.close();
+  harness.redis.disconnect();
+  await server.stop();
+});
+
+describe("a Redis at its memory limit", () => {
+  it("takes no new session, no new facts and no rotation, and does everything else, J-21, S-36", async () => {
+    await start();
+    const session = await world.create();
+    const other = await world.create();
+    await world.at(120_000);
+    await harness.redis.config("SET", "maxmemory", "1");
+
+    await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
+    await expect(world.update(session)).rejects.toBeInstanceOf(StoreFullError);
+
+    expect(await world.outcome(session)).toBe("valid");
+    expect((await world.use(session)).record?.lastSeenAtMs).toBe(
+      (await world.store.sessions.read(session.sessionId))?.nowMs,
+    );
+    await expect(world.rotate(session, "login")).rejects.toBeInstanceOf(StoreFullError);
+    expect((await world.revoke(session)).kind).toBe("revoked");
+    expect((await world.revokeSubject()).kind).toBe("revoked");
+    expect(await world.outcome(other)).toBe("revoked");
+    await harness.redis.config("SET", "maxmemory", "0");
+    await world.at(3_600_000);
+    await harness.redis.config("SET", "maxmemory", "1");
+    expect(await world.store.sessions.reap(PARTITION, 10)).toBeGreaterThan(0);
+  });
+});
+
+describe("a Redis that fills up", () => {
+  /** Sets the memory limit so that a share of it is used. */
+  async function use(share: number): Promise<void> {
+    // The buffers of a connection come and go: beside this much they are no share of anything.
+    await harness.redis.setrange("ballast", 64 * 2 ** 20, "end");
+    const used = /used_memory:(\d+)/.exec(await harness.redis.info("memory"))?.[1];
+    await harness.redis.config("SET", "maxmemory", String(Math.round(Number(used) / share)));
+  }
+
+  it("takes new sessions until 85 % of its memory are used, S-36", async () => {
+    await start();
+    await world.create();
+
+    await use(0.8);
+    expect((await world.create()).kind).toBe("created");
+    await use(0.9);
+    await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
+  });
+
+  it("rotates until 95 %, then adds nothing for a rotation, and ends what is reused, S-36", async () => {
+    await start();
+    const first = await world.create();
+    await use(0.9);
+    const second = await world.rotate(first, "login", { request: request("rotation") });
+    await use(0.98);
+    const before = await world.head();
+
+    for (let count = 0; count < 10; count += 1) {
+      const attempt = world.tryRotate(second, "periodic", { request: request(`full ${count}`) });
+      await expect(attempt).rejects.toBeInstanceOf(StoreFullError);
+    }
+    expect(await world.head()).toEqual(before);
+    expect((await keysOf(harness.redis, harness.namespace)).filter(isRequest)).toHaveLength(1);
+
+    const repeat = await world.tryRotate(first, "login", { request: request("rotation") });
+    expect(repeat).toMatchObject({ kind: "rotated", revision: second.revision });
+    await world.at(60_000);
+    expect(await world.tryRotate(first, "login")).toMatchObject({ outcome: "revoked" });
+    expect(await world.outcome(second)).toBe("revoked");
+  });
+
+  it("remembers no revocation of nobody's sessions where nobody can log in, S-36", async () => {
+    await start();
+    await world.revokeSubject();
+    await use(0.8);
+    await world.revokeSubject({ subject: "nobody", request: request("with room") });
+    await use(0.9);
+
+    for (let count = 0; count < 10; count += 1) {
+      const repeatable = { subject: `nobody-${count}`, request: request(`full ${count}`) };
+      expect((await world.revokeSubject(repeatable)).kind).toBe("revoked");
+    }
+
+    expect((await keysOf(harness.redis, harness.namespace)).filter(isRequest)).toHaveLength(1);
+  });
+
+  function isRequest(key: string): boolean {
+    return key.includes("}:r:");
+  }
+});
+
+describe("a Redis that cannot write to its disk", () => {
+  it("validates, one by one and in batches, and records no use, J-18", async () => {
+    await start();
+    const session = await world.create();
+    const revoked = await world.create();
+    await world.revoke(revoked);
+    await world.at(120_000);
+    await failSaving(server);
+
+    const reply = await world.use(session);
+    const batch = await world.validateTogether([
+      world.validateCommand(session, { touch: true }),
+      world.validateCommand(revoked),
+    ]);
+
+    expect(reply.outcome).toBe("valid");
+    expect(reply.record?.lastSeenAtMs).toBe(reply.record?.createdAtMs);
+    expect(batch.map(({ outcome }) => outcome)).toEqual(["valid", "revoked"]);
+  });
+
+  it("refuses what writes, and says that nothing was applied", async () => {
+    await start();
+    const session = await world.create();
+    await failSaving(server);
+
+    const attempts = [() => world.revoke(session), () => world.create(), () => world.head()];
+    for (const attempt of attempts) {
+      await expect(attempt()).rejects.toMatchObject({
+        name: "StoreUnavailableError",
+        applied: "no",
+      });
+    }
+    expect(await world.outcome(session)).toBe("valid");
+  });
+
+  it("validates while as many replicas follow as it demands, and no longer, J-09", async () => {
+    const replicaof = `127.0.0.1 ${server.port}`;
+    const config = { replicaof, "repl-diskless-sync-delay": "0" };
+    const replicas = [await startRedisServer({ config }), await startRedisServer({ config })];
+    for (const { url } of replicas) {
+      const admin = new Redis(url);
+      await untilFollowing(admin);
+      admin.disconnect();
+    }
+    const admin = new Redis(server.url);
+    await admin.config("SET", "min-replicas-max-lag", "1");
+    await admin.config("SET", "min-replicas-to-write", "2");
+    admin.disconnect();
+    await start();
+    const session = await eventually(async () => await world.create());
+    await failSaving(server);
+    // No proof that they follow lasts as long.
+    const laterMs = performance.now() + 4_000;
+    await eventually(() => performance.now() > laterMs);
+    expect(await eventually(async () => await world.outcome(session))).toBe("valid");
+
+    await replicas[0]?.stop();
+
+    await eventually(async () => (await world.outcome(session).catch(String)) !== "valid");
+    await expect(world.outcome(session)).rejects.toThrow("NOREPLICAS");
+    await replicas[1]?.stop();
+  });
+});

@@ -1,0 +1,28 @@
+// Redis only: a replica does not wait for Pub/Sub to hear of its own revocations.
+
+import { describe, expect, inject, it, onTestFinished } from "vitest";
+
+import { createRedisHarness } from "../../kit/redis-harness.js";
+import { PARTITION, World } from "../contract/world.js";
+
+describe("a revocation", () => {
+  it.each([
+    [1, [1]],
+    [10, [1, 1, 1, 1]],
+  ])("brings a pull that finds it, but not in a storm: %i at once, P-97", async (length, found) => {
+    const world = await World.open(() => createRedisHarness(inject("redisUrl"), { pubSub: true }));
+    onTestFinished(() => world.close());
+    const { log } = world.store;
+
+    for (const session of [await world.create(), await world.create()]) {
+      const { head } = await log.pull(PARTITION, undefined, 1);
+      const pulls: ReturnType<typeof log.pull>[] = [];
+      const leave = log.onNudge((partition) => pulls.push(log.pull(partition, head, 10)));
+      const revocations = Array.from({ length }, () => world.revoke(session));
+      leave();
+      await Promise.all(revocations);
+
+      expect((await Promise.all(pulls)).map(({ events }) => events.length)).toEqual(found);
+    }
+  });
+});

@@ -1,0 +1,518 @@
+// Redis only: what a failover loses of the log is said again (D2).
+
+import { randomBase62 } from "#server/base/random.js";
+import type { RevokeScopeResult } from "#server/store/commands/revoke-scope.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { Redis } from "ioredis";
+import { afterEach, describe, expect, it } from "vitest";
+
+import { ConnectionProxy } from "../../kit/connection-proxy.js";
+import { eventually } from "../../kit/eventually.js";
+import { dump, loseSince } from "../../kit/redis-dump.js";
+import { startRedisEndpoint } from "../../kit/redis-endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis-server.js";
+import {
+  cause,
+  freshDigest,
+  mustBe,
+  PARTITION,
+  SUBJECT,
+  TENANT,
+  type Ticket,
+  World,
+} from "../contract/world.js";
+
+const cleanups: (() => Promise<unknown>)[] = [];
+
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
+  const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0", ...config } });
+  cleanups.push(async () => {
+    await server.stop();
+  });
+  return server;
+}
+
+/** The data of a deployment. */
+interface Data {
+  readonly url: string;
+  readonly namespace: string;
+}
+
+/** A primary with one Redis that follows it, behind a name that leads to the primary. */
+interface Pair extends Data {
+  /** Cuts the Redis that follows off: what is written from now on is lost by `promote`. */
+  readonly cutOff: () => Promise<void>;
+  /** Ends the primary and has the name lead to the other one. */
+  readonly promote: () => Promise<void>;
+}
+
+async function startPair(): Promise<Pair> {
+  const primary = await startServer();
+  const follower = await startServer({ replicaof: `127.0.0.1 ${primary.port}` });
+  const admin = new Redis(follower.url);
+  const endpoint = await startRedisEndpoint();
+  cleanups.push(async () => {
+    admin.disconnect();
+    await endpoint.close();
+  });
+  endpoint.turnTo(primary);
+  await untilFollowing(admin);
+  return {
+    url: endpoint.url,
+    namespace: `t${randomBase62(10)}:`,
+    cutOff: async () => {
+      const direct = new Redis(primary.url);
+      await direct.wait(1, 0);
+      direct.disconnect();
+      await admin.replicaof("NO", "ONE");
+    },
+    promote: async () => {
+      await primary.kill();
+      endpoint.turnTo(follower);
+    },
+  };
+}
+
+interface Replica {
+  readonly harness: RedisHarness;
+  readonly world: World;
+  readonly data: Data;
+}
+
+async function startReplica(
+  data: Data,
+  options: Parameters<typeof createRedisHarness>[1] = {},
+): Promise<Replica> {
+  const { url, namespace } = data;
+  const harness = await createRedisHarness(url, { namespace, ...options });
+  cleanups.push(async () => {
+    await harness.store.close();
+    harness.redis.disconnect();
+  });
+  return { harness, world: await World.join(harness), data };
+}
+
+/** The first response from the promoted Redis. The store's two connections reconnect separately. */
+async function firstAnswer<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
+  return await eventually(async () => await ask().catch(() => undefined), { intervalMs: 5 });
+}
+
+async function startAlone(options: Partial<RedisStoreOptions> = {}): Promise<Replica> {
+  const { url } = await startServer();
+  return await startReplica({ url, namespace: `t${randomBase62(10)}:` }, options);
+}
+
+const RECOVERABLE = { idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
+
+interface Recoverable extends Ticket {
+  readonly recoveryDigest: string;
+}
+
+/** Recovers an idle-expired session; a refusal fails the test. */
+async function recover(world: World, { sessionId, recoveryDigest }: Recoverable): Promise<Ticket> {
+  const recovers = { sessionId, recoveryDigest };
+  return mustBe(await world.tryCreate({ policy: RECOVERABLE, recovers }), "created");
+}
+
+async function revokeOthers(world: World, exceptSessionId: string): Promise<RevokeScopeResult> {
+  return await world.revokeSubject({ exceptSessionId });
+}
+
+describe("a revocation that a promoted Redis lacks", () => {
+  it("is said again before anything is answered", async () => {
+    const pair = await startPair();
+    const { harness, world } = await startReplica(pair);
+    const session = await world.create();
+    const spared = await world.create();
+    await pair.cutOff();
+    await world.revoke(session);
+
+    await pair.promote();
+
+    expect(await firstAnswer(() => world.outcome(session))).toBe("revoked");
+    expect(await world.outcome(spared)).toBe("valid");
+    expect(harness.store.condition()).toMatchObject({ eventsLost: 1, eventsReasserted: 1 });
+    expect((await firstAnswer(() => world.head())).sequence).toBe(1);
+  });
+
+  it("is said again by a replica that began after it, which has read it", async () => {
+    const pair = await startPair();
+    const first = await startReplica(pair);
+    const session = await first.world.create();
+    await pair.cutOff();
+    await first.world.revoke(session);
+    const second = await startReplica(pair);
+    await eventually(() => second.harness.store.condition().outstanding === 0);
+    await first.harness.store.close();
+
+    await pair.promote();
+
+    expect(await firstAnswer(() => second.world.outcome(session))).toBe("revoked");
+  });
+
+  it("is said again by a replica that has read it alone", async () => {
+    const { harness, world, data } = await startAlone();
+    const reader = await startReplica(data);
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revoke(session);
+    await reader.world.events();
+    await harness.store.close();
+
+    await loseSince(reader.harness, older);
+
+    expect(await reader.world.outcome(session)).toBe("revoked");
+  });
+
+  it.each([
+    ["a session", async (world: World, ticket: Ticket) => await world.revoke(ticket)],
+    [
+      "a subject",
+      async (world: World) =>
+        await world.revokeSubject({ request: { key: "a-request", argumentsDigest: "" } }),
+    ],
+  ])("of %s is said again by a replica that only confirmed it", async (_name, revoke) => {
+    const { harness, world, data } = await startAlone();
+    const other = await startReplica(data);
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await revoke(world, session);
+    await revoke(other.world, session);
+    await harness.store.close();
+
+    await loseSince(other.harness, older);
+
+    expect(await other.world.outcome(session)).toBe("revoked");
+  });
+
+  it("is not answered for on the line of calls while that of revocations says it again", async () => {
+    const { harness, world } = await startAlone();
+    const sessions = [];
+    for (let index = 0; index < 200; index += 1) {
+      sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
+    }
+    const older = await dump(harness.redis, harness.namespace);
+    // The first is looked for last.
+    for (const session of sessions) await world.revoke(session);
+    const { generation } = await world.head();
+    await loseSince(harness, older);
+
+    const opening = world.head();
+    const head = harness.keys.head(PARTITION);
+    await eventually(async () => Number(await harness.redis.hget(head, "gen")) > generation, {
+      intervalMs: 1,
+    });
+
+    expect(await world.outcome(sessions[0] ?? expect.fail())).toBe("revoked");
+    await opening;
+  });
+
+  it("is said again where its answer came too late for its caller", async () => {
+    const { url } = await startServer();
+    const proxy = await ConnectionProxy.start(Number(new URL(url).port));
+    cleanups.push(async () => {
+      await proxy.close();
+    });
+    const data = { url: proxy.url, namespace: `t${randomBase62(10)}:` };
+    const { harness, world } = await startReplica(data, { commandTimeoutMs: 1_000, adminUrl: url });
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+
+    proxy.hold("revocations");
+    await expect(world.revoke(session)).rejects.toMatchObject({ applied: "unknown" });
+    proxy.release("revocations");
+    await eventually(() => harness.store.condition().outstanding === 0);
+    await loseSince(harness, older);
+
+    expect(await world.outcome(session)).toBe("revoked");
+  });
+
+  it("is not said again where nothing was lost", async () => {
+    const pair = await startPair();
+    const { harness, world } = await startReplica(pair);
+    const session = await world.create();
+    const login = await world.rotate(session, "login");
+    await world.revoke(await world.create());
+    await pair.cutOff();
+
+    await pair.promote();
+
+    expect(await firstAnswer(() => world.outcome(login))).toBe("valid");
+    expect(harness.store.condition()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
+    expect((await firstAnswer(() => world.head())).sequence).toBe(0);
+  });
+});
+
+describe("what a history lost", () => {
+  it("keeps its id, its reason and its place in the audit trail", async () => {
+    const { harness, world } = await startAlone();
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revoke(session, { eventId: "a-revocation", cause: cause("account-disabled") });
+
+    await loseSince(harness, older);
+
+    expect(await world.validate(session)).toMatchObject({
+      outcome: "revoked",
+      end: { reason: "account-disabled", initiatingEntity: "admin" },
+    });
+    const { through, events } = await harness.store.log.pull(
+      PARTITION,
+      { ...(await world.head()), sequence: 0 },
+      10,
+    );
+    expect(through.sequence).toBe(1);
+    expect(events).toMatchObject([{ eventId: "a-revocation", reason: "account-disabled" }]);
+    const trail = await world.store.audit.read({
+      partition: PARTITION,
+      stream: "audit",
+      before: undefined,
+      limit: 10,
+    });
+    expect(trail.entries).toMatchObject([{ eventId: "a-revocation", method: "reassertion" }]);
+  });
+
+  it("is found by a call as well as by a pull, and the call is answered", async () => {
+    const { harness, world } = await startAlone();
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revoke(session);
+
+    await loseSince(harness, older);
+    const [answer, revoked] = await Promise.all([world.outcome(session), world.revokeSubject()]);
+
+    expect(answer).toBe("revoked");
+    expect(revoked.kind).toBe("revoked");
+  });
+
+  it.each([
+    [
+      "a subject",
+      { kind: "subject", tenantId: TENANT, subject: SUBJECT, exceptSessionId: undefined },
+    ],
+    ["a tenant", { kind: "tenant", tenantId: TENANT, clientId: "", createdBeforeMs: undefined }],
+    ["a client", { kind: "tenant", tenantId: TENANT, clientId: "web", createdBeforeMs: undefined }],
+    [
+      "sessions created before",
+      { kind: "tenant", tenantId: TENANT, clientId: "", createdBeforeMs: Date.now() + 60_000 },
+    ],
+    ["everybody", { kind: "all" }],
+  ] as const)("ends the sessions of %s again, and no login since", async (_name, scope) => {
+    const { harness, world } = await startAlone();
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revokeScope(scope);
+    const lost = await world.head();
+
+    await loseSince(harness, older);
+    await world.head();
+    const later = await world.create();
+
+    expect(await world.outcome(session)).toBe("revoked");
+    expect(await world.outcome(later)).toBe("valid");
+    const [event] = await world.events({ ...(await world.head()), sequence: 0 });
+    expect(event?.cutoff).toEqual(
+      scope.kind === "tenant" && scope.createdBeforeMs !== undefined ? undefined : lost,
+    );
+  });
+
+  it("ends no login at a replica that was the first to open the new history", async () => {
+    const { harness, world, data } = await startAlone();
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revokeSubject();
+    await loseSince(harness, older);
+    const other = await startReplica(data, { rememberForMs: 0 });
+    await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
+    const login = await other.world.create();
+
+    expect(await world.outcome(session)).toBe("revoked");
+    expect(await world.outcome(login)).toBe("valid");
+  });
+
+  it("spares the session that was spared before", async () => {
+    const { harness, world } = await startAlone();
+    const [kept, ended] = [await world.create(), await world.create()];
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revokeSubject({ exceptSessionId: kept.sessionId });
+
+    await loseSince(harness, older);
+
+    expect(await world.outcome(kept)).toBe("valid");
+    expect(await world.outcome(ended)).toBe("revoked");
+  });
+
+  it.each([
+    ["the subject", async (world: World, except: string) => await revokeOthers(world, except)],
+    ["the tenant", async (world: World) => await world.revokeTenant()],
+  ])(
+    "ends a session with %s that was spared since by somebody who did not know of it",
+    async (_name, revoke) => {
+      const { harness, world, data } = await startAlone();
+      const [owner, thief] = [await world.create(), await world.create()];
+      const older = await dump(harness.redis, harness.namespace);
+      await revoke(world, owner.sessionId);
+      await loseSince(harness, older);
+      const other = await startReplica(data, { rememberForMs: 0 });
+      await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
+      await revokeOthers(other.world, thief.sessionId);
+      const login = await other.world.create();
+
+      expect(await world.outcome(thief)).toBe("revoked");
+      expect(await world.outcome(login)).toBe("valid");
+    },
+  );
+
+  it.each([
+    [
+      "the session",
+      async (world: World, session: Ticket) => await world.revoke(session),
+      "revoked",
+    ],
+    ["its subject", async (world: World) => await world.revokeSubject(), "revoked"],
+    ["its tenant", async (world: World) => await world.revokeTenant(), "revoked"],
+    // That one is gone with the history, so one session is left all the same.
+    [
+      "nobody, but recovered it before",
+      async (world: World, session: Recoverable) => await recover(world, session),
+      "valid",
+    ],
+  ])(
+    "which revoked %s, leaves what somebody who did not know recovered since %s",
+    async (_name, change, outcome) => {
+      const { harness, world, data } = await startAlone();
+      await world.at(0);
+      const recoveryDigest = freshDigest();
+      const created = await world.create({ policy: RECOVERABLE, recoveryDigest });
+      const session = { ...created, recoveryDigest };
+      await world.at(RECOVERABLE.idleTimeoutMs);
+      const older = await dump(harness.redis, harness.namespace);
+      await change(world, session);
+      await loseSince(harness, older);
+      const other = await startReplica(data, { rememberForMs: 0 });
+      await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
+      const heir = await recover(other.world, session);
+
+      expect(await world.outcome(heir)).toBe(outcome);
+    },
+  );
+
+  it("ends a session whose token was replaced at a login: the old one would live again", async () => {
+    const { harness, world } = await startAlone();
+    const [anonymous, periodic] = [await world.create(), await world.create()];
+    const older = await dump(harness.redis, harness.namespace);
+    await world.rotate(anonymous, "login", { eventId: "a-login" });
+    await world.rotate(periodic, "periodic");
+
+    await loseSince(harness, older);
+
+    expect(await world.validate(anonymous)).toMatchObject({
+      outcome: "revoked",
+      end: { reason: "security-policy", initiatingEntity: "system" },
+    });
+    expect(await world.outcome(periodic)).toBe("valid");
+    // Whoever leaves out what it has seen by its id has seen the login.
+    const [event] = await world.events({ ...(await world.head()), sequence: 0 });
+    expect(event).toMatchObject({ kind: "revoked", eventId: "a-login.1" });
+  });
+
+  it("is said again once, however many replicas remember it", async () => {
+    const { harness, world, data } = await startAlone();
+    const others = [await startReplica(data), await startReplica(data)];
+    const sessions = [await world.create(), await world.create(), await world.create()];
+    const older = await dump(harness.redis, harness.namespace);
+    for (const session of sessions) await world.revoke(session);
+    for (const other of others) await other.world.events();
+
+    await loseSince(harness, older);
+    const all = [world, ...others.map((other) => other.world)];
+    for (const each of all)
+      expect(await each.outcome(sessions[0] ?? expect.fail())).toBe("revoked");
+
+    expect((await world.head()).sequence).toBe(3);
+  });
+
+  it("is said again however much it is, and again where that is lost too", async () => {
+    const { harness, world } = await startAlone();
+    const sessions = [];
+    for (let index = 0; index < 25; index += 1) {
+      sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
+    }
+    const older = await dump(harness.redis, harness.namespace);
+    for (const session of sessions) await world.revoke(session);
+
+    for (const total of [25, 50]) {
+      await loseSince(harness, older);
+      for (const session of sessions) expect(await world.outcome(session)).toBe("revoked");
+      expect(harness.store.condition()).toMatchObject({
+        eventsLost: total,
+        eventsReasserted: total,
+      });
+    }
+  });
+
+  it("is said again where the next Redis has what the last one lacked, and lacks what that one had", async () => {
+    const { harness, world, data } = await startAlone();
+    const [first, second] = [await world.create(), await world.create()];
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revoke(first);
+    const newer = await dump(harness.redis, harness.namespace);
+    await loseSince(harness, older);
+    const other = await startReplica(data, { rememberForMs: 0 });
+    await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
+    await other.world.revoke(second);
+    await other.harness.store.close();
+    expect(await world.outcome(first)).toBe("revoked");
+    await harness.store.log.pull(PARTITION, { ...(await world.head()), sequence: 0 }, 1);
+
+    await loseSince(harness, newer);
+
+    expect(await world.outcome(second)).toBe("revoked");
+    expect(await world.outcome(first)).toBe("revoked");
+  });
+
+  it("counts once where both lines to Redis find that it is gone", async () => {
+    const { harness, world } = await startAlone();
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revoke(session);
+
+    const losses = 5;
+    for (let loss = 0; loss < losses; loss += 1) {
+      await loseSince(harness, older);
+      await Promise.all([
+        harness.store.log.pull(PARTITION, undefined, 1),
+        harness.store.log.pullHistory(PARTITION, undefined, 1),
+      ]);
+    }
+
+    // Another primary that has it all.
+    await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
+    await world.head();
+
+    expect(harness.store.condition()).toMatchObject({
+      eventsLost: losses,
+      eventsReasserted: losses,
+    });
+  });
+
+  it("lets no other replica's generation be answered for before", async () => {
+    const { harness, world, data } = await startAlone();
+    const session = await world.create();
+    const older = await dump(harness.redis, harness.namespace);
+    await world.revoke(session);
+    await loseSince(harness, older);
+    // One that knows nothing opens the generation, and answers.
+    const other = await startReplica(data, { rememberForMs: 0 });
+    await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
+    await other.world.head();
+
+    expect(await world.outcome(session)).toBe("revoked");
+    expect(await other.world.outcome(session)).toBe("revoked");
+  });
+});

@@ -1,0 +1,60 @@
+// Checks the pace of the probes that renew a replication proof, when Redis cannot give one.
+
+import { once } from "node:events";
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+import { connectOnce } from "#server/store/redis/connection/connect-once.js";
+import { createScriptClient } from "#server/store/redis/connection/connection.js";
+import { UnprovenError } from "#server/store/redis/connection/redis-error.js";
+import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
+import { PROBE_GAP_MS, ReplicaProofs } from "#server/store/redis/connection/replica-proofs.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { Redis } from "ioredis";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+
+import { startRedisOfKind } from "../../kit/redis-kinds.js";
+
+const CALL = { partition: 0, attempt: "read a session" };
+
+describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis", (kind) => {
+  /** Connects to a primary that requires a replica and has none. */
+  async function connect(waitMaxMs: number, rules: readonly string[] = []) {
+    const redis = await startRedisOfKind(kind, { "min-replicas-to-write": "1" });
+    const admin = new Redis(redis.server.url);
+    await admin.call("ACL", "SETUSER", "app", "on", ">pw", "~*", "&*", "+@all", ...rules);
+    admin.disconnect();
+    const target = parseRedisUrl(redis.url("app:pw@"));
+    const client = createScriptClient(target, { name: "test", commandTimeoutMs: 30_000 });
+    const keys = createKeySpace("cc:");
+    const proofs = new ReplicaProofs({ client, keys, waitMaxMs, declaration: undefined });
+    onTestFinished(async () => {
+      proofs.reset();
+      client.disconnect();
+      await redis.stop();
+    });
+    await connectOnce(client);
+    return { client, proofs, probes: vi.spyOn(client, "pipeline") };
+  }
+
+  it("lets the event loop run while the connection is closed, and ends at a reset", async () => {
+    const { client, proofs, probes } = await connect(10_000);
+    client.disconnect();
+    await once(client, "end");
+
+    const renewal = proofs.renew(CALL).catch((error: unknown) => error);
+    await nextTurn();
+    proofs.reset();
+
+    expect(await renewal).toBeInstanceOf(UnprovenError);
+    expect(probes.mock.calls.length).toBeLessThan(10);
+  });
+
+  it("does not flood a Redis that denies WAIT", async () => {
+    const { proofs, probes } = await connect(500, ["-wait"]);
+
+    await expect(proofs.renew(CALL)).rejects.toThrow(UnprovenError);
+
+    // A timer may fire up to 1 ms early.
+    expect(probes.mock.calls.length).toBeLessThanOrEqual(3 + 500 / (PROBE_GAP_MS - 1));
+  });
+});

@@ -1,0 +1,206 @@
+// Redis only: how far a revocation has gone among the replicas of Redis (D2).
+
+import { randomBase62 } from "#server/base/random.js";
+import { Redis } from "ioredis";
+import { afterEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis-server.js";
+import { mustBe, World } from "../contract/world.js";
+
+/** Long enough for whatever is expected to happen, on a busy machine too. */
+const LONG_MS = 20_000;
+
+const cleanups: (() => Promise<unknown>)[] = [];
+
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
+  const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0", ...config } });
+  cleanups.push(async () => {
+    await server.stop();
+  });
+  return server;
+}
+
+async function startReplicaOf(primary: RedisServer): Promise<RedisServer> {
+  const replica = await startServer({ replicaof: `127.0.0.1 ${primary.port}` });
+  const admin = new Redis(replica.url);
+  await untilFollowing(admin);
+  admin.disconnect();
+  return replica;
+}
+
+async function start(
+  primary: RedisServer,
+): Promise<{ readonly harness: RedisHarness; readonly world: World }> {
+  const harness = await createRedisHarness(primary.url, { namespace: `t${randomBase62(10)}:` });
+  cleanups.push(async () => {
+    await harness.store.close();
+    harness.redis.disconnect();
+  });
+  return { harness, world: await World.join(harness) };
+}
+
+describe("a revocation", () => {
+  it("is replicated once every replica that is online has it", async () => {
+    const primary = await startServer();
+    const replicas = [await startReplicaOf(primary), await startReplicaOf(primary)];
+    const { harness, world } = await start(primary);
+    const sessions = [await world.create(), await world.create()] as const;
+    const first = mustBe(await world.revoke(sessions[0]), "revoked");
+    expect(await harness.store.replicate([first.revision], LONG_MS)).toBe("replicated");
+
+    replicas[1]?.pause();
+    const { revision } = mustBe(await world.revoke(sessions[1]), "revoked");
+    expect(await harness.store.replicate([revision], 200)).toBe("pending");
+    replicas[1]?.resume();
+
+    expect(await harness.store.replicate([revision], LONG_MS)).toBe("replicated");
+  });
+
+  it("is waited for after a write on the same line: newer servers answer for that alone", async () => {
+    const { harness, world } = await start(await startServer());
+    const monitor = await harness.redis.monitor();
+    cleanups.push(async () => {
+      monitor.disconnect();
+      await Promise.resolve();
+    });
+    const lines = new Map<string, string[]>();
+    monitor.on("monitor", (_time: string, [command = ""]: string[], line: string) => {
+      lines.set(line, [...(lines.get(line) ?? []), command.toLowerCase()]);
+    });
+    const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
+
+    await harness.store.replicate([revision], LONG_MS);
+    await eventually(() => [...lines.values()].flat().includes("wait"));
+
+    const waiting = [...lines.values()].filter((commands) => commands.includes("wait"));
+    expect(waiting.map((commands) => commands[commands.indexOf("wait") - 1])).toEqual(["hset"]);
+  });
+
+  it("delays nothing else while it waits", async () => {
+    const primary = await startServer();
+    const replica = await startReplicaOf(primary);
+    const { harness, world } = await start(primary);
+    const [session, other] = [await world.create(), await world.create()];
+    const { revision } = mustBe(await world.revoke(session), "revoked");
+    replica.pause();
+
+    let isPending = true;
+    const waiting = harness.store.replicate([revision], LONG_MS).finally(() => {
+      isPending = false;
+    });
+    for (let call = 0; call < 20; call += 1) {
+      expect(await world.outcome(other)).toBe("valid");
+      expect(await world.outcome(session)).toBe("revoked");
+      await world.head();
+    }
+    expect(isPending).toBe(true);
+    replica.resume();
+
+    expect(await waiting).toBe("replicated");
+  });
+
+  it("is alone where Redis has no replicas", async () => {
+    const { harness, world } = await start(await startServer());
+    const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
+
+    expect(await harness.store.replicate([revision], LONG_MS)).toBe("alone");
+    expect(harness.store.replacedForMs()).toBe(0);
+  });
+
+  it.each([
+    ["left", async (admin: Redis) => await admin.replicaof("NO", "ONE")],
+    ["has not arrived", undefined],
+  ] as const)("is not alone where a replica %s: it may take over", async (_name, leave) => {
+    const primary = await startServer({ "repl-diskless-sync-delay": leave ? "0" : "600" });
+    const replica = leave
+      ? await startReplicaOf(primary)
+      : await startServer({ replicaof: `127.0.0.1 ${primary.port}` });
+    const admin = new Redis(replica.url);
+    await leave?.(admin);
+    admin.disconnect();
+    const direct = new Redis(primary.url);
+    const expected = leave ? "connected_slaves:0" : "state=wait_bgsave";
+    await eventually(async () => (await direct.info("replication")).includes(expected));
+    direct.disconnect();
+    const { harness, world } = await start(primary);
+    const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
+
+    expect(await harness.store.replicate([revision], 200)).toBe("pending");
+    expect(harness.store.replacedForMs()).toBe(Infinity);
+  });
+
+  it("of another history is not confirmed", async () => {
+    const primary = await startServer({ "enable-debug-command": "yes" });
+    await startReplicaOf(primary);
+    const { harness, world } = await start(primary);
+    const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
+    await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
+    await world.head();
+
+    expect(await harness.store.replicate([revision], LONG_MS)).toBe("pending");
+    const next = { ...revision, sequence: revision.sequence + 1 };
+    expect(await harness.store.replicate([next], LONG_MS)).toBe("pending");
+  });
+
+  it("is not known to be replicated while Redis is frozen, and the wait ends in time", async () => {
+    const primary = await startServer();
+    await startReplicaOf(primary);
+    const { harness, world } = await start(primary);
+    const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
+    primary.pause();
+
+    const result = await harness.store.replicate([revision], 100);
+    primary.resume();
+
+    expect(result).toBe("pending");
+  });
+});
+
+describe("a primary that was replaced", () => {
+  it.each([
+    [0, {}, 0],
+    [1, {}, Infinity],
+    [1, { "min-replicas-to-write": "1", "min-replicas-max-lag": "3" }, 5_000],
+    [0, { "min-replicas-to-write": "1", "min-replicas-max-lag": "0" }, Infinity],
+  ])("of %i replicas with %j may answer for %d ms more", async (replicas, config, expected) => {
+    const primary = await startServer(config);
+    for (let count = 0; count < replicas; count += 1) await startReplicaOf(primary);
+    const { harness } = await start(primary);
+
+    expect(harness.store.replacedForMs()).toBe(expected);
+  });
+
+  it("is not bounded by fewer replicas than it had: the others may have replaced it", async () => {
+    const primary = await startServer({
+      "min-replicas-to-write": "1",
+      "min-replicas-max-lag": "3",
+    });
+    const replicas = [];
+    for (let count = 0; count < 4; count += 1) replicas.push(await startReplicaOf(primary));
+    const { harness } = await start(primary);
+    expect(harness.store.replacedForMs()).toBe(Infinity);
+
+    for (const replica of replicas.slice(1)) await replica.kill();
+    await eventually(async () =>
+      (await harness.redis.info("replication")).includes("connected_slaves:1"),
+    );
+    const looks = await countInspections(harness.redis);
+    await harness.redis.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
+    await eventually(async () => (await countInspections(harness.redis)) > looks);
+    await eventually(() => harness.store.condition().isConnected);
+
+    expect(harness.store.replacedForMs()).toBe(Infinity);
+  });
+});
+
+/** Counts how often a Redis was looked at: the last question of a look is for its user. */
+async function countInspections(redis: Redis): Promise<number> {
+  const calls = /cmdstat_acl\|whoami:calls=(\d+)/.exec(await redis.info("commandstats"));
+  return Number(calls?.[1] ?? 0);
+}

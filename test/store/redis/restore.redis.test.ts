@@ -1,0 +1,295 @@
+// The checks that `coatcheck restore` makes before it trusts journals.
+
+import {
+  appendFileSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { silentLog } from "#server/base/log.js";
+import { PARTITION_COUNT } from "#server/session/partition.js";
+import { JournalDirectory } from "#server/store/redis/journal/journal-directory.js";
+import { Journal } from "#server/store/redis/journal/journal.js";
+import { SEGMENT_BYTES } from "#server/store/redis/journal/segment.js";
+import { applyJournals } from "#server/store/redis/restore.js";
+import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+
+import { withLeastRights } from "../../kit/least-rights.js";
+import { ManualClock } from "../../kit/manual-clock.js";
+import { backUp } from "../../kit/redis-backup.js";
+import { dump, loseSince } from "../../kit/redis-dump.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { PARTITION, World } from "../contract/world.js";
+
+const url = inject("redisUrl");
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+
+let folder: string;
+const harnesses: RedisHarness[] = [];
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "coatcheck-journal-"));
+});
+
+afterEach(async () => {
+  for (const harness of harnesses.splice(0)) await harness.close();
+  rmSync(folder, { recursive: true });
+});
+
+/** Runs an instance with a journal until it has seen every partition and one session. */
+async function run(clock = new ManualClock()) {
+  const harness = await createRedisHarness(url, { journalPath: folder, clock });
+  harnesses.push(harness);
+  await (await World.join(harness)).create();
+  for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+    await harness.store.log.pull(partition, undefined, 1);
+  }
+  await harness.store.close();
+  const { namespace } = harness;
+  const options = { url, namespace, maxStalenessMs: 3_000, logRetention: 10_000 };
+  return { ...harness, apply: (path = folder) => applyJournals(options, [path]) };
+}
+
+describe("applying journals", () => {
+  it("changes nothing if the oldest journal began after the backup", async () => {
+    const { apply, redis, namespace } = await run(new ManualClock(Date.now() + 600_000));
+    const before = await dump(redis, namespace);
+
+    await expect(apply()).rejects.toMatchObject({
+      isIncomplete: true,
+      message: expect.stringMatching(/journal began at .*, after the backup of /) as unknown,
+    });
+
+    expect(await dump(redis, namespace)).toEqual(before);
+  });
+
+  it("applies only the lost event to a backup whose log has aged out", async () => {
+    const harness = await createRedisHarness(url, { journalPath: folder, logRetentionMs: 1_000 });
+    harnesses.push(harness);
+    const world = await World.join(harness);
+    const [aged, lost] = [await world.create(), await world.create()];
+    await world.revoke(aged);
+    await world.store.sessions.reap(PARTITION, 1);
+    await harness.setNow(PARTITION, Date.now() + 10_000);
+    await world.store.sessions.reap(PARTITION, 1);
+    expect((await world.store.log.pull(PARTITION, world.start, 1)).verdict).toBe("too-old");
+    const backup = await dump(harness.redis, harness.namespace);
+    await world.revoke(lost);
+    await harness.store.close();
+    await loseSince(harness, backup);
+
+    const options = { url, namespace: harness.namespace, maxStalenessMs: 3_000 };
+    const restored = await applyJournals({ ...options, logRetention: 10_000 }, [folder]);
+
+    expect(restored.revocations).toBe(1);
+  });
+
+  it("ignores a loss that is older than any session", async () => {
+    const { apply, namespace } = await run();
+    const marker = join(folder, `${namespace.slice(0, -1)}.lost.incomplete`);
+    writeFileSync(marker, "");
+    await expect(apply()).rejects.toMatchObject({ isIncomplete: true });
+
+    utimesSync(marker, new Date(), new Date(Date.now() - DAY_MS));
+
+    expect(await apply()).toMatchObject({ revocations: 0 });
+  });
+
+  it("counts a journal whose only file is empty as incomplete", async () => {
+    const { apply } = await run();
+    for (const name of readdirSync(folder)) writeFileSync(join(folder, name), "");
+
+    await expect(apply()).rejects.toMatchObject({ isIncomplete: true });
+  });
+
+  it("refuses the journal of another deployment", async () => {
+    const { apply, redis, keys } = await run();
+    await redis.hset(keys.head(0), "deployment", "another");
+
+    await expect(apply()).rejects.toThrow(/belongs to another deployment/);
+  });
+
+  it("refuses a directory that is missing or holds no journal", async () => {
+    const { apply } = await run();
+
+    await expect(apply(join(folder, "missing"))).rejects.toThrow(/Cannot read .* \(ENOENT\)/);
+    await expect(apply(mkdtempSync(join(folder, "x")))).rejects.toThrow(/no revocation journal/);
+  });
+});
+
+describe("a journal that lost events a month ago, with sessions of 400 days", () => {
+  const lossMs = Date.now() - 30 * DAY_MS;
+  let server: RedisServer;
+
+  beforeEach(async () => {
+    server = await startRedisServer();
+    return () => server.stop();
+  });
+
+  /** Runs a journal three times. The second run writes large events at the time of the loss. */
+  async function writeJournal(events: number) {
+    // The journal itself is older than every backup.
+    const clock = new ManualClock(lossMs - 2 * DAY_MS);
+    for (const count of [0, events, 0]) {
+      const journal = new Journal({
+        ...{ clock, log: silentLog, directory: new JournalDirectory(folder, "t:") },
+        ...{ bytesMax: 4 * SEGMENT_BYTES, storeNowMs: () => lossMs, isReplaying: () => false },
+      });
+      await journal.start();
+      journal.note({ lifetimeMs: 400 * DAY_MS });
+      for (let sequence = 1; sequence <= count; sequence += 1) {
+        const effect = { event: "e", reason: "admin", entity: "admin", session: "0".repeat(24) };
+        journal.append({
+          ...{ revision: { partition: 0, generation: 1, sequence }, atMs: lossMs },
+          effect: { ...effect, padding: "x".repeat(SEGMENT_BYTES / 2) },
+        });
+        await journal.saved();
+      }
+      await journal.close();
+      clock.advance(2 * DAY_MS);
+    }
+  }
+
+  /** Writes a marker as 88e20c3d does: an empty file with the time of the loss. */
+  async function mark(name: string) {
+    await writeJournal(1);
+    const marker = join(folder, `t.${name}.incomplete`);
+    writeFileSync(marker, "");
+    utimesSync(marker, new Date(lossMs), new Date(lossMs));
+  }
+
+  function hasEvents(name: string) {
+    return statSync(join(folder, name)).size > SEGMENT_BYTES / 2;
+  }
+
+  async function harm(change: (path: string) => void) {
+    await writeJournal(1);
+    change(join(folder, readdirSync(folder).find(hasEvents) ?? ""));
+  }
+
+  const LOSSES = {
+    "the size limit": () => writeJournal(12),
+    "a failed write": () => mark("lost"),
+    "a missing file": () => harm(rmSync),
+    "a damaged file": () =>
+      harm((path) => {
+        appendFileSync(path, "damage\n");
+      }),
+  };
+
+  /** Starts an instance, which opens every partition. */
+  async function start(journalPath?: string) {
+    const harness = await createRedisHarness(server.url, { namespace: "t:", journalPath });
+    harnesses.push(harness);
+    await World.join(harness);
+    for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+      await harness.store.log.pull(partition, undefined, 1);
+    }
+    await harness.store.close();
+    return harness;
+  }
+
+  /** Restores a backup from today, in which one partition may be from another time. */
+  async function restoreBackup(partitionMs?: number) {
+    const harness = await start();
+    if (partitionMs !== undefined) await harness.setNow(7, partitionMs);
+    await (
+      await backUp(server)
+    )();
+  }
+
+  async function apply() {
+    const options = { namespace: "t:", maxStalenessMs: 3_000, logRetention: 10_000 };
+    return await applyJournals({ ...options, url: await withLeastRights(server.url) }, [folder]);
+  }
+
+  describe.each(Object.entries(LOSSES))("through %s", (_cause, lose) => {
+    beforeEach(lose);
+
+    it("covers a backup from today, also in a second run", async () => {
+      await restoreBackup();
+
+      expect(await apply()).toMatchObject({ revocations: 0 });
+      expect(await apply()).toMatchObject({ revocations: 0 });
+    });
+
+    it("does not cover one older partition, also after an instance has used it", async () => {
+      await restoreBackup(lossMs - DAY_MS);
+      await expect(apply()).rejects.toMatchObject({ isIncomplete: true });
+
+      await start();
+
+      await expect(apply()).rejects.toThrow(/t\.[\w.-]+ (records|is)/);
+    });
+  });
+
+  it.each([
+    [4, "rejected"],
+    [6, "fulfilled"],
+  ])("allows for clock error: a backup %i minutes later is %s", async (minutes, status) => {
+    await mark("overflow");
+    await restoreBackup(lossMs + minutes * MINUTE_MS);
+
+    expect(await Promise.allSettled([apply()])).toMatchObject([{ status }]);
+  });
+
+  it("does not cover a backup from the hour in which a missing file could have grown", async () => {
+    await harm(rmSync);
+    await restoreBackup(lossMs + 59 * MINUTE_MS);
+
+    await expect(apply()).rejects.toThrow(/is missing/);
+  });
+
+  it("does not cover any backup if the end of the loss is unknown", async () => {
+    await mark("a1B2c3D4");
+    await restoreBackup();
+
+    await expect(apply()).rejects.toThrow(/slow disk/);
+  });
+
+  it("does not cover a backup whose clock was ahead", async () => {
+    await mark("lost");
+    const harness = await start();
+    for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
+      await harness.setNow(partition, Date.now() + DAY_MS);
+    }
+
+    await expect(apply()).rejects.toThrow(/a write failed/);
+  });
+
+  it.each([
+    ["an ordinary failover", MINUTE_MS, "fulfilled"],
+    ["what may have been a restore", DAY_MS, "rejected"],
+  ])("weighs %s before writes failed", async (_event, gapMs, status) => {
+    await mark("lost");
+    const { redis, keys } = await start();
+    const openedMs = lossMs - DAY_MS;
+    await redis.hset(keys.head(7), {
+      ...{ "fork:first": 1, "fork:count": 1 },
+      ...{ "fork:1": `0:${openedMs * 1000}`, "until:1": openedMs - gapMs },
+    });
+
+    expect(await Promise.allSettled([apply()])).toMatchObject([{ status }]);
+  });
+
+  it.each([
+    ["from today", undefined, []],
+    ["from before the loss", lossMs - DAY_MS, ["restarted"]],
+  ])("makes an instance give the same advice for a backup %s", async (_age, atMs, evidence) => {
+    await mark("overflow");
+    await restoreBackup(atMs);
+
+    const { wentBack = [], journal } = (await start(folder)).store.condition();
+
+    expect(wentBack.filter((found) => found !== "journal")).toEqual(evidence);
+    expect(journal).toMatchObject({ isIncomplete: true, lossUntilMs: lossMs + 5 * MINUTE_MS });
+  });
+});

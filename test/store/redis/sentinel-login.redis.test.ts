@@ -1,0 +1,181 @@
+// Logging in to Sentinels, and naming the cause if they give no primary.
+
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { createAuthority } from "../../kit/authority.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { runOperator } from "../../kit/operator.js";
+import {
+  allowImport,
+  connectionsTo,
+  runDoctor,
+  runImporter,
+  type Setup,
+  startStore,
+  untilLogged,
+  untilServing,
+} from "../../kit/redis-clients.js";
+import {
+  passwordOf,
+  type SampleNode,
+  SampleRedis,
+  type SampleSentinel,
+} from "../../kit/sample-redis.js";
+
+const PASSWORD = passwordOf("coatcheck");
+const SESSION_ID = "a-session-of-the-old-store";
+const ASK = "-@all +sentinel|get-master-addr-by-name";
+
+/** The users of each Sentinel, if they differ from the sample's. */
+const USERS = {
+  sample: undefined,
+  open: [],
+  requirepass: [`requirepass ${PASSWORD}`],
+  own: ["user default off", `user coatcheck on >own ${ASK}`, `user watcher on >own ${ASK}`],
+  closed: ["user default on nopass -@all", `user coatcheck on >${PASSWORD} -@all`],
+} as const;
+
+type Kind = keyof typeof USERS;
+
+let redis: SampleRedis;
+let primary: SampleNode;
+let ownPath: string;
+const sentinels = new Map<string, SampleSentinel>();
+
+beforeAll(async () => {
+  redis = new SampleRedis();
+  primary = await redis.startNode();
+  await allowImport(primary.admin);
+  await primary.admin.set(`sess:${SESSION_ID}`, '{"cookie":{},"userId":"ada"}', "EX", 3_600);
+  ownPath = redis.write("own", "own\n");
+  for (const [kind, users] of Object.entries(USERS)) {
+    sentinels.set(kind, await redis.startSentinel(primary, { ...(users && { users }) }));
+  }
+});
+
+afterAll(async () => {
+  await redis.stop();
+});
+
+function setupFor(port: number | undefined, name = "main"): Setup {
+  return {
+    url: `redis+sentinel://coatcheck:@127.0.0.1:${String(port)}/${name}`,
+    passwordPath: redis.write("password", PASSWORD),
+  };
+}
+
+function through(kind: Kind, name?: string): Setup {
+  return setupFor(sentinels.get(kind)?.port, name);
+}
+
+describe("the authority, the doctor and the importer", () => {
+  it.each<[string, () => Setup]>([
+    ["the same user and password as Redis", () => through("sample")],
+    ["no password and no such user", () => through("open")],
+    ["the Redis password as requirepass", () => through("requirepass")],
+    ["its own password", () => ({ ...through("own"), sentinelPasswordPath: ownPath })],
+    [
+      "its own user",
+      () => ({ ...through("own"), sentinelUser: "watcher", sentinelPasswordPath: ownPath }),
+    ],
+  ])("reach Redis through a Sentinel with %s", async (_, setup) => {
+    await untilServing((await startStore(setup())).store);
+
+    expect(await runDoctor(setup())).toContainEqual(expect.objectContaining({ check: "role" }));
+    expect(await runImporter(setup())).toEqual([SESSION_ID]);
+  });
+
+  it.each<[string, string, () => Setup | Promise<Setup>]>([
+    ["NO_PRIMARY", "do not know the primary", () => through("sample", "mian")],
+    ["NO_SENTINEL", "none of the Sentinels", async () => setupFor(await freePort())],
+    ["NOT_SENTINEL", "is not a Sentinel", () => setupFor(primary.port)],
+    ["SENTINEL_WRONGPASS", "a Sentinel rejected", () => through("own")],
+    ["SENTINEL_NOPERM", "a Sentinel does not allow", () => through("closed")],
+    [
+      "SENTINEL_NOAUTH",
+      "a Sentinel requires a password",
+      () => ({ url: through("sample").url.replace("coatcheck:@", "") }),
+    ],
+  ])("report %s", async (reason, words, makeSetup) => {
+    const setup = await makeSetup();
+    const { log } = await startStore(setup);
+
+    expect(await untilLogged(log, reason)).toContain(words);
+    await expect(runDoctor(setup)).rejects.toThrow(new RegExp(`${reason}.*${words}`));
+    await expect(runImporter(setup)).rejects.toThrow(new RegExp(`${reason}.*${words}`));
+  });
+});
+
+describe("a URL without +sentinel that points to a Sentinel", () => {
+  it.each([
+    ["sample", `coatcheck:${PASSWORD}@`],
+    ["open", ""],
+  ])("makes the doctor and the log suggest a Sentinel URL (%s)", async (kind, login) => {
+    const setup = { url: `redis://${login}127.0.0.1:${String(sentinels.get(kind)?.port)}` };
+    const advice = /is a Sentinel.*redis\+sentinel:\/\/host:port\/name/;
+
+    const details = (await runDoctor(setup)).map(({ detail }) => detail).join("\n");
+    const { log } = await startStore(setup);
+
+    expect(details).toMatch(advice);
+    expect(details).not.toContain("does not support");
+    await eventually(() => log.entries.some(({ message }) => advice.test(message)));
+  });
+});
+
+describe("the authority", () => {
+  it("uses a Sentinel password that was corrected in its file", async () => {
+    const sentinelPasswordPath = redis.write("corrected", "wrong");
+    const { store, log } = await startStore({ ...through("own"), sentinelPasswordPath });
+    await untilLogged(log, "SENTINEL_WRONGPASS");
+
+    redis.write("corrected", "own");
+
+    expect(await untilServing(store)).toHaveLength(16);
+  });
+
+  it("closes its connections to the Sentinels when it stops", async () => {
+    const { admin, port } = await redis.startSentinel(primary);
+    const { store } = await startStore(setupFor(port));
+    await untilServing(store);
+    expect(await connectionsTo(admin)).not.toEqual([]);
+
+    await store.close();
+
+    await eventually(async () => (await connectionsTo(admin)).length === 0);
+  });
+});
+
+describe("the command line", () => {
+  it("ends the doctor with the cause if the primary's name is misspelt", async () => {
+    const { url, passwordPath = "" } = through("own", "mian");
+
+    const run = await runOperator(["doctor"], {
+      COATCHECK_REDIS_URL: url,
+      COATCHECK_REDIS_PASSWORD_FILE: passwordPath,
+      COATCHECK_REDIS_SENTINEL_USER: "watcher",
+      COATCHECK_REDIS_SENTINEL_PASSWORD_FILE: ownPath,
+    });
+
+    expect(run).toMatchObject({ code: 3, stdout: "" });
+    expect(run.stderr).toMatch(/^Cannot reach Redis \(NO_PRIMARY\): [^\n]+\n$/);
+  });
+
+  it("imports with a Sentinel login from flags, and names those flags without it", async () => {
+    const authority = await createAuthority({ listen: { host: "127.0.0.1", port: 0 } });
+    onTestFinished(() => authority.drain());
+    const { url, passwordPath = "" } = through("own");
+    const args = ["import", "acme", "--from", url, "--from-password-file", passwordPath];
+    args.push("--format", "connect-redis", "--map", "subject=userId");
+    const login = ["--from-sentinel-user", "watcher", "--from-sentinel-password-file", ownPath];
+    const env = { COATCHECK_TARGET: authority.address };
+
+    const refused = await runOperator(args, env);
+    const accepted = await runOperator([...args, ...login], env);
+
+    expect(refused.code).toBe(3);
+    expect(refused.stderr).toContain("--from-sentinel-user and --from-sentinel-password-file");
+    expect(accepted.code, accepted.stdout).toBe(0);
+  });
+});

@@ -1,0 +1,143 @@
+// Redis only: routine backups and snapshots do not disturb the single-node setups that we ship.
+
+import { execFile } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import { Redis } from "ioredis";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { parse } from "yaml";
+
+import { ROOT, startChild, startProcess } from "../../kit/child.js";
+import { eventually } from "../../kit/eventually.js";
+import { freePort } from "../../kit/free-port.js";
+import { manualBlock } from "../../kit/manual-blocks.js";
+import { type OperatorRun, runOperator } from "../../kit/operator.js";
+import { REDIS_PROGRAM } from "../../kit/redis-program.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { freshNamespace, startReplica } from "../../kit/replica.js";
+
+/** A Redis node with an authority instance. */
+interface Setup {
+  readonly adminUrl: string;
+  readonly dataPath: string;
+  readonly run: (caller: string, line: string) => Promise<OperatorRun>;
+}
+
+interface Compose {
+  readonly "x-authority": { readonly environment: Readonly<Record<string, string>> };
+  readonly services: { readonly redis: { readonly command: readonly string[] } };
+}
+
+async function fromInit(): Promise<Setup> {
+  const directory = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
+  const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
+  const ports = `--ports ${port} --health-ports ${healthPort} --redis-port ${redisPort}`;
+  await runOperator(["init", directory, ...ports.split(" ")]);
+  const args = ["serve", "--env", join(directory, "authority-1.env")];
+  const children = [
+    startProcess(REDIS_PROGRAM, [join(directory, "redis.conf")]),
+    startChild("server/src/cli/coatcheck.ts", { args }),
+  ];
+  onTestFinished(async () => {
+    for (const child of children) await child.kill();
+    rmSync(directory, { recursive: true });
+  });
+  const password = readFileSync(join(directory, "secrets/redis-admin.password"), "utf8").trim();
+  return {
+    adminUrl: `redis://admin:${password}@127.0.0.1:${redisPort}`,
+    dataPath: join(directory, "data/redis"),
+    run: (caller, line) =>
+      runOperator([...line.split(" "), "--env", join(directory, `${caller}.env`)]),
+  };
+}
+
+/** Uses the Compose file's Redis options and declaration, without Docker. */
+async function fromCompose(): Promise<Setup> {
+  const compose = parse(readFileSync(`${ROOT}docker-compose.yml`, "utf8")) as Compose;
+  const options = compose.services.redis.command.join(" ").matchAll(/--(\S+) ([^\s$]+)/g);
+  const config = Object.fromEntries([...options].map(([, name = "", value = ""]) => [name, value]));
+  // The test server turns off the snapshots that Redis takes by default.
+  const redis = await startRedisServer({ config: { save: "3600 1", ...config } });
+  return await serve(redis, compose["x-authority"].environment["COATCHECK_REDIS_REPLICAS"]);
+}
+
+async function serve(redis: RedisServer, replicas?: string): Promise<Setup> {
+  const { child, address } = await startReplica({
+    ...{ redisUrl: redis.url, namespace: freshNamespace() },
+    env: { COATCHECK_REDIS_REPLICAS: replicas },
+  });
+  onTestFinished(async () => {
+    await child.kill();
+    await redis.stop();
+  });
+  return {
+    adminUrl: redis.url,
+    dataPath: redis.folder,
+    run: (_caller, line) => runOperator([...line.split(" "), "--target", address]),
+  };
+}
+
+/** Creates a session for ada, and returns an administrator's connection to Redis. */
+async function logIn({ adminUrl, run }: Setup): Promise<Redis> {
+  expect(await run("login", "sessions create acme ada --wait=2m")).toMatchObject({ code: 0 });
+  const admin = new Redis(adminUrl);
+  onTestFinished(() => {
+    admin.disconnect();
+  });
+  return admin;
+}
+
+async function backUp({ adminUrl, dataPath }: Setup): Promise<void> {
+  await promisify(execFile)("sh", ["-ec", manualBlock("backup.md", "--rdb")], {
+    cwd: dataPath,
+    env: { ...process.env, REDIS_ADMIN_URL: adminUrl },
+  });
+}
+
+describe.each([
+  ["init", fromInit],
+  ["Compose", fromCompose],
+])("the setup from %s", (_name, start) => {
+  it("erases a subject after a backup, without waiting for a Redis replica", async () => {
+    const setup = await start();
+    const admin = await logIn(setup);
+    await backUp(setup);
+
+    const { code, stdout } = await setup.run("operator", "subjects erase acme ada --yes --json");
+
+    // The first round of the wait finds that the node is alone.
+    expect(/cmdstat_wait:calls=(\d+)/.exec(await admin.info("commandstats"))?.[1]).toBe("1");
+    expect(code).toBe(0);
+    expect(JSON.parse(stdout)).toMatchObject({ sessions_erased: 1 });
+  });
+
+  it("logs a user out after a snapshot has failed", async () => {
+    const setup = await start();
+    const admin = await logIn(setup);
+    mkdirSync(join(setup.dataPath, "dump.rdb/blocked"), { recursive: true });
+    await admin.bgsave();
+    await eventually(async () => (await admin.info()).includes("rdb_last_bgsave_status:err"));
+
+    const logout = await setup.run("operator", "sessions revoke-subject acme ada");
+
+    expect(logout).toMatchObject({ code: 0, stderr: "" });
+  });
+});
+
+it("reports an erasure before its deadline if Redis stalls in the wait for an undeclared replica", async () => {
+  const redis = await startRedisServer({ config: { "repl-diskless-sync-delay": "0" } });
+  const setup = await serve(redis);
+  const admin = await logIn(setup);
+  await backUp(setup);
+
+  const erasing = setup.run("operator", "subjects erase acme ada --yes --json");
+  await eventually(async () => (await admin.info("commandstats")).includes("cmdstat_wait:"));
+  await admin.client("PAUSE", 60_000, "WRITE");
+
+  const { code, stdout, stderr } = await erasing;
+  expect(code, stderr).toBe(0);
+  expect(JSON.parse(stdout)).toMatchObject({ sessions_erased: 1, reached: "committed" });
+});

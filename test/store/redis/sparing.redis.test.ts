@@ -1,0 +1,276 @@
+// Redis only: a failover loses a cutoff, and somebody who does not know of it spares a session that
+// it had ended. The replica that remembers the cutoff says it again later.
+
+import { keyDigest } from "#server/session/partition.js";
+import { compareRevisions, type Revision } from "#server/session/revision.js";
+import fc from "fast-check";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { dump, loseSince } from "../../kit/redis-dump.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { PARTITION, SUBJECT, TENANT, type Ticket, World } from "../contract/world.js";
+
+type Dump = Awaited<ReturnType<typeof dump>>;
+
+const UNLIMITED = { policy: { maxSessionsPerSubject: 0 } };
+
+let server: RedisServer;
+
+beforeAll(async () => {
+  server = await startRedisServer();
+});
+
+afterAll(async () => {
+  await server.stop();
+});
+
+/** Two replicas of the authority on a Redis that fails over. */
+class Site implements AsyncDisposable {
+  readonly replicas: readonly [World, World];
+  readonly #harnesses: readonly [RedisHarness, RedisHarness];
+
+  private constructor(
+    replicas: readonly [World, World],
+    harnesses: readonly [RedisHarness, RedisHarness],
+  ) {
+    this.replicas = replicas;
+    this.#harnesses = harnesses;
+  }
+
+  /** Opens one whose second replica lets the log keep so many events. */
+  static async open(logRetention = 1_000): Promise<Site> {
+    const one = await createRedisHarness(server.url);
+    const { namespace } = one;
+    const other = await createRedisHarness(server.url, { logRetention, namespace });
+    return new Site([await World.join(one), await World.join(other)], [one, other]);
+  }
+
+  async copy(): Promise<Dump> {
+    const [{ redis, namespace }] = this.#harnesses;
+    return await dump(redis, namespace);
+  }
+
+  /** Has a Redis take over that has what is in a copy. */
+  async failOver(copy: Dump): Promise<void> {
+    await loseSince(this.#harnesses[0], copy);
+    await this.#redis.hset(this.#head, "rid", "another");
+  }
+
+  /** Leaves the data as a version wrote them that does not keep what spared sessions were before. */
+  async forgetSpared({ sessionId }: Ticket): Promise<void> {
+    const { keys } = this.#harnesses[0];
+    await this.#redis.hdel(keys.session(PARTITION, sessionId), "issued_first");
+    const field = `cut:s:${keyDigest(TENANT, SUBJECT)}`;
+    const cutoff = (await this.#redis.hget(this.#head, field)) ?? expect.fail("no cutoff");
+    expect(cutoff).toContain(` ${sessionId} `);
+    await this.#redis.hset(this.#head, field, cutoff.replace(` ${sessionId} `, " - "));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const [one, other] = this.#harnesses;
+    await other.store.close();
+    other.redis.disconnect();
+    await one.close();
+  }
+
+  get #redis(): RedisHarness["redis"] {
+    return this.#harnesses[0].redis;
+  }
+
+  get #head(): string {
+    return this.#harnesses[0].keys.head(PARTITION);
+  }
+}
+
+const REVOCATIONS = {
+  "its subject": async (world: World, owner: Ticket) =>
+    await world.revokeSubject({ exceptSessionId: owner.sessionId }),
+  "its tenant": async (world: World) => await world.revokeTenant(),
+  "its client": async (world: World) => await world.revokeTenant({ clientId: "web" }),
+  all: async (world: World) => await world.revokeScope({ kind: "all" }),
+};
+
+/**
+ * The first replica ends all sessions but the owner's, a failover loses that, and the second one
+ * spares the thief's, twice.
+ */
+async function spareThief(site: Site, scope: keyof typeof REVOCATIONS): Promise<Ticket> {
+  const [one, other] = site.replicas;
+  const [owner, thief] = [await one.create(), await one.create()];
+  const copy = await site.copy();
+  await REVOCATIONS[scope](one, owner);
+  await site.failOver(copy);
+  await other.revokeSubject({ exceptSessionId: thief.sessionId });
+  await other.revokeSubject({ exceptSessionId: thief.sessionId });
+  return thief;
+}
+
+describe("a session that was spared after its end was lost", () => {
+  it.each(["its subject", "its tenant", "its client", "all"] as const)(
+    "is ended by the cutoff of %s, whatever has left the log since",
+    async (scope) => {
+      await using site = await Site.open(1);
+      const [one, other] = site.replicas;
+      const thief = await spareThief(site, scope);
+      await other.revoke(await other.create());
+      const login = await other.create();
+
+      expect(await one.outcome(thief)).toBe("revoked");
+      expect(await other.outcome(thief)).toBe("revoked");
+      expect(await one.outcome(login)).toBe("valid");
+    },
+  );
+
+  it.each(["its subject", "all"] as const)(
+    "is ended by the cutoff of %s, also where a version before has spared it",
+    async (scope) => {
+      await using site = await Site.open();
+      const thief = await spareThief(site, scope);
+      await site.forgetSpared(thief);
+
+      expect(await site.replicas[0].outcome(thief)).toBe("revoked");
+    },
+  );
+
+  it("is named to caches, or they are told to ask anew where there may be many", async () => {
+    async function told(scope: keyof typeof REVOCATIONS): Promise<unknown> {
+      await using site = await Site.open();
+      const [one] = site.replicas;
+      const { sessionId } = await spareThief(site, scope);
+      const events = await one.events({ ...(await one.head()), sequence: 2 });
+      return events.map(({ kind, target }) => [
+        kind,
+        target.kind === "session" ? target.sessionId === sessionId : target.kind,
+      ]);
+    }
+
+    expect(await told("its subject")).toEqual([["revoked", true]]);
+    expect(await told("its client")).toEqual([
+      ["revoked", "tenant"],
+      ["changed", "tenant"],
+    ]);
+    expect(await told("all")).toEqual([
+      ["revoked", "all"],
+      ["changed", "all"],
+    ]);
+  });
+});
+
+/** One thing that happens. `by` is the replica; `pick` and `copy` choose among what there is. */
+type Step =
+  | { readonly kind: "create"; readonly by: 0 | 1 }
+  | { readonly kind: "revoke-others"; readonly by: 0 | 1; readonly pick: number }
+  | { readonly kind: "revoke-all"; readonly by: 0 | 1 }
+  | { readonly kind: "fail-over"; readonly copy: number };
+
+const by = fc.constantFrom<0 | 1>(0, 1);
+const STEPS = fc.array(
+  fc.oneof(
+    { weight: 4, arbitrary: fc.record({ kind: fc.constant("create" as const), by }) },
+    {
+      weight: 8,
+      arbitrary: fc.record({ kind: fc.constant("revoke-others" as const), by, pick: fc.nat(9) }),
+    },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constant("revoke-all" as const), by }) },
+    {
+      weight: 5,
+      arbitrary: fc.record({ kind: fc.constant("fail-over" as const), copy: fc.nat(9) }),
+    },
+  ),
+  { minLength: 4, maxLength: 14, size: "max" },
+);
+
+/** A cutoff that was confirmed to its caller. */
+interface Confirmed {
+  readonly revision: Revision;
+  readonly spared: string | undefined;
+}
+
+/** A run of steps, and what was promised to callers meanwhile. */
+class Run {
+  readonly #site: Site;
+  readonly #sessions: (Ticket & { readonly issued: Revision })[] = [];
+  readonly #confirmed: Confirmed[] = [];
+  readonly #copies: Dump[] = [];
+
+  constructor(site: Site) {
+    this.#site = site;
+  }
+
+  async take(step: Step): Promise<void> {
+    this.#copies.unshift(await this.#site.copy());
+    switch (step.kind) {
+      case "create": {
+        const created = await this.#site.replicas[step.by].create(UNLIMITED);
+        this.#sessions.push({ ...created, issued: created.record.issued });
+        return;
+      }
+      case "revoke-others": {
+        const spared = this.#sessions[step.pick % this.#sessions.length]?.sessionId;
+        const world = this.#site.replicas[step.by];
+        this.#note(
+          await world.revokeSubject(spared !== undefined ? { exceptSessionId: spared } : {}),
+          spared,
+        );
+        return;
+      }
+      case "revoke-all":
+        this.#note(await this.#site.replicas[step.by].revokeScope({ kind: "all" }), undefined);
+        return;
+      case "fail-over":
+        await this.#site.failOver(this.#copies[step.copy % this.#copies.length] ?? new Map());
+    }
+  }
+
+  /** Lets both replicas say what they remember, and compares each session with what was promised. */
+  async check(): Promise<{ readonly live: number; readonly ended: number }> {
+    const [one, other] = this.#site.replicas;
+    await one.head();
+    await other.head();
+    const counts = { live: 0, ended: 0 };
+    for (const session of this.#sessions) {
+      const outcome = await one.outcome(session);
+      // Its creation was lost.
+      if (outcome === "not-found") continue;
+      const hasEnded = this.#confirmed.some(
+        ({ revision, spared }) =>
+          spared !== session.sessionId && compareRevisions(session.issued, revision) < 0,
+      );
+      expect(outcome).toBe(hasEnded ? "revoked" : "valid");
+      counts[hasEnded ? "ended" : "live"] += 1;
+    }
+    return counts;
+  }
+
+  #note(result: Awaited<ReturnType<World["revokeScope"]>>, spared: string | undefined): void {
+    if (result.kind === "revoked") this.#confirmed.push({ revision: result.revision, spared });
+  }
+}
+
+/** Sites side by side, and the runs on each: all that was revoked there before is said again too. */
+const SITES = 4;
+const RUNS = 25;
+
+it("sparing, losing and saying again in any order end who was ended, and nobody else", async () => {
+  const counts = { live: 0, ended: 0 };
+  async function play(): Promise<void> {
+    await using site = await Site.open();
+    const empty = await site.copy();
+    const property = fc.asyncProperty(STEPS, async (steps) => {
+      await site.failOver(empty);
+      const run = new Run(site);
+      for (const by of [0, 1, 0] as const) await run.take({ kind: "create", by });
+      for (const step of steps) await run.take(step);
+      const { live, ended } = await run.check();
+      counts.live += live;
+      counts.ended += ended;
+    });
+    await fc.assert(property, { numRuns: RUNS });
+  }
+
+  await Promise.all(Array.from({ length: SITES }, play));
+
+  expect(counts.live).toBeGreaterThan(RUNS);
+  expect(counts.ended).toBeGreaterThan(RUNS);
+});

@@ -1,0 +1,66 @@
+// Redis only: sessions that a version without token families made or rotated. Such a version
+// preserves the field that it does not know, and replaces the token beside it.
+
+import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { freshDigest, PARTITION, type Ticket, World } from "../contract/world.js";
+
+describe("a session of a version without token families", () => {
+  let harness: RedisHarness;
+  let world: World;
+
+  beforeEach(async () => {
+    harness = await createRedisHarness(inject("redisUrl"));
+    world = await World.open(async () => await Promise.resolve(harness));
+  });
+
+  afterEach(async () => {
+    await world.close();
+  });
+
+  function keyOf({ sessionId }: Ticket): string {
+    return harness.keys.session(PARTITION, sessionId);
+  }
+
+  /** Replaces the token as a version of before does: with a LOGIN, as far as its fields tell. */
+  async function rotateAsBefore(session: Ticket): Promise<Ticket> {
+    const tokenDigest = freshDigest();
+    await harness.redis.hset(keyOf(session), "token", tokenDigest);
+    return { ...session, tokenDigest };
+  }
+
+  it("tells no family, and is ROTATED to whoever names one", async () => {
+    const session = await world.create();
+    await harness.redis.hdel(keyOf(session), "family");
+
+    expect(await world.validate(session)).toMatchObject({
+      outcome: "valid",
+      tokenFamily: undefined,
+    });
+    expect(await world.outcome(session, { tokenFamily: session.revision })).toBe("rotated");
+    // Nobody knows which rotations there were.
+    const next = await world.rotate(session, "periodic");
+    expect((await world.validate(next)).tokenFamily).toBeUndefined();
+  });
+
+  it("has a family from its next rotation on that is not PERIODIC", async () => {
+    const session = await world.create();
+    await harness.redis.hdel(keyOf(session), "family");
+
+    const next = await world.rotate(session, "login");
+
+    expect((await world.validate(next)).tokenFamily).toEqual(next.revision);
+  });
+
+  it("keeps no follower over a rotation that such a version served", async () => {
+    const session = await world.create();
+
+    const next = await rotateAsBefore(session);
+
+    expect(await world.outcome(session, { tokenFamily: session.revision })).toBe("rotated");
+    expect(await world.validate(next)).toMatchObject({ outcome: "valid", tokenFamily: undefined });
+    const periodic = await world.rotate(next, "periodic");
+    expect(await world.outcome(periodic, { tokenFamily: session.revision })).toBe("rotated");
+  });
+});

@@ -1,0 +1,177 @@
+// Following the Sentinels to a new primary.
+
+import type { Store } from "#server/store/store.js";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../../kit/eventually.js";
+import {
+  connectionsTo,
+  runDoctor,
+  type Setup,
+  startStore,
+  untilServing,
+} from "../../../kit/redis-clients.js";
+import {
+  passwordOf,
+  type SampleNode,
+  SampleRedis,
+  type SampleSentinel,
+} from "../../../kit/sample-redis.js";
+
+let redis: SampleRedis;
+
+beforeEach(() => {
+  redis = new SampleRedis();
+});
+
+afterEach(async () => {
+  await redis.stop();
+});
+
+function through(sentinels: readonly SampleSentinel[]): Setup {
+  const hosts = sentinels.map(({ port }) => `127.0.0.1:${port}`).join(",");
+  return { url: `redis+sentinel://coatcheck:${passwordOf("coatcheck")}@${hosts}/main` };
+}
+
+/** Waits for the connections for calls, revocations, Pub/Sub and replica waits. */
+async function untilAllAt({ admin }: SampleNode): Promise<void> {
+  await eventually(async () => {
+    const lines = await connectionsTo(admin);
+    return lines.length === 4 && lines.some((line) => line.includes(" sub=1 "));
+  });
+}
+
+/** Keeps the Sentinels from demoting a primary, and from closing its connections. */
+async function shield({ admin }: SampleNode): Promise<void> {
+  const denied = ["-multi", "-slaveof", "-replicaof", "-failover", "-client|kill"];
+  await admin.call("ACL", "SETUSER", "sentinel", ...denied);
+}
+
+/** Starts a store, and has it open all four of its connections to the primary. */
+async function connectAll(setup: Setup, primary: SampleNode): Promise<Store> {
+  const { store } = await startStore(setup);
+  await store.replicate(await untilServing(store), 100);
+  await untilAllAt(primary);
+  return store;
+}
+
+/** Waits until every Sentinel knows the others and a replica that it can promote. */
+async function untilWatching(sentinels: readonly SampleSentinel[], name = "main"): Promise<void> {
+  for (const { admin } of sentinels) {
+    await admin.call("SENTINEL", "DEBUG", "info-period", 300, "tilt-trigger", 60_000);
+    await eventually(async () => {
+      const replicas = JSON.stringify(await admin.call("SENTINEL", "REPLICAS", name));
+      const others = (await admin.call("SENTINEL", "SENTINELS", name)) as readonly unknown[];
+      return replicas.includes('"ok"') && others.length === sentinels.length - 1;
+    });
+  }
+}
+
+async function startSentinels(primary: SampleNode) {
+  const sentinels = [
+    await redis.startSentinel(primary),
+    await redis.startSentinel(primary),
+    await redis.startSentinel(primary),
+  ] as const;
+  await untilWatching(sentinels);
+  return sentinels;
+}
+
+async function failOver({ admin }: SampleSentinel, name = "main"): Promise<void> {
+  await eventually(async () => await admin.call("SENTINEL", "FAILOVER", name));
+}
+
+describe("after SENTINEL FAILOVER", () => {
+  it("all four connections leave the old primary while it is still a primary", async () => {
+    const old = await redis.startNode();
+    const promoted = await redis.startReplica(old);
+    const sentinels = await startSentinels(old);
+    const store = await connectAll(through(sentinels), old);
+    await shield(old);
+
+    await failOver(sentinels[2]);
+
+    await untilAllAt(promoted);
+    await untilServing(store);
+    expect(await connectionsTo(old.admin)).toEqual([]);
+    expect(await old.admin.info("replication")).toContain("role:master");
+  });
+
+  it("an outdated Sentinel does not keep the connections on the old primary", async () => {
+    const old = await redis.startNode();
+    const promoted = await redis.startReplica(old);
+    // Without Pub/Sub the two never hear of each other.
+    for (const { admin } of [old, promoted]) {
+      await admin.call("ACL", "SETUSER", "sentinel", "-publish");
+    }
+    const [outdated, leader] = [await redis.startSentinel(old), await redis.startSentinel(old)];
+    await untilWatching([leader]);
+    await connectAll(through([outdated, leader]), old);
+    await shield(old);
+
+    await failOver(leader);
+
+    await untilAllAt(promoted);
+    expect(await outdated.admin.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")).toEqual([
+      "127.0.0.1",
+      String(old.port),
+    ]);
+  });
+
+  it("the connections stay open if the failover was of another primary", async () => {
+    const [ours, theirs] = [await redis.startNode(), await redis.startNode()];
+    await redis.startReplica(theirs);
+    const lines = [
+      `sentinel monitor other 127.0.0.1 ${theirs.port} 1`,
+      "sentinel auth-user other sentinel",
+      `sentinel auth-pass other ${passwordOf("sentinel")}`,
+    ];
+    const sentinel = await redis.startSentinel(ours, { lines });
+    await untilWatching([sentinel], "other");
+    const store = await connectAll(through([sentinel]), ours);
+
+    await failOver(sentinel, "other");
+    await sentinel.process.waitForLine(/\+switch-master other/);
+
+    await untilServing(store);
+    expect(store.condition().breaks).toBe(0);
+  });
+});
+
+describe("with the primary and the first Sentinel frozen", () => {
+  it("a running instance, a new instance and the doctor reach the next primary", async () => {
+    const old = await redis.startNode();
+    const promoted = await redis.startReplica(old);
+    const sentinels = await startSentinels(old);
+    // After a split vote, the Sentinels wait for twice this time.
+    for (const { admin } of sentinels) {
+      await admin.call("SENTINEL", "SET", "main", "failover-timeout", 5_000);
+    }
+    const running = await connectAll(through(sentinels), old);
+
+    old.server.pause();
+    sentinels[0].process.pause();
+
+    await untilAllAt(promoted);
+    await untilServing(running);
+    await untilServing((await startStore(through(sentinels))).store);
+    expect(await runDoctor(through(sentinels))).toContainEqual(
+      expect.objectContaining({ check: "role", level: "ok" }),
+    );
+  });
+});
+
+describe("with the only Sentinel in the URL frozen", () => {
+  it("a running instance reconnects through the others, and the doctor names the cause", async () => {
+    const primary = await redis.startNode();
+    await redis.startReplica(primary);
+    const [only] = await startSentinels(primary);
+    await connectAll(through([only]), primary);
+
+    only.process.pause();
+    await primary.admin.call("CLIENT", "KILL", "USER", "coatcheck");
+
+    await untilAllAt(primary);
+    await expect(runDoctor(through([only]))).rejects.toThrow("NO_SENTINEL");
+  });
+});

@@ -1,0 +1,303 @@
+// Redis only: what a replica makes of a log that it did not follow before (F-23, J-07).
+
+import { randomBase62 } from "#server/base/random.js";
+import type { Revision } from "#server/session/revision.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { Redis } from "ioredis";
+import { afterEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../kit/eventually.js";
+import { ManualClock } from "../../kit/manual-clock.js";
+import { dump, restore } from "../../kit/redis-dump.js";
+import { startRedisEndpoint } from "../../kit/redis-endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
+import { PARTITION, type Ticket, World } from "../contract/world.js";
+
+const cleanups: (() => Promise<unknown>)[] = [];
+
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
+  const server = await startRedisServer({ config });
+  cleanups.push(async () => {
+    await server.stop();
+  });
+  return server;
+}
+
+interface Replica {
+  readonly harness: RedisHarness;
+  readonly world: World;
+  readonly stop: () => Promise<void>;
+}
+
+/** A replica that pulls again and again, as the hub of an authority does; without `pubSub` never. */
+async function startReplica(
+  url: string,
+  namespace: string,
+  options: Partial<RedisStoreOptions> = {},
+): Promise<Replica> {
+  const harness = await createRedisHarness(url, { namespace, pubSub: true, ...options });
+  const { log } = harness.store;
+  function follow(): void {
+    log.pull(PARTITION, undefined, 1).catch(() => undefined);
+  }
+  const unsubscribe = log.onNudge(follow);
+  const timer = options.pubSub === false ? undefined : setInterval(follow, 50);
+  async function stop(): Promise<void> {
+    unsubscribe();
+    clearInterval(timer);
+    await harness.store.close();
+  }
+  cleanups.push(async () => {
+    await stop();
+    harness.redis.disconnect();
+  });
+  // On a busy machine the connection may come up after the start.
+  await eventually(async () => await log.pull(PARTITION, undefined, 1).catch(() => undefined));
+  return { harness, stop, world: await World.join(harness) };
+}
+
+async function revokeTimes(world: World, count: number): Promise<Revision> {
+  for (let event = 0; event < count; event += 1) await world.revokeSubject();
+  return await world.head();
+}
+
+async function verdictOn({ world }: Replica, position: Revision): Promise<string> {
+  return (await world.store.log.pull(PARTITION, position, 100)).verdict;
+}
+
+describe("older data restored while no replica ran, F-23", () => {
+  it("leaves no position that was lost, and goes on from those that were not", async () => {
+    const { url } = await startServer();
+    const namespace = `t${randomBase62(10)}:`;
+    const before = await startReplica(url, namespace);
+    const third = await revokeTimes(before.world, 3);
+    await revokeTimes(before.world, 2);
+    const older = await dump(before.harness.redis, namespace);
+    const last = await revokeTimes(before.world, 10);
+    await before.stop();
+    await restore(before.harness.redis, older);
+
+    const after = await startReplica(url, namespace);
+    await revokeTimes(after.world, 12);
+
+    expect(await verdictOn(after, last)).toBe("history-forked");
+    const kept = await after.world.store.log.pull(PARTITION, third, 100);
+    expect(kept.verdict).toBe("continue");
+    expect(kept.events).toHaveLength(14);
+  });
+
+  it("leaves nobody behind, also where the clock of Redis is slow since", async () => {
+    const { url } = await startServer();
+    const namespace = `t${randomBase62(10)}:`;
+    const before = await startReplica(url, namespace);
+    await before.stop();
+    const nowMs = Date.now();
+    const last = { ...before.world.start, generation: (nowMs + 60_000) * 1_000 };
+
+    const clock = new ManualClock(nowMs + 120_000);
+    const after = await startReplica(url, namespace, { clock });
+
+    expect(await verdictOn(after, last)).toBe("history-forked");
+  });
+
+  it("is noticed by a replica that heard nothing for L, on a connection that lived on", async () => {
+    const { url } = await startServer();
+    const namespace = `t${randomBase62(10)}:`;
+    const frozen = await startReplica(url, namespace, { pubSub: false });
+    const other = await startReplica(url, namespace);
+    await revokeTimes(frozen.world, 1);
+    await revokeTimes(other.world, 4);
+    // As it is where the other one went on for a while.
+    const { keys, redis } = other.harness;
+    await redis.hincrby(keys.head(PARTITION), "now", 5_000);
+    const older = await dump(other.harness.redis, namespace);
+    const last = await revokeTimes(other.world, 10);
+    await other.stop();
+    await restore(other.harness.redis, older);
+
+    await frozen.world.elapse(3_001);
+    await frozen.world.head();
+    await revokeTimes(frozen.world, 12);
+
+    expect(await verdictOn(frozen, last)).toBe("history-forked");
+  });
+});
+
+describe("a replica that has not followed the log", () => {
+  it("opens no generation where another one has followed the log", async () => {
+    const { url } = await startServer();
+    const namespace = `t${randomBase62(10)}:`;
+    const { world } = await startReplica(url, namespace);
+    const head = await revokeTimes(world, 2);
+
+    for (let replica = 0; replica < 20; replica += 1) {
+      expect(await (await startReplica(url, namespace)).world.head()).toEqual(head);
+    }
+  });
+
+  it("opens none either where Redis stood still for all", async () => {
+    const { url } = await startServer();
+    const { world } = await startReplica(url, `t${randomBase62(10)}:`, { pubSub: false });
+    const head = await revokeTimes(world, 2);
+
+    await world.elapse(60_000);
+
+    expect(await world.head()).toEqual(head);
+  });
+
+  it("opens none after its own pause, although a write is the first call", async () => {
+    const { url } = await startServer();
+    const { world } = await startReplica(url, `t${randomBase62(10)}:`, { pubSub: false });
+    const head = await revokeTimes(world, 2);
+
+    await world.elapse(6_000);
+
+    expect((await revokeTimes(world, 1)).generation).toBe(head.generation);
+  });
+
+  it("opens one generation together with all that start at once", async () => {
+    const { url } = await startServer();
+    const namespace = `t${randomBase62(10)}:`;
+    const { harness, world, stop } = await startReplica(url, namespace);
+    const last = await revokeTimes(world, 2);
+    await stop();
+
+    const replicas = await Promise.all(
+      Array.from({ length: 8 }, async () => await startReplica(url, namespace)),
+    );
+
+    const heads = await Promise.all(replicas.map(async (replica) => await replica.world.head()));
+    expect(new Set(heads.map(({ generation }) => generation)).size).toBe(1);
+    expect(heads[0]?.generation).toBeGreaterThan(last.generation);
+    expect(await harness.redis.hget(harness.keys.head(PARTITION), "fork:count")).toBe("1");
+  });
+});
+
+describe("a name that led to the wrong Redis for a moment", () => {
+  /** Follows the log of one Redis through an endpoint, and comes to an empty one that says it is primary. */
+  async function loseTheWay(): Promise<{
+    replica: Replica;
+    real: RedisServer;
+    turnTo: (server: RedisServer) => void;
+    last: Revision;
+    login: Ticket;
+  }> {
+    const [real, wrong] = await Promise.all([startServer(), startServer()]);
+    const endpoint = await startRedisEndpoint();
+    cleanups.push(endpoint.close);
+    endpoint.turnTo(real);
+    const replica = await startReplica(endpoint.url, `t${randomBase62(10)}:`);
+    await revokeTimes(replica.world, 4);
+    const login = await replica.world.rotate(await replica.world.create(), "login");
+    const last = await replica.world.head();
+    const { keys, redis } = replica.harness;
+    await redis.hset(keys.head(PARTITION), "opened", Date.now() - 3_600_000);
+    endpoint.turnTo(wrong);
+    const elsewhere = await eventually(
+      async () => await replica.world.head().catch(() => undefined),
+    );
+    expect(elsewhere).toMatchObject({ sequence: 0 });
+    return { replica, real, turnTo: endpoint.turnTo, last, login };
+  }
+
+  it("costs nobody the session that had just logged in", async () => {
+    const { replica, real, turnTo, login } = await loseTheWay();
+    const { world } = replica;
+
+    turnTo(real);
+    await eventually(async () =>
+      String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
+    );
+    await world.elapse(30_000);
+
+    // A pull of before may still be on its way, and is refused.
+    expect(await eventually(() => world.outcome(login))).toBe("valid");
+    expect((await world.head()).sequence).toBe(0);
+  });
+
+  it("locks no replica out of the right one for longer than 30 s", async () => {
+    const { replica, real, turnTo, last } = await loseTheWay();
+    const { world } = replica;
+
+    turnTo(real);
+    await eventually(async () =>
+      String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
+    );
+    await world.elapse(29_000);
+    await expect(world.head()).rejects.toThrow("DEPOSED");
+    await world.elapse(1_000);
+
+    const head = await eventually(() => world.head());
+    expect(head.generation).toBeGreaterThan(last.generation);
+    const kept = await world.store.log.pull(PARTITION, { ...last, sequence: 3 }, 100);
+    expect(kept.verdict).toBe("continue");
+    expect(kept.events.map(({ revision }) => revision.sequence)).toEqual([4, 5]);
+  });
+
+  it("locks out none that started there", async () => {
+    const [real, wrong] = await Promise.all([startServer(), startServer()]);
+    const namespace = `t${randomBase62(10)}:`;
+    const followed = await startReplica(real.url, namespace);
+    const last = await revokeTimes(followed.world, 5);
+    const { keys, redis } = followed.harness;
+    await redis.hset(keys.head(PARTITION), "opened", Date.now() - 3_600_000);
+    const endpoint = await startRedisEndpoint();
+    cleanups.push(endpoint.close);
+    endpoint.turnTo(wrong);
+    const { world } = await startReplica(endpoint.url, namespace);
+
+    endpoint.turnTo(real);
+    await eventually(async () =>
+      String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
+    );
+    await world.elapse(30_000);
+
+    const head = await eventually(() => world.head());
+    expect(head.generation).toBeGreaterThan(last.generation);
+  });
+});
+
+describe("a replica that started at a primary that was replaced", () => {
+  it.each([
+    ["that another one has used", true],
+    ["that nobody has used", false],
+  ])("is served at once by the promoted one %s, and does not go back", async (_name, isUsed) => {
+    const old = await startServer({ "repl-diskless-sync-delay": "0" });
+    const promoted = await startServer({ replicaof: `127.0.0.1 ${old.port}` });
+    const namespace = `t${randomBase62(10)}:`;
+    const first = await startReplica(old.url, namespace);
+    await revokeTimes(first.world, 2);
+    const newer = new Redis(promoted.url);
+    cleanups.push(async () => {
+      newer.disconnect();
+      await Promise.resolve();
+    });
+    const head = first.harness.keys.head(PARTITION);
+    await eventually(async () => (await newer.hget(head, "seq")) === "2");
+    await newer.replicaof("NO", "ONE");
+    if (isUsed) await startReplica(promoted.url, namespace);
+    await first.stop();
+    const endpoint = await startRedisEndpoint();
+    cleanups.push(endpoint.close);
+    endpoint.turnTo(old);
+    const { world } = await startReplica(endpoint.url, namespace);
+    const lost = await world.head();
+    await first.harness.redis.hset(head, "opened", Date.now() - 7_200_000);
+
+    endpoint.turnTo(promoted);
+
+    const found = await eventually(async () => await world.head().catch(() => undefined));
+    expect(found.generation).toBeGreaterThan(lost.generation);
+
+    endpoint.turnTo(old);
+    await world.elapse(3_600_000);
+    await eventually(async () =>
+      String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
+    );
+  });
+});

@@ -1,9 +1,0 @@
-import { compileTree } from "../../fixtures/compile.js";
-import { SEED } from "../../fixtures/seed.js";
-import { print } from "./print.js";
-
-/** Prints the seed, and compiles the server once for all the processes that tests start. */
-export function setup(): void {
-  print(`Seed: ${SEED} (set COATCHECK_TEST_SEED for another)`);
-  process.env["COATCHECK_TEST_BUILD"] = compileTree();
-}

@@ -1,0 +1,191 @@
+import { RETRY_AFTER_MAX_MS } from "#client/base/retry-after.js";
+import { SDK_VERSION } from "#client/options/client-options.js";
+import { createSessionClient } from "#client/session-client.js";
+import { describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../kit/manual-clock.js";
+import { batch, createBench, PARTITION, TOKEN, yes } from "../support/client-bench.js";
+import { emptySync, everywhere, failed, FakeTransport } from "../support/fake-transport.js";
+import { L_MS } from "../support/fixtures.js";
+
+describe("the Sync loop", () => {
+  it("asks every third of the bound, one at a time, with its own deadline", async () => {
+    await using bench = await createBench();
+    const { transport, clock } = bench;
+    await clock.advanceAsync(999);
+    expect(transport.syncs.length).toBe(1);
+    await clock.advanceAsync(1);
+    expect(transport.syncs.length).toBe(2);
+
+    transport.syncAt = undefined;
+    await clock.advanceAsync(3_000);
+
+    expect(transport.syncs.length).toBe(3);
+    expect(transport.lastSync.options.deadlineMs).toBe(L_MS / 4);
+    expect(transport.lastSync.call).toMatchObject({
+      deploymentId: "d",
+      tenantIds: ["acme"],
+      clientName: "test",
+      sdkVersion: SDK_VERSION,
+    });
+    expect(transport.lastSync.call.position.length).toBe(16);
+  });
+
+  it("asks at most 33 times a second, and waits for answers, however little is granted", async () => {
+    await using bench = await createBench();
+    const { transport, clock } = bench;
+    const granted = { ...emptySync(everywhere(0)), maxStalenessMs: 0.000_001 };
+    transport.syncAt = undefined;
+    await clock.advanceAsync(1_000);
+    const before = transport.syncs.length;
+    for (let elapsedMs = 0; elapsedMs < 1_000; elapsedMs += 1) {
+      transport.lastSync.reply.resolve(granted);
+      await clock.advanceAsync(1);
+    }
+
+    expect(transport.syncs.length - before).toBeLessThanOrEqual(33);
+    expect(transport.lastSync.options.deadlineMs).toBe(50);
+    expect(bench.client.status()).toMatchObject({ state: "jeopardy", maxStalenessMs: 100 });
+    transport.syncAt = everywhere(0);
+    transport.lastSync.reply.resolve(emptySync(everywhere(0)));
+    await clock.advanceAsync(100);
+    expect(bench.client.status()).toMatchObject({ state: "fresh", maxStalenessMs: L_MS });
+  });
+
+  it("waits as long as the authority asks, and not for ever", async () => {
+    await using bench = await createBench();
+    const { transport, clock } = bench;
+    transport.syncAt = undefined;
+    await clock.advanceAsync(1_000);
+    for (const [toldMs, waitedMs] of [
+      [1_700, 1_700],
+      [600_000, RETRY_AFTER_MAX_MS],
+    ] as const) {
+      const before = transport.syncs.length;
+      transport.lastSync.reply.reject(failed("overloaded", toldMs));
+      await clock.advanceAsync(waitedMs - 1);
+      expect(transport.syncs.length).toBe(before);
+      await clock.advanceAsync(1);
+      expect(transport.syncs.length).toBe(before + 1);
+    }
+  });
+
+  it("does not back off after timeouts, so that a frozen authority finds a Sync waiting", async () => {
+    await using bench = await createBench();
+    const { transport, clock } = bench;
+    transport.syncAt = undefined;
+    await clock.advanceAsync(1_000);
+    for (let timeouts = 0; timeouts < 8; timeouts += 1) {
+      const before = transport.syncs.length;
+      await clock.advanceAsync(L_MS / 4);
+      transport.lastSync.reply.reject(failed("timeout"));
+      await clock.advanceAsync(50);
+      expect(transport.syncs.length).toBe(before + 1);
+    }
+  });
+
+  it("keeps the cache fresh without a stream (F-06)", async () => {
+    await using bench = await createBench();
+    await bench.warm();
+    bench.transport.lastStream.listener.onEnd(failed("unreachable"));
+    await bench.clock.advanceAsync(10 * L_MS);
+
+    expect(bench.client.status().state).toBe("fresh");
+    expect(bench.client.peek(TOKEN)).toMatchObject({ source: "cache" });
+  });
+
+  it("lets the lease lapse without Sync, stream or no stream (F-07)", async () => {
+    await using bench = await createBench();
+    bench.transport.syncAt = undefined;
+    await bench.clock.advanceAsync(L_MS / 2);
+    expect(bench.client.status().state).toBe("fresh");
+    for (let ms = 0; ms < L_MS; ms += 100) {
+      bench.transport.say({ kind: "progress", ranges: [] });
+      await bench.clock.advanceAsync(100);
+    }
+
+    expect(bench.client.status().state).toBe("jeopardy");
+    bench.transport.lastSync.reply.resolve(emptySync(everywhere(0)));
+    bench.transport.syncAt = everywhere(0);
+    await bench.clock.advanceAsync(L_MS / 3);
+    expect(bench.client.status().state).toBe("fresh");
+  });
+
+  it("is not needed: without it an answer lives on its own lease (F-28)", async () => {
+    const clock = new ManualClock();
+    const transport = new FakeTransport();
+    transport.syncAt = undefined;
+    await using client = createSessionClient({
+      target: "",
+      tenantId: "acme",
+      clientName: "test",
+      clock,
+      transport,
+    });
+    const first = client.validate(TOKEN);
+    await clock.advanceAsync(0);
+    transport.lastSync.reply.reject(failed("not-implemented"));
+    transport.sayOpened();
+    transport.lastValidation.reply.resolve(yes());
+    await first;
+    const sentAt = clock.monotonicMs();
+    // It goes on asking for one, as the authority may be upgraded.
+    for (let elapsed = 0; elapsed < L_MS; elapsed += 100) {
+      expect(client.peek(TOKEN)?.kind).toBe("valid");
+      await clock.advanceAsync(100);
+      if (transport.syncs.length > 1) transport.lastSync.reply.reject(failed("not-implemented"));
+    }
+    await clock.advanceAsync(1);
+
+    expect(clock.monotonicMs() - sentAt).toBeGreaterThan(L_MS);
+    expect(client.peek(TOKEN)).toBeUndefined();
+    expect(client.status().state).toBe("jeopardy");
+    expect(transport.syncs.length).toBeGreaterThan(2);
+  });
+
+  it("asks again at once while there is more", async () => {
+    await using bench = await createBench();
+    bench.transport.syncAt = undefined;
+    await bench.clock.advanceAsync(1_000);
+    const asked = bench.transport.syncs.length;
+    bench.transport.lastSync.reply.resolve({
+      ...emptySync(
+        everywhere(0).map((at) => (at.partition === PARTITION ? { ...at, sequence: 9 } : at)),
+      ),
+      ranges: [batch(0, 4).ranges[0]].flatMap((stretch) => stretch ?? []),
+    });
+    await bench.clock.advanceAsync(0);
+
+    expect(bench.transport.syncs.length).toBe(asked + 1);
+  });
+
+  it("starts over where another deployment answers", async () => {
+    await using bench = await createBench();
+    await bench.warm();
+    bench.transport.syncAt = undefined;
+    await bench.clock.advanceAsync(1_000);
+    bench.transport.lastSync.reply.resolve(emptySync(everywhere(0), "another"));
+    await bench.clock.advanceAsync(0);
+
+    expect(bench.client.status().state).toBe("cold");
+    expect(bench.client.peek(TOKEN)).toBeUndefined();
+    bench.transport.syncAt = everywhere(0);
+    await bench.clock.advanceAsync(2_000);
+    expect(bench.transport.lastStream.call).toMatchObject({ deploymentId: "d" });
+    expect(bench.client.status().state).toBe("fresh");
+  });
+
+  it("starts over where its position is refused, and not where it had none (S-24)", async () => {
+    await using bench = await createBench();
+    bench.transport.syncAt = undefined;
+    await bench.clock.advanceAsync(1_000);
+    bench.transport.lastSync.reply.reject(failed("wrong-deployment"));
+    await bench.clock.advanceAsync(2_000);
+
+    expect(bench.transport.lastSync.call).toMatchObject({ position: [], deploymentId: "" });
+    bench.transport.lastSync.reply.reject(failed("invalid-field"));
+    const streams = bench.transport.streams.length;
+    await bench.clock.advanceAsync(100);
+    expect(bench.transport.streams.length).toBe(streams);
+  });
+});

@@ -1,0 +1,30 @@
+import { isIP } from "node:net";
+
+import { isSameAddress } from "#client/validation/address.js";
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+
+import { ADDRESS_ROWS } from "../../../store/contract/rules/address.js";
+
+describe("the addresses of a binding, as the SDK compares them", () => {
+  it.each(ADDRESS_ROWS)("%s", (_name, { one, other, v4 = 0, v6 = 0 }, expected) => {
+    expect(isSameAddress(one, other, { v4, v6 }) ? "same" : "other").toBe(expected);
+    expect(isSameAddress(other, one, { v4, v6 }) ? "same" : "other").toBe(expected);
+  });
+
+  // Two texts that differ in nothing but their zone are the same where both are addresses.
+  it("are those that Node takes for addresses, whatever else is tried", () => {
+    const part = fc.constantFrom("", "0", "1", "7", "007", "255", "256", "ffff", "g", "12345");
+    const text = fc
+      .array(fc.tuple(part, fc.constantFrom(":", "::", ".", "")), { maxLength: 10 })
+      .map((parts) => parts.flat().join(""));
+
+    fc.assert(
+      fc.property(text, (given) => {
+        const isAddress = isSameAddress(given, `${given}%zone`, { v4: 0, v6: 0 });
+        expect(isAddress).toBe(isIP(given) === 6);
+      }),
+      { numRuns: 2_000 },
+    );
+  });
+});

@@ -1,0 +1,153 @@
+import { RefusalReporter } from "#client/validation/refusal-reporter.js";
+import { createValidationCounters } from "#client/validation/validation-counters.js";
+import { describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../kit/manual-clock.js";
+import { failed, FakeTransport } from "../support/fake-transport.js";
+
+const FLUSH_MS = 5_000;
+
+function createReporter() {
+  const clock = new ManualClock();
+  const transport = new FakeTransport();
+  const counters = createValidationCounters();
+  const reporter = new RefusalReporter({
+    transport,
+    clock,
+    counters,
+    tenantId: "acme",
+    flushMs: FLUSH_MS,
+    deadlineMs: 1_000,
+  });
+  return { clock, transport, counters, reporter };
+}
+
+describe("refusals found here", () => {
+  it("are one item for each session, with their number and all fields that differed", async () => {
+    const { clock, transport, counters, reporter } = createReporter();
+    for (let seen = 0; seen < 5; seen += 1) reporter.noteMismatch("a", ["ip_address"]);
+    reporter.noteMismatch("a", ["device_id"]);
+    reporter.noteMismatch("b", ["ip_address"]);
+    expect(transport.reports).toEqual([]);
+    await clock.advanceAsync(FLUSH_MS);
+
+    const outcome = "binding-mismatch";
+    expect(transport.reports).toEqual([
+      {
+        tenantId: "acme",
+        refusals: [
+          { sessionId: "a", outcome, count: 6, bindingFields: ["ip_address", "device_id"] },
+          { sessionId: "b", outcome, count: 1, bindingFields: ["ip_address"] },
+        ],
+        omitted: 0,
+        counts: new Map(),
+      },
+    ]);
+    expect(counters).toMatchObject({ refusalsReported: 7, refusalsDropped: 0 });
+    expect(clock.timerCount).toBe(0);
+  });
+
+  it("of more than 64 sessions are a number", async () => {
+    const { clock, transport, reporter } = createReporter();
+    for (let session = 0; session < 1_000; session += 1) {
+      reporter.noteMismatch(`session-${session}`, ["ip_address"]);
+    }
+    await clock.advanceAsync(FLUSH_MS);
+
+    expect(transport.reports).toMatchObject([{ omitted: 936 }]);
+    expect(transport.reports[0]?.refusals).toHaveLength(64);
+  });
+
+  it("wait for the next report where one failed, as long as the authority asks", async () => {
+    const { clock, transport, reporter } = createReporter();
+    transport.reportOutcome = failed("overloaded", 60_000);
+    reporter.noteMismatch("a", ["ip_address"]);
+    await clock.advanceAsync(FLUSH_MS);
+    transport.reportOutcome = failed("unreachable");
+    await clock.advanceAsync(FLUSH_MS);
+    transport.reportOutcome = undefined;
+    reporter.noteMismatch("a", ["ip_address"]);
+    await clock.advanceAsync(FLUSH_MS);
+
+    expect(transport.reports.map(({ refusals }) => refusals[0]?.count)).toEqual([1, 1, 2]);
+  });
+
+  it.each(["not-implemented", "caller-not-allowed"] as const)(
+    "are not sent for ten minutes after %s, and none of them waits",
+    async (reason) => {
+      const { clock, transport, counters, reporter } = createReporter();
+      transport.reportOutcome = failed(reason);
+      reporter.noteMismatch("a", ["ip_address"]);
+      await clock.advanceAsync(FLUSH_MS);
+      transport.reportOutcome = undefined;
+      reporter.noteMismatch("b", ["ip_address"]);
+      await clock.advanceAsync(10 * 60_000 - 1);
+      expect(transport.reports).toHaveLength(1);
+      await clock.advanceAsync(1);
+
+      expect(transport.reports).toMatchObject([{}, { refusals: [{ sessionId: "b" }] }]);
+      expect(counters).toMatchObject({ refusalsReported: 1, refusalsDropped: 1 });
+    },
+  );
+
+  it("are reported at the close, and nothing after it", async () => {
+    const { clock, transport, reporter } = createReporter();
+    reporter.noteMismatch("a", ["ip_address"]);
+    await reporter.close();
+    reporter.noteMismatch("b", ["ip_address"]);
+    await clock.advanceAsync(FLUSH_MS);
+
+    expect(transport.reports).toHaveLength(1);
+    expect(clock.timerCount).toBe(0);
+  });
+
+  it("that are routine are numbers by their outcome, and wait with the others", async () => {
+    const { clock, transport, counters, reporter } = createReporter();
+    for (const outcome of ["revoked", "not-found", "revoked"] as const) {
+      reporter.noteRoutine(outcome);
+    }
+    transport.reportOutcome = failed("unreachable");
+    await clock.advanceAsync(FLUSH_MS);
+    transport.reportOutcome = undefined;
+    reporter.noteRoutine("insufficient-aal");
+    await clock.advanceAsync(FLUSH_MS);
+
+    const counts = new Map([
+      ["revoked", 2],
+      ["not-found", 1],
+      ["insufficient-aal", 1],
+    ]);
+    expect(transport.reports[1]).toEqual({ tenantId: "acme", refusals: [], omitted: 0, counts });
+    expect(counters).toMatchObject({ refusalsReported: 4, refusalsDropped: 0 });
+  });
+
+  it("are counted as dropped where the authority is away at the close", async () => {
+    const { transport, counters, reporter } = createReporter();
+    transport.reportOutcome = failed("unreachable");
+    for (let seen = 0; seen < 3; seen += 1) reporter.noteMismatch("a", ["ip_address"]);
+    reporter.noteRoutine("rotated");
+
+    await reporter.close();
+
+    expect(counters).toMatchObject({ refusalsReported: 0, refusalsDropped: 4 });
+  });
+
+  it("on their way at the close are waited for, and sent again where that failed", async () => {
+    const { clock, transport, counters, reporter } = createReporter();
+    const answers: ((error: Error) => void)[] = [];
+    const reportRefusals = transport.reportRefusals.bind(transport);
+    transport.reportRefusals = async () => {
+      transport.reportRefusals = reportRefusals;
+      await new Promise((_resolve, reject) => answers.push(reject));
+    };
+    reporter.noteMismatch("a", ["ip_address"]);
+    await clock.advanceAsync(FLUSH_MS);
+
+    const closing = reporter.close();
+    answers[0]?.(failed("unreachable"));
+    await closing;
+
+    expect(transport.reports).toMatchObject([{ refusals: [{ sessionId: "a", count: 1 }] }]);
+    expect(counters).toMatchObject({ refusalsReported: 1, refusalsDropped: 0 });
+  });
+});

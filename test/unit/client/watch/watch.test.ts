@@ -1,0 +1,220 @@
+// Tests `watch` and the gaps of `onRevoked` with messages that a real authority sends only rarely.
+
+import type { RevocationGap, WatchMessage } from "#client/base/event.js";
+import { InvalidArgumentError } from "#client/base/invalid-argument.js";
+import { checkpointRevision } from "#client/watch/checkpoint.js";
+import type { WatchEvent } from "#client/watch/watch-event.js";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { batch, createBench, ended, PARTITION, SESSION_ID } from "../support/client-bench.js";
+import { everywhere, failed } from "../support/fake-transport.js";
+import { rev } from "../support/fixtures.js";
+
+let bench: Awaited<ReturnType<typeof createBench>>;
+const warn = vi.fn();
+
+beforeEach(async () => {
+  warn.mockClear();
+  bench = await createBench({ logger: { info: () => undefined, warn } });
+});
+
+afterEach(async () => {
+  await bench.client.close();
+});
+
+/** Consumes a watch, whose stream is then the transport's latest. */
+function consume(checkpoint?: string): WatchEvent[] {
+  const events: WatchEvent[] = [];
+  (async () => {
+    for await (const event of bench.client.watch({ checkpoint })) events.push(event);
+  })().catch(warn);
+  return events;
+}
+
+async function say(...messages: readonly WatchMessage[]): Promise<void> {
+  for (const message of messages) bench.transport.lastStream.listener.onMessage(message);
+  await bench.clock.advanceAsync(0);
+}
+
+function opened(position = everywhere(0)): WatchMessage {
+  return { kind: "opened", position, deploymentId: "d", maxStalenessMs: 3_000 };
+}
+
+function kinds(events: readonly WatchEvent[]): string[] {
+  return events.map((event) => (event.kind === "gap" ? `gap ${event.reason}` : event.kind));
+}
+
+function reached(events: readonly WatchEvent[]): unknown[] {
+  return events.map(({ checkpoint }) => checkpointRevision(checkpoint, SESSION_ID)?.sequence);
+}
+
+describe("a checkpoint", () => {
+  it("passes a revision only with the last event that has it", async () => {
+    const events = consume();
+    await say(opened(), batch(0, 5, ended(1), ended(2), ended(2), ended(3)));
+
+    expect(reached(events)).toEqual([0, 1, 1, 2, 5]);
+  });
+
+  it("that was stored by this format's first release still resumes", () => {
+    consume(STORED);
+
+    expect(bench.transport.lastStream.call).toMatchObject({
+      deploymentId: "d",
+      position: everywhere(40),
+    });
+  });
+
+  it("is refused if any character is changed or its end is missing", () => {
+    const damaged = Array.from(STORED).flatMap((character, at) => [
+      STORED.slice(0, at),
+      STORED.slice(0, at) + (character === "1" ? "2" : "1") + STORED.slice(at + 1),
+    ]);
+
+    for (const checkpoint of damaged) {
+      expect(() => bench.client.watch({ checkpoint })).toThrow(InvalidArgumentError);
+    }
+    expect(() => bench.client.watch({ checkpoint: "{}" })).toThrow(/^Invalid checkpoint.*damaged/);
+  });
+});
+
+const STORED =
+  "ccw1.ZA.07fad54f7446269a.1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14_1-14.77cf14b5c1d662cf";
+
+describe("a gap", () => {
+  it("precedes the events after a hole in the ranges", async () => {
+    const events = consume();
+    await say(opened(), batch(3, 4, ended(4)));
+
+    expect(kinds(events)).toEqual(["connected", "gap unspecified", "revoked"]);
+    expect(reached(events)).toEqual([0, 3, 4]);
+  });
+
+  it("precedes the events of a new generation, and its checkpoint skips none of them", async () => {
+    const events = consume();
+    const through = rev(1, 2, PARTITION);
+    const ranges = [{ fromExclusive: rev(0, 1, PARTITION), through }];
+    await say(opened(), { ...batch(0, 0, ended(1), { ...ended(0), revision: through }), ranges });
+
+    expect(kinds(events)).toEqual(["connected", "gap new-generation", "revoked", "revoked"]);
+    expect(checkpointRevision(events[1]?.checkpoint ?? "", SESSION_ID)).toEqual(
+      rev(0, 1, PARTITION),
+    );
+  });
+
+  it("is not reported for a partition that starts before the first checkpoint", async () => {
+    const events = consume();
+    await say(opened(everywhere(0).slice(0, PARTITION)));
+    expect(events).toEqual([]);
+    const ranges = everywhere(0).map((at) => ({ fromExclusive: at, through: at }));
+    await say({ kind: "progress", ranges });
+
+    expect(kinds(events)).toEqual(["connected"]);
+  });
+
+  it("is reported for a partition that starts later, even after a restart", async () => {
+    const first = consume();
+    const idle: WatchMessage = { kind: "progress", ranges: [] };
+    await say(opened(everywhere(0).filter((at) => at.partition !== PARTITION)), idle, idle, idle);
+    const second = consume(first[0]?.checkpoint);
+    await say(opened());
+
+    expect(kinds(first)).toEqual(["connected"]);
+    expect(second[0]).toMatchObject({ reason: "late-start", revisions: [rev(0, 1, PARTITION)] });
+  });
+
+  it("for a refused position is not lost in the checkpoint of a failed reconnection", async () => {
+    const events = consume(STORED);
+    for (const reason of ["invalid-field", "unreachable"] as const) {
+      bench.transport.lastStream.listener.onEnd(failed(reason));
+      await bench.clock.advanceAsync(100);
+    }
+    expect(bench.transport.lastStream.call.position).toEqual([]);
+    await say(opened(everywhere(2)));
+
+    expect(kinds(events)).toEqual(["disconnected", "gap position-refused", "connected"]);
+    expect(reached(events)).toEqual([40, 2, 2]);
+  });
+});
+
+describe("the stream of a watch", () => {
+  it("is replaced if it falls silent, and the outage is reported once", async () => {
+    const events = consume();
+    await say(opened());
+    const silent = bench.transport.lastStream;
+    await bench.clock.advanceAsync(25_000);
+
+    expect(silent.isCancelled).toBe(true);
+    expect(bench.transport.lastStream.call.position).toEqual(everywhere(0));
+    expect(kinds(events)).toEqual(["connected", "disconnected"]);
+  });
+
+  it("moves on Goaway without an event", async () => {
+    const events = consume();
+    await say(opened(), { kind: "goaway", reconnectWithinMs: 1_000 });
+    const old = bench.transport.lastStream;
+    await bench.clock.advanceAsync(500);
+    await say(opened());
+
+    expect([old.isCancelled, bench.transport.lastStream.isCancelled]).toEqual([true, false]);
+    expect(kinds(events)).toEqual(["connected"]);
+  });
+
+  it("is closed while the consumer is behind, and reopened when it has caught up", async () => {
+    const watch = bench.client.watch();
+    const connected = watch.next();
+    await say(opened());
+    await connected;
+    for (let at = 0; at < 5_000; at += 1) {
+      bench.transport.lastStream.listener.onMessage(batch(at, at + 1, ended(at + 1)));
+    }
+    expect(bench.transport.lastStream.isCancelled).toBe(true);
+
+    for (let taken = 0; taken < 1_024; taken += 1) await watch.next();
+    const waiting = watch.next();
+
+    expect(bench.transport.lastStream.call.position[PARTITION]?.sequence).toBe(1_024);
+    await watch.return?.();
+    expect(await waiting).toEqual({ done: true, value: undefined });
+    expect(bench.transport.lastStream.isCancelled).toBe(true);
+  });
+});
+
+describe("onRevoked", () => {
+  const reset: WatchMessage = {
+    kind: "reset",
+    reset: { at: [rev(9, 1, PARTITION)], reason: "too-old" },
+  };
+
+  it("reports a gap to onGap and the logger", async () => {
+    const gaps: RevocationGap[] = [];
+    const stop = bench.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
+    await say(reset);
+    stop();
+    await say(batch(20, 21));
+
+    expect(gaps).toEqual([{ reason: "too-old", revisions: [rev(9, 1, PARTITION)] }]);
+    expect(warn.mock.calls).toEqual([[expect.stringMatching(/missed/), { reason: "too-old" }]]);
+  });
+
+  it("reports the gap of a resynchronization once the client has a position again", async () => {
+    const gaps: RevocationGap[] = [];
+    bench.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
+    bench.transport.sayOpened(0, "another deployment");
+    expect(gaps).toEqual([]);
+    await bench.clock.advanceAsync(2_000);
+
+    expect(gaps).toEqual([{ reason: "unspecified", revisions: everywhere(0) }]);
+  });
+
+  it("emits a process warning if there is neither onGap nor a logger", async () => {
+    await using unlogged = await createBench();
+    using emit = vi.spyOn(process, "emitWarning").mockReturnValue();
+    unlogged.client.onRevoked(() => undefined);
+    unlogged.transport.say(reset);
+
+    expect(emit.mock.calls).toEqual([
+      [expect.stringMatching(/missed/), { code: "COATCHECK_REVOCATION_GAP" }],
+    ]);
+  });
+});

@@ -1,0 +1,248 @@
+import { once } from "node:events";
+import {
+  type ClientHttp2Session,
+  connect,
+  constants,
+  createServer,
+  type Http2Server,
+  type ServerHttp2Stream,
+} from "node:http2";
+import type { AddressInfo } from "node:net";
+
+import { resolveLimits } from "#server/configuration/limits.js";
+import { Backpressure } from "#server/overload/queues/backpressure.js";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { eventually } from "../../../../kit/eventually.js";
+import { ManualClock } from "../../../../kit/manual-clock.js";
+
+let clock: ManualClock;
+let backpressure: Backpressure;
+let server: Http2Server;
+let clients: ClientHttp2Session[];
+/** The calls that were started, and that stay open until a test ends them. */
+let started: { stream: ServerHttp2Stream; timeout: unknown }[];
+let refused: unknown[];
+let onArrival: (stream: ServerHttp2Stream) => void;
+
+beforeEach(async () => {
+  clock = new ManualClock();
+  backpressure = new Backpressure(resolveLimits({}, { hasCallers: false }), clock);
+  clients = [];
+  started = [];
+  refused = [];
+  onArrival = () => undefined;
+  server = createServer({ settings: { maxConcurrentStreams: 256 } });
+  server.on("session", (session) => backpressure.open(session));
+  server.on("stream", (stream, headers) => {
+    // Uses up the turn's starts, so that the call has to wait.
+    if (headers[":path"] === "/queued") while (backpressure.queue.tryStart(1));
+    backpressure.admit({
+      stream,
+      headers,
+      kind: headers[":path"] === "/revoke" ? "priority" : "budgeted",
+      callerKey: "shop",
+      start: () => started.push({ stream, timeout: headers["grpc-timeout"] }),
+      refuse: () => {
+        refused.push(headers["grpc-timeout"]);
+        stream.respond({}, { endStream: true });
+      },
+    });
+    onArrival(stream);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+});
+
+afterEach(async () => {
+  // A call that started later would be recorded for the next test.
+  await eventually(() => backpressure.queue.size === 0);
+  for (const { stream } of started) stream.on("error", () => undefined);
+  for (const client of clients) client.destroy();
+  server.close();
+});
+
+async function open(): Promise<ClientHttp2Session> {
+  const client = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  clients.push(client);
+  await once(client, "remoteSettings");
+  await roundTrip(client);
+  return client;
+}
+
+async function roundTrip(client: ClientHttp2Session): Promise<void> {
+  await new Promise((resolve) => client.ping(resolve));
+}
+
+function send(client: ClientHttp2Session, count: number, headers: object = {}): void {
+  for (let index = 0; index < count; index += 1) {
+    client
+      .request({ ":path": "/validate", ...headers })
+      .on("error", () => undefined)
+      .resume();
+  }
+}
+
+async function limitOf(client: ClientHttp2Session): Promise<number | undefined> {
+  await roundTrip(client);
+  return client.remoteSettings.maxConcurrentStreams;
+}
+
+describe("a connection's stream limit", () => {
+  it.each([
+    ["a late event loop", { eventLoopMs: 500, storeMs: 0 }],
+    ["a slow store", { eventLoopMs: 0, storeMs: 750 }],
+  ])("falls after %s, but only when no call can be in transit", async (_cause, late) => {
+    const client = await open();
+    send(client, 200);
+    await eventually(() => started.length === 200);
+    backpressure.sample(late);
+    backpressure.sample(late);
+
+    send(client, 55);
+    await eventually(() => started.length === 255);
+    expect(await limitOf(client)).toBe(256);
+    send(client, 1);
+    await eventually(() => started.length === 256);
+    expect(await limitOf(client)).toBe(128);
+  });
+
+  it("falls at once in a flood, except on a connection that carries only revocations", async () => {
+    const [idle, revoker] = [await open(), await open()];
+    for (let count = 1; count <= 10; count += 1) {
+      send(await open(), 102);
+      await eventually(() => started.length === count * 102);
+    }
+    const last = await open();
+    send(last, 4);
+    await eventually(() => started.length === 1024);
+    // The 13 connections divide 1,024 calls, because any of them may have unread calls.
+    expect(await limitOf(idle)).toBe(78);
+    send(revoker, 256, { ":path": "/revoke" });
+    await eventually(() => started.length === 1024 + 256);
+
+    // Ten connections share what the last one leaves of the budget of 1,843.
+    expect(await limitOf(last)).toBe(183);
+    expect(await limitOf(revoker)).toBe(256);
+  });
+});
+
+describe("a connection with few slots whose call has waited in the queue", () => {
+  it.each([
+    { outcome: "is paused", other: "/validate", batch: 9 },
+    { outcome: "is not paused after a revocation", other: "/revoke", batch: 0 },
+  ])("$outcome", async ({ other, batch }) => {
+    const limits = { ...resolveLimits({}, { hasCallers: false }), callsInFlightMax: 20 };
+    backpressure = new Backpressure(limits, clock);
+    const client = await open();
+    onArrival = () => {
+      clock.advance(100);
+    };
+    send(client, 1, { ":path": other });
+    send(client, 1, { ":path": "/queued" });
+    await eventually(() => started.length === 2);
+
+    const stream = started[1]?.stream;
+    stream?.respond({}, { endStream: true });
+    const queued = await new Promise((resolve) => {
+      stream?.once("close", () => {
+        resolve(backpressure.queue.size);
+      });
+    });
+    expect(queued).toBe(batch);
+
+    send(client, 2);
+    await eventually(() => started.length === 4);
+  });
+});
+
+describe("a client that cancels a call on a full connection", () => {
+  it("has its surplus refused for a second, which empties its own queue", async () => {
+    const client = await open();
+    const expired = client.request({ ":path": "/validate" }).on("error", () => undefined);
+    send(client, 255 + 500);
+    await eventually(() => started.length === 256);
+    expect(refused).toEqual([]);
+
+    expired.close(constants.NGHTTP2_CANCEL);
+    await eventually(() => refused.length > 0);
+    for (const { stream } of started.slice(1, 200)) stream.respond({}, { endStream: true });
+    await eventually(() => started.length + refused.length === 756);
+    expect(refused.length).toBeGreaterThan(400);
+
+    clock.advance(1000);
+    const before = started.length;
+    send(client, 100);
+    await eventually(() => started.length === before + 100);
+  });
+
+  it("is not refused if it has so few slots that refusals would crowd out other calls", async () => {
+    const limits = { ...resolveLimits({}, { hasCallers: false }), callsInFlightMax: 7 };
+    backpressure = new Backpressure(limits, clock);
+    const client = await open();
+    const expired = client.request({ ":path": "/validate" }).on("error", () => undefined);
+    send(client, 255 + 20);
+    await eventually(() => started.length === 256);
+    expect(await limitOf(client)).toBe(3);
+
+    // The cancellation must arrive while the connection is still full.
+    const closed = new Promise((resolve) => started[0]?.stream.once("close", resolve));
+    expired.close(constants.NGHTTP2_CANCEL);
+    await closed;
+    await eventually(() => {
+      for (const { stream } of started.slice(1)) {
+        if (!stream.headersSent && !stream.destroyed) stream.respond({}, { endStream: true });
+      }
+      return started.length + refused.length === 276;
+    });
+    expect(refused).toEqual([]);
+  });
+});
+
+describe("a queued call", () => {
+  it("starts with the wait deducted from its deadline, unless half of it has passed", async () => {
+    onArrival = () => {
+      clock.advance(600);
+    };
+    const client = await open();
+    for (const timeout of ["2S", "1500000u", "1000m", "99999999H", "soon", undefined]) {
+      const before = started.length + refused.length;
+      send(client, 1, { ":path": "/queued", "grpc-timeout": timeout });
+      await eventually(() => started.length + refused.length > before);
+    }
+
+    const timeouts = started.map(({ timeout }) => timeout);
+    expect(timeouts).toEqual(["1400m", "900m", "99999999H", "soon", undefined]);
+    expect(refused).toEqual(["1000m"]);
+  });
+
+  it("does not delay a stream message of its caller", async () => {
+    const order: number[] = [];
+    let arrived = 0;
+    onArrival = () => {
+      arrived += 1;
+      if (arrived < 100) return;
+      backpressure.queue.add("shop", {
+        cost: 1,
+        start: () => order.push(backpressure.queue.size) > 0,
+        refuse: () => undefined,
+      });
+    };
+    send(await open(), 100, { ":path": "/queued" });
+    await eventually(() => order.length === 1);
+
+    expect(order[0]).toBeGreaterThan(0);
+  });
+
+  it("is not started if it was reset meanwhile", async () => {
+    onArrival = (stream) => {
+      onArrival = () => undefined;
+      stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+    };
+    const client = await open();
+    send(client, 1, { ":path": "/queued", "grpc-timeout": "1H" });
+    send(client, 1, { ":path": "/queued", "grpc-timeout": "2S" });
+    await eventually(() => started.length > 0);
+
+    expect(started.map(({ timeout }) => timeout)).toEqual(["2000m"]);
+  });
+});

@@ -1,0 +1,245 @@
+import {
+  answeringPull,
+  isSilent,
+  nextQueue,
+  NO_PULLS,
+  type PullQueueEvent,
+  pullUnderWay,
+} from "#server/revocations/log/pull-queue.js";
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+
+const SPACING_MS = 20;
+
+type Command =
+  | { readonly kind: "request" }
+  | { readonly kind: "call" }
+  | { readonly kind: "pass"; readonly ms: number }
+  | { readonly kind: "timer-early" }
+  | { readonly kind: "answer"; readonly which: number; readonly hasMore: boolean }
+  | { readonly kind: "fail"; readonly which: number }
+  | { readonly kind: "give-up" }
+  | { readonly kind: "stop" };
+
+const which = fc.nat({ max: 3 });
+const commands = fc.array(
+  fc.oneof(
+    { weight: 2, arbitrary: fc.constant<Command>({ kind: "request" }) },
+    { weight: 6, arbitrary: fc.constant<Command>({ kind: "call" }) },
+    {
+      weight: 4,
+      arbitrary: fc.record({ kind: fc.constant("pass" as const), ms: fc.nat({ max: 30 }) }),
+    },
+    { weight: 1, arbitrary: fc.constant<Command>({ kind: "timer-early" }) },
+    {
+      weight: 6,
+      arbitrary: fc.record({
+        kind: fc.constant("answer" as const),
+        which,
+        hasMore: fc.boolean(),
+      }),
+    },
+    { weight: 2, arbitrary: fc.record({ kind: fc.constant("fail" as const), which }) },
+    { weight: 2, arbitrary: fc.constant<Command>({ kind: "give-up" }) },
+  ),
+  { minLength: 1, maxLength: 60 },
+);
+
+interface Caller {
+  /** The pull that it was told to wait for. */
+  readonly pull: number;
+  /** The pulls started when it asked. */
+  readonly startedBefore: number;
+  end: "waiting" | "answered" | "failed";
+}
+
+/**
+ * Plays the part of the puller, of the timer and of the store, and checks every step against a
+ * model of its own: what was asked for since the last pull started, and when callers last had one.
+ */
+class PullPlay {
+  queue = NO_PULLS;
+  readonly callers: Caller[] = [];
+  #nowMs = 0;
+  /** Pulls that the store has not answered, given up or not. */
+  #unanswered: number[] = [];
+  readonly #givenUp = new Set<number>();
+  #started = 0;
+  #isUnderWay = false;
+  #isUpdateWanted = false;
+  #lastCalledAtMs = -Infinity;
+
+  run(command: Command): void {
+    switch (command.kind) {
+      case "request":
+        this.#isUpdateWanted = true;
+        this.#move({ kind: "request" });
+        return;
+      case "call":
+        this.#call();
+        return;
+      case "pass":
+        this.#pass(command.ms);
+        return;
+      case "timer-early":
+        this.#move({ kind: "spaced" });
+        return;
+      case "answer":
+      case "fail": {
+        const pull = this.#unanswered[command.which % Math.max(1, this.#unanswered.length)];
+        if (pull === undefined) return;
+        this.#unanswered = this.#unanswered.filter((each) => each !== pull);
+        if (command.kind === "answer") this.#answer(pull, command.hasMore);
+        else this.#fail(pull);
+        return;
+      }
+      case "give-up": {
+        const pull = pullUnderWay(this.queue);
+        if (pull === undefined) return;
+        expect(isSilent(this.queue, 0, this.#nowMs)).toBe(true);
+        this.#givenUp.add(pull);
+        this.#fail(pull);
+        return;
+      }
+      case "stop":
+        this.#isUnderWay = false;
+        this.#move({ kind: "stop" });
+    }
+  }
+
+  /** Lets the timer run and the store answer until there is nothing left to do. */
+  settle(): void {
+    for (let turn = 0; turn < 6; turn += 1) {
+      this.#pass(SPACING_MS);
+      const pull = pullUnderWay(this.queue);
+      if (pull !== undefined) this.#answer(pull, false);
+    }
+    expect(this.queue.kind).toBe("idle");
+    expect(this.#isUpdateWanted, "an update was requested and no pull started").toBe(false);
+  }
+
+  #call(): void {
+    const pull = answeringPull(this.queue);
+    if (pull === undefined) throw new Error("There is no pull to wait for");
+    this.callers.push({ pull, startedBefore: this.#started, end: "waiting" });
+    this.#move({ kind: "call" });
+  }
+
+  #pass(ms: number): void {
+    const untilMs = this.#nowMs + ms;
+    if (this.queue.kind === "spacing" && this.queue.startsAtMs <= untilMs) {
+      this.#nowMs = Math.max(this.#nowMs, this.queue.startsAtMs);
+      this.#move({ kind: "spaced" });
+    }
+    this.#nowMs = untilMs;
+  }
+
+  #answer(pull: number, hasMore: boolean): void {
+    const counts = pullUnderWay(this.queue) === pull;
+    expect(counts, "only the answer of the pull under way counts").toBe(this.#counts(pull));
+    if (counts) {
+      this.#end(pull, "answered");
+      this.#isUpdateWanted ||= hasMore;
+    }
+    this.#moveUnless(!counts, { kind: "answered", pull, hasMore });
+  }
+
+  #fail(pull: number): void {
+    const counts = pullUnderWay(this.queue) === pull;
+    if (counts) {
+      this.#end(pull, "failed");
+      this.#isUpdateWanted = false;
+    }
+    this.#moveUnless(!counts, { kind: "failed", pull });
+  }
+
+  #counts(pull: number): boolean {
+    return this.#isUnderWay && pull === this.#started && !this.#givenUp.has(pull);
+  }
+
+  #end(pull: number, end: "answered" | "failed"): void {
+    this.#isUnderWay = false;
+    for (const caller of this.callers.filter((each) => each.pull === pull)) {
+      expect(caller.end, "a caller is told once").toBe("waiting");
+      expect(pull, "answered by a pull that started after it asked").toBeGreaterThan(
+        caller.startedBefore,
+      );
+      caller.end = end;
+    }
+  }
+
+  #moveUnless(isLate: boolean, event: PullQueueEvent): void {
+    const before = this.queue;
+    this.#move(event);
+    if (isLate) expect(this.queue, "a late answer changes nothing").toBe(before);
+  }
+
+  #move(event: PullQueueEvent): void {
+    const before = pullUnderWay(this.queue);
+    this.queue = nextQueue(this.queue, event, { nowMs: this.#nowMs, spacingMs: SPACING_MS });
+    const pull = pullUnderWay(this.queue);
+    if (pull !== undefined && pull !== before) this.#onStart(pull);
+  }
+
+  #onStart(pull: number): void {
+    expect(this.#isUnderWay, "two pulls under way").toBe(false);
+    expect(pull).toBe(this.#started + 1);
+    const isCalled = this.callers.some((caller) => caller.pull === pull);
+    expect(isCalled || this.#isUpdateWanted, "a pull that nobody asked for").toBe(true);
+    if (!this.#isUpdateWanted) {
+      expect(this.#nowMs - this.#lastCalledAtMs, "spacing").toBeGreaterThanOrEqual(SPACING_MS);
+    }
+    if (isCalled) this.#lastCalledAtMs = this.#nowMs;
+    this.#started = pull;
+    this.#isUnderWay = true;
+    this.#isUpdateWanted = false;
+    this.#unanswered.push(pull);
+  }
+}
+
+describe("the queue of pulls", () => {
+  it("holds its rules under any order of events (I4)", () => {
+    fc.assert(
+      fc.property(commands, (script) => {
+        const play = new PullPlay();
+
+        for (const command of script) play.run(command);
+        play.settle();
+
+        expect(play.callers.filter(({ end }) => end === "waiting")).toEqual([]);
+      }),
+      { numRuns: 1000 },
+    );
+  });
+
+  it("starts nothing and answers nobody once it is stopped", () => {
+    fc.assert(
+      fc.property(commands, commands, (script, after) => {
+        const play = new PullPlay();
+        for (const command of script) play.run(command);
+
+        play.run({ kind: "stop" });
+        for (const command of after) if (command.kind !== "call") play.run(command);
+
+        expect(play.queue).toEqual({ kind: "stopped" });
+        expect(answeringPull(play.queue)).toBeUndefined();
+      }),
+      { numRuns: 200 },
+    );
+  });
+
+  it("starts the pull of a caller at once where the last is long enough ago", () => {
+    const timing = { nowMs: 100, spacingMs: SPACING_MS };
+
+    const queue = nextQueue(NO_PULLS, { kind: "call" }, timing);
+
+    expect(pullUnderWay(queue)).toBe(1);
+  });
+
+  it("takes a pull for silent from the given time on", () => {
+    const queue = nextQueue(NO_PULLS, { kind: "request" }, { nowMs: 100, spacingMs: SPACING_MS });
+
+    expect(isSilent(queue, 50, 149)).toBe(false);
+    expect(isSilent(queue, 50, 150)).toBe(true);
+  });
+});

@@ -1,0 +1,75 @@
+import { Health } from "#server/rpc/health/health.js";
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { CollectedLog } from "../../../../kit/collected-log.js";
+import { ManualClock } from "../../../../kit/manual-clock.js";
+
+const READY = "info ready: health checks now return SERVING";
+
+describe("readiness logging", () => {
+  let clock: ManualClock;
+  let log: CollectedLog;
+  let agesMs: readonly number[];
+  let health: Health;
+
+  beforeEach(() => {
+    clock = new ManualClock();
+    log = new CollectedLog();
+    agesMs = [0, 0];
+    health = new Health({
+      clock,
+      log,
+      unservedMs: () => agesMs,
+      readyWithinMs: 1_000,
+      intervalMs: 250,
+    });
+  });
+
+  function told(): readonly string[] {
+    return log.entries.map(({ level, message }) => `${level} ${message}`);
+  }
+
+  it("logs nothing until the health checks have started", () => {
+    expect(told()).toEqual([]);
+    expect(health.isReady).toBe(true);
+  });
+
+  it("logs each change once, with the number of unusable partitions and the duration", () => {
+    health.start();
+    clock.advance(2_000);
+    agesMs = [0, 1_000];
+    clock.advance(21_000);
+    agesMs = [0, 999];
+    clock.advance(250);
+
+    expect(told()).toEqual([
+      READY,
+      "warn not ready: some partitions of the store were unusable for the last 1000 ms, " +
+        "so health checks return NOT_SERVING; check Redis, unless this process was paused",
+      READY,
+    ]);
+    expect(log.entries[1]?.fields).toEqual({ partitions: 1, forMs: 0 });
+    expect(log.entries[2]?.fields).toEqual({ afterMs: 21_000 });
+  });
+
+  it("does not log a drain, which is logged elsewhere", () => {
+    health.start();
+    health.drain();
+
+    expect(told()).toEqual([READY]);
+  });
+
+  it("discards delayed log lines once the drain has begun", () => {
+    health.start();
+    for (let change = 0; change < 5; change += 1) {
+      agesMs = change % 2 === 0 ? [1_000] : [0];
+      clock.advance(250);
+    }
+    expect(log.entries).toHaveLength(5);
+
+    health.drain();
+    clock.advance(60_000);
+
+    expect(log.entries).toHaveLength(5);
+  });
+});

@@ -1,0 +1,110 @@
+import { CallTracer } from "#server/rpc/pipeline/call-tracer.js";
+import { inSteps, STEP_SESSIONS } from "#server/store/in-steps.js";
+import { StoreFullError } from "#server/store/store-error.js";
+import { activeTraces, traceScript, withTraces } from "#server/telemetry/tracing/active-traces.js";
+import { Metadata } from "@grpc/grpc-js";
+import { SpanStatusCode } from "@opentelemetry/api";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../../kit/manual-clock.js";
+import { traceService } from "../../../../kit/service-traces.js";
+
+const TRACE_ID = "ab".repeat(16);
+const PARENT = `00-${TRACE_ID}-${"cd".repeat(8)}`;
+
+const clock = new ManualClock();
+let traces: ReturnType<typeof traceService>;
+let tracer: CallTracer;
+
+beforeEach(() => {
+  traces = traceService();
+  tracer = new CallTracer({ tracer: traces.tracerProvider.getTracer(""), clock, callsMax: 3 });
+});
+
+afterEach(() => {
+  traces[Symbol.dispose]();
+});
+
+function call(
+  headers: Record<string, string> = {},
+  method = "SessionService/ValidateSession",
+): Parameters<CallTracer["start"]>[0] {
+  const metadata = Metadata.fromHttp2Headers(headers);
+  return { metadata, cancelled: false, getPath: () => `/coatcheck.v1.${method}` };
+}
+
+describe("the tracer of calls", () => {
+  it("traces no more calls in a second than its limit, whatever callers ask for (S-60)", () => {
+    function flood(flags: string): number {
+      const calls = Array.from({ length: 50 }, () => call({ traceparent: `${PARENT}-${flags}` }));
+      return calls.filter((each) => tracer.start(each) !== undefined).length;
+    }
+
+    expect(flood("00")).toBe(0);
+    expect(flood("01")).toBe(3);
+    clock.advance(999);
+    expect(flood("01")).toBe(0);
+    clock.advance(60_000);
+    expect(flood("01")).toBe(3);
+    expect(tracer.traced).toBe(6);
+  });
+
+  it("follows a call through its steps, for 32 scripts (S-60)", async () => {
+    const long = call();
+    const items = Array.from({ length: 40 * STEP_SESSIONS });
+
+    await tracer
+      .start(long)
+      ?.run(() =>
+        inSteps(items, (part) =>
+          traceScript("step", { partition: 0 }, () => Promise.resolve(part)),
+        ),
+      );
+    tracer.end(long);
+
+    expect(traces.spans()).toHaveLength(33);
+    expect(traces.spans().at(-1)?.attributes["coatcheck.scripts"]).toBe(40);
+  });
+
+  it("leaves no trace active for the next call", () => {
+    const span = tracer.start(call());
+
+    expect(span?.run(activeTraces)).toEqual([span]);
+    expect(activeTraces()).toEqual([]);
+  });
+
+  it("gives each call that shares a script a span, without the text of its error (S-59)", async () => {
+    const sharing = [call(), call()].flatMap((each) => tracer.start(each) ?? []);
+
+    const run = withTraces([...sharing, ...sharing], () =>
+      traceScript("shared", { partition: 0 }, () => Promise.reject(new StoreFullError("alice"))),
+    );
+
+    await expect(run).rejects.toThrow(StoreFullError);
+    expect(traces.spans()).toHaveLength(2);
+    expect(new Set(traces.spans().map((span) => span.spanContext().traceId)).size).toBe(2);
+    for (const { attributes, status, events } of traces.spans()) {
+      expect([attributes["error.type"], status, events]).toEqual([
+        "StoreFullError",
+        { code: SpanStatusCode.ERROR },
+        [],
+      ]);
+    }
+  });
+
+  it("takes a well-formed traceparent from a caller, and no text (S-59)", () => {
+    for (const traceparent of [`${PARENT}-01`, `${PARENT}-alice`]) {
+      const each = call({ traceparent, tracestate: "user=alice" });
+      tracer.start(each);
+      tracer.end(each);
+    }
+
+    const contexts = traces.spans().map((span) => span.spanContext());
+    expect(contexts.map(({ traceId }) => traceId === TRACE_ID)).toEqual([true, false]);
+    expect(contexts.map(({ traceState }) => traceState)).toEqual([undefined, undefined]);
+  });
+
+  it("leaves Syncs out", () => {
+    expect(tracer.start(call({}, "RevocationService/SyncRevocations"))).toBeUndefined();
+  });
+});

@@ -1,0 +1,57 @@
+import { join } from "node:path";
+
+import { describe, expect, it } from "vitest";
+
+import { ROOT } from "../../../../kit/child.js";
+import { SnippetPackage } from "../../../../kit/snippets.js";
+
+/*
+ * A field that the contract gains would be accepted, unbounded and dropped in silence until
+ * somebody writes its rule. So a table without it has to be refused by the compiler, and that
+ * is what is shown here: each program below is compiled and must fail, or not.
+ */
+
+const COMPILE_MS = 60_000;
+
+const MESSAGE = `
+interface Inner { readonly name: string; readonly size: number }
+interface Message {
+  readonly tenantId: string;
+  readonly inner: Inner | undefined;
+  readonly target: { $case: "id"; value: string } | { $case: "token"; value: string } | undefined;
+}
+`;
+
+function program(fields: string): string {
+  const rules = join(ROOT, "server/src/rpc/validation/field-rules.js");
+  return `import { rulesOf } from "${rules}";\n${MESSAGE}\nexport const RULES = rulesOf<Message>({ ${fields} });`;
+}
+
+const PROGRAMS = {
+  "every field":
+    "tenantId: [], inner: { name: [], size: [] }, target: { any: [], id: [], token: [] }",
+  "no entry for a field": "inner: { name: [], size: [] }, target: { any: [], id: [], token: [] }",
+  "no entry for a field of a message in it":
+    "tenantId: [], inner: { name: [] }, target: { any: [], id: [], token: [] }",
+  "no entry for a case": "tenantId: [], inner: { name: [], size: [] }, target: { any: [], id: [] }",
+  "an entry for no field":
+    "tenantId: [], other: [], inner: { name: [], size: [] }, target: { any: [], id: [], token: [] }",
+};
+
+describe("a table of rules", () => {
+  it(
+    "compiles only where it has an entry for every field, in messages and cases too (S-43)",
+    () => {
+      using programs = new SnippetPackage(
+        Object.entries(PROGRAMS).map(([place, fields]) => ({ place, code: program(fields) })),
+      );
+
+      const errors = programs.typeErrors();
+
+      const refused = Object.keys(PROGRAMS).filter((_, index) => (errors[index] ?? []).length > 0);
+      expect(refused).toEqual(Object.keys(PROGRAMS).slice(1));
+      expect(errors[1]?.join()).toContain("'tenantId' is missing");
+    },
+    COMPILE_MS,
+  );
+});

@@ -1,0 +1,78 @@
+import {
+  fromWireEntity,
+  fromWireReason,
+  fromWireTrigger,
+  toWireBindingPolicy,
+  toWireEntity,
+  toWireOutcome,
+  toWireReason,
+  toWireTrigger,
+} from "#server/session/codec/convert.js";
+import type { ValidationOutcome } from "#server/session/outcome.js";
+import {
+  BindingMode,
+  InitiatingEntity,
+  RevocationReason,
+  RotationTrigger,
+  ValidationOutcome as WireOutcome,
+} from "@coatcheck/proto";
+import { describe, expect, it } from "vitest";
+
+import { membersOf, nameOf } from "../../../../kit/wire-enums.js";
+
+// Two names exchanged in a table stay a table that compiles, and a round trip through it stays
+// whole. So each number is held against its name in the contract.
+
+describe("the numbers of the contract", () => {
+  it.each(membersOf(RevocationReason))("have the reason %s", (member, number) => {
+    const reason = fromWireReason(number);
+
+    expect(reason).toBe(nameOf(member));
+    expect(reason === undefined ? undefined : toWireReason(reason)).toBe(number);
+  });
+
+  it.each(membersOf(InitiatingEntity))("have the initiator %s", (member, number) => {
+    const entity = fromWireEntity(number);
+
+    expect(entity).toBe(nameOf(member));
+    expect(entity === undefined ? undefined : toWireEntity(entity)).toBe(number);
+  });
+
+  it.each(membersOf(RotationTrigger).slice(1))("have the trigger %s", (member, number) => {
+    const trigger = fromWireTrigger(number);
+
+    expect(trigger).toBe(nameOf(member));
+    expect(trigger === undefined ? undefined : toWireTrigger(trigger)).toBe(number);
+  });
+
+  it.each(membersOf(WireOutcome).slice(1))("have the outcome %s", (member, number) => {
+    expect(toWireOutcome(nameOf(member) as ValidationOutcome)).toBe(number);
+  });
+
+  it.each(membersOf(BindingMode).slice(1))("have the binding mode %s", (member, number) => {
+    const mode = nameOf(member) as "off" | "warn" | "enforce";
+    const other = mode === "off" ? "warn" : "off";
+    const [others] = membersOf(BindingMode).filter(([name]) => nameOf(name) === other);
+
+    for (const field of ["ipAddress", "userAgent", "deviceId"] as const) {
+      const policy = {
+        ipAddress: other,
+        userAgent: other,
+        deviceId: other,
+        [field]: mode,
+      } as const;
+      const whole = { ipPrefixV4: 0, ipPrefixV6: 0 };
+      const numbers = { ipAddress: others?.[1], userAgent: others?.[1], deviceId: others?.[1] };
+
+      expect(toWireBindingPolicy(policy)).toEqual({ ...whole, ...numbers, [field]: number });
+    }
+  });
+
+  it("stand for nothing where the contract has no such number", () => {
+    expect([fromWireReason(10), fromWireEntity(5), fromWireTrigger(0)]).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ]);
+  });
+});
