@@ -7,7 +7,7 @@ read_globals = { "redis", "KEYS", "ARGV", "bit", "cjson", "cmsgpack", "struct" }
 files["server/lua/lib"] = { ignore = { "211" } }
 
 -- These files predate the linter. Add none.
-exclude_files = { "bench/fleet/wrk.lua" }
+exclude_files = { "bench/load/wrk.lua" }
 for name in ([[
   append_denied check_rights create_session export_archive export_audit
   find_sessions keep_ticket lib/address lib/answer lib/archive lib/audit lib/base lib/changed

@@ -306,7 +306,7 @@ export default defineConfig(
   },
   {
     // Vitest reads its configuration and a reporter from the default export.
-    files: ["test/vitest.config.ts", "test/guarantee/mutants/red-and-green.ts"],
+    files: ["test/vitest.config.ts", "test/guarantee/mutants/fail-and-pass-reporter.ts"],
     rules: { "import-x/no-default-export": "off" },
   },
 );

@@ -4,9 +4,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 import { format, resolveConfig } from "prettier";
 
-import { ROOT } from "../test/kit/child.js";
-import { capacityTables } from "./capacity/tables.js";
+import { ROOT } from "../test/kit/process/child.js";
 import { runCommand } from "./runner/command.js";
+import { capacityTables } from "./runner/manual/capacity/tables.js";
 import { readResults } from "./runner/report/results.js";
 
 const PAGE = "docs/operations/capacity.md";

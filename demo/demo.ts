@@ -1,17 +1,17 @@
-import { machineNowMs } from "#server/base/machine-clock.js";
+import { machineNowMs } from "#server/base/clock.js";
 import { readEnvironment } from "#server/configuration/environment/read-environment.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
+import { startTcpProxy, type TcpProxy } from "../test/kit/network/tcp-proxy.js";
+import { freePort } from "../test/kit/process/free-port.js";
 import {
-  DEMO_NAMESPACE,
-  startAuthority,
-  startService,
   type Actor,
-  type AuthorityProcess,
-  type Service,
-} from "../test/kit/actors/start.js";
-import { startCutProxy, type CutProxy } from "../test/kit/cut-proxy.js";
-import { freePort } from "../test/kit/free-port.js";
+  DEMO_NAMESPACE,
+  type DemoAuthority,
+  type ServiceProcess,
+  startAuthority,
+  startServiceProcess,
+} from "../test/kit/services/service-process.js";
 import { createNarrator, type Narrator } from "./narrator.js";
 
 /*
@@ -32,13 +32,13 @@ const SIGNALS = [
 
 interface Stage {
   readonly tell: Narrator;
-  readonly services: readonly Service[];
+  readonly services: readonly ServiceProcess[];
   /** The login service's client. It creates and revokes sessions, and bypasses the proxies. */
   readonly issuer: SessionClient;
   /** The proxy for both services' unary calls, including Syncs. */
-  readonly calls: CutProxy;
+  readonly calls: TcpProxy;
   /** The proxy for both services' revocation streams. */
-  readonly streams: CutProxy;
+  readonly streams: TcpProxy;
 }
 
 interface Login {
@@ -94,19 +94,19 @@ async function raiseTheCurtain(tell: Narrator, actors: Actor[]): Promise<Stage> 
         ? `stores sessions in Redis under the key prefix ${DEMO_NAMESPACE}`
         : "stores sessions in memory until it exits"),
   );
-  const calls = await startCutProxy({ targetPort: port });
-  const streams = await startCutProxy({ targetPort: port });
+  const calls = await startTcpProxy({ targetPort: port });
+  const streams = await startTcpProxy({ targetPort: port });
   const targets = { target: calls.address, watchTarget: streams.address };
   const services = await tell.wait(
     "starting two services",
-    Promise.all(["orders", "billing"].map((name) => startService(name, targets))),
+    Promise.all(["orders", "billing"].map((name) => startServiceProcess(name, targets))),
     (started) => started.map(({ name, pid }) => `${name}, pid ${String(pid)}`).join(" · "),
   );
   actors.push(...services);
   return { tell, services, issuer, calls, streams };
 }
 
-async function untilReady(issuer: SessionClient, authority: AuthorityProcess): Promise<void> {
+async function untilReady(issuer: SessionClient, authority: DemoAuthority): Promise<void> {
   const signal = AbortSignal.timeout(START_MS);
   try {
     await Promise.race([issuer.ready({ signal }), authority.ended]);
@@ -155,8 +155,8 @@ async function validateInBothServices(stage: Stage, logins: readonly Login[]): P
   );
   const tokens = [...logins.map(({ token }) => token), ...crowd];
   for (const service of stage.services) {
-    const first = await service.ask("validateAll", { tokens, rounds: 1 });
-    const again = await service.ask("validateAll", { tokens, rounds: HIT_ROUNDS });
+    const first = await service.call("validateAll", { tokens, rounds: 1 });
+    const again = await service.call("validateAll", { tokens, rounds: HIT_ROUNDS });
     expect(
       first.fromCache === 0,
       `${service.name} had cache hits for tokens that it had never validated`,
@@ -221,7 +221,7 @@ async function cutTheStream(stage: Stage): Promise<void> {
   const tablet = await logIn(stage, "ada", "tablet");
   stage.streams.cut();
   await everyService(stage, (service) =>
-    service.ask("awaitState", { state: "fresh", streaming: false }),
+    service.call("awaitState", { state: "fresh", streaming: false }),
   );
   await expectEverywhere(stage, tablet, "valid");
   const boundMs = stage.issuer.status().maxStalenessMs;
@@ -250,7 +250,7 @@ async function cutSyncToo(stage: Stage, laptop: Login): Promise<void> {
   stage.calls.cut();
   await stage.tell.wait(
     "waiting for the cache leases to expire",
-    everyService(stage, (service) => service.ask("awaitState", { state: "jeopardy" })),
+    everyService(stage, (service) => service.call("awaitState", { state: "jeopardy" })),
     () => `both cache leases expired ${seconds(machineNowMs() - cutAtMs)} after the network failed`,
   );
   await expectEverywhere(stage, laptop, "unavailable");
@@ -260,7 +260,7 @@ async function cutSyncToo(stage: Stage, laptop: Login): Promise<void> {
   await stage.tell.wait(
     "the network is restored; waiting for the services to reconnect",
     everyService(stage, (service) =>
-      service.ask("awaitState", { state: "fresh", streaming: true }),
+      service.call("awaitState", { state: "fresh", streaming: true }),
     ),
     () =>
       `both services renewed their leases and streams ${seconds(machineNowMs() - healedAtMs)} after the network was restored`,
@@ -274,14 +274,14 @@ async function revokeAndMeasure(
   login: Login,
   revoke: () => Promise<unknown>,
 ): Promise<number> {
-  const drops = everyService(stage, (service) => service.ask("reportDrop", login));
+  const drops = everyService(stage, (service) => service.call("reportDrop", login));
   const sentAtMs = machineNowMs();
   const [instants] = await Promise.all([drops, revoke()]);
   return Math.max(...instants.map(({ atMs }) => atMs - sentAtMs));
 }
 
 async function expectEverywhere(stage: Stage, login: Login, expected: string): Promise<void> {
-  const answers = await everyService(stage, (service) => service.ask("validate", login));
+  const answers = await everyService(stage, (service) => service.call("validate", login));
   const said = answers.map(({ kind, outcome }) => (kind === "invalid" ? outcome : kind));
   const names = stage.services.map(({ name }) => name).join(" and ");
   expect(
@@ -291,7 +291,7 @@ async function expectEverywhere(stage: Stage, login: Login, expected: string): P
   stage.tell.fact(`${names} validate the ${login.device}'s token; the result is "${expected}"`);
 }
 
-function everyService<T>(stage: Stage, ask: (service: Service) => Promise<T>): Promise<T[]> {
+function everyService<T>(stage: Stage, ask: (service: ServiceProcess) => Promise<T>): Promise<T[]> {
   return Promise.all(stage.services.map(ask));
 }
 

@@ -1,25 +1,25 @@
-import { LASTING } from "#client/sync/failure-report.js";
+import { PERSISTENT_CAUSES } from "#client/sync/failure-tracker.js";
 import { INSTRUMENTS as SDK_INSTRUMENTS } from "#client/telemetry/instruments.js";
 import { formatDuration } from "#server/base/duration.js";
-import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/operator/deadlines.js";
-import { createProgram } from "#server/cli/operator/program.js";
+import { COMMAND_DEADLINE_MS, HEALTH_DEADLINE_MS } from "#server/cli/common/deadlines.js";
 import { PROBE_DEADLINE_MS } from "#server/cli/probe/issuer.js";
 import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
+import { createProgram } from "#server/cli/program.js";
 import { VARIABLES, type VariableDefinition } from "#server/configuration/environment/variables.js";
 import { fileKeyOf, formatLimit, LIMIT_NAMES, LIMITS } from "#server/configuration/limits.js";
 import { policySchema } from "#server/configuration/policy-schema.js";
 import { callerSchema, tenantSchema } from "#server/configuration/schema.js";
-import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/auth/methods.js";
 import {
-  CALLER_SHARES,
+  CALLER_LIMIT_FACTORS,
   SHEDDING_CLASSES,
-  SHEDDING_SHARES,
-} from "#server/rpc/auth/shedding-order.js";
+  SHEDDING_THRESHOLDS,
+} from "#server/overload/queues/shedding-order.js";
+import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/auth/method-table.js";
 import { DENIED_NAMES } from "#server/session/denied-names.js";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
 import { WHOLE_ADDRESS } from "#server/session/rules/address.js";
 import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";
-import { RECONNECT_DELAY_MAX_MS } from "#server/store/redis/connection/connection.js";
+import { RECONNECT_DELAY_MAX_MS } from "#server/store/redis/connection/create-client.js";
 import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
 import { INSPECTION_TIMEOUT_MS } from "#server/store/redis/connection/with-client.js";
 import { COMMAND_TIMEOUT_MS } from "#server/store/redis/redis-store.js";
@@ -202,11 +202,11 @@ function sheddingTable(): string {
   return table(
     ["Refused from a load of", "Served again below", "Limit per caller", "Methods"],
     SHEDDING_CLASSES.map((name, index) => {
-      const { from, until } = SHEDDING_SHARES[index] ?? { from: NaN, until: NaN };
+      const { from, until } = SHEDDING_THRESHOLDS[index] ?? { from: NaN, until: NaN };
       const methods = Object.entries(SHEDDING_CLASS_OF)
         .filter(([, its]) => its === name)
         .map(([path]) => code(path.replace(/^.*\//, "")));
-      const share = CALLER_SHARES[name];
+      const share = CALLER_LIMIT_FACTORS[name];
       return [
         percent(from),
         percent(until),
@@ -383,7 +383,7 @@ function connectionsTable(): string {
     Object.entries(CONNECTION_FAILURES).map(([cause, meaning]) => [
       code(cause),
       meaning,
-      LASTING.has(cause as ConnectionFailure) ? "rejects" : "waits",
+      PERSISTENT_CAUSES.has(cause as ConnectionFailure) ? "rejects" : "waits",
     ]),
   );
 }

@@ -32,7 +32,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "rpc/admin/find-sessions.ts": [
     ["Session data after which a page of `FindSessions` ends", 2_000_000, "bytes"],
   ],
-  "rpc/validation/termination-rules.ts": [["Sessions in `BatchRevokeSessions`", 256]],
+  "rpc/validation/revoke-rules.ts": [["Sessions in `BatchRevokeSessions`", 256]],
   "rpc/validation/migration-rules.ts": [["Sessions in `ImportSessions`", 64]],
   "cli/import/record-reader.ts": [
     ["Size of a record that `coatcheck import` reads from the source store", 4_194_304, "bytes"],
@@ -44,7 +44,7 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Values in one serialized Java field that `coatcheck import` reads", 1_000_000],
   ],
   "rpc/validation/refusal-rules.ts": [["Sessions in `ReportRefusals`", 64]],
-  "rpc/validation/revocation-rules.ts": [
+  "rpc/validation/watch-rules.ts": [
     ["Tenants in a `WatchRevocations` or `SyncRevocations` request", 64],
   ],
   "rpc/validation/admin-rules.ts": [
@@ -53,13 +53,13 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Page size of `ListWatchers`", 4000],
     ["Duration of incident mode", 7 * DAY_MS, "ms"],
   ],
-  "rpc/pipeline/item-stream.ts": [
+  "rpc/pipeline/validation-stream.ts": [
     ["Outstanding items on a `StreamValidations` stream", 256],
     ["Results in one `StreamValidations` response", 262_144, "bytes"],
     ["Time without items after which a validation stream retires", 30_000, "ms"],
     ["Time for a client to half-close a retiring validation stream", 1000, "ms"],
   ],
-  "rpc/pipeline/revocation-waits.ts": [
+  "rpc/common/propagation.ts": [
     ["Time that a revocation without a deadline waits for Redis replicas", 10_000, "ms"],
   ],
   "rpc/migration/import-sessions.ts": [
@@ -141,14 +141,14 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
   "configuration/redis-credentials.ts": [["Size of a Redis password file", 16_384, "bytes"]],
   "transport/certificate-files.ts": [["Size of a PEM file", 1_048_576, "bytes"]],
   "edge/http-api.ts": [["Body of a validation request to the edge", 16_384, "bytes"]],
-  "base/http-body.ts": [["Any HTTP request body", 1_048_576, "bytes"]],
+  "transport/http-body.ts": [["Any HTTP request body", 1_048_576, "bytes"]],
   "edge/login-redirect.ts": [["Length of a login redirect with a return path", 2048]],
   "edge/listeners.ts": [["Connections to the edge", 10_000]],
   "edge/settings.ts": [["Size of a key or secret file of the edge", 4096, "bytes"]],
   "telemetry/metrics-server.ts": [["Connections to the metrics endpoint", 16]],
-  "base/health-listener.ts": [["Connections to an HTTP health listener", 128]],
-  "rpc/health/health.ts": [["Open `Watch` streams of the gRPC health service", 10_000]],
-  "cli/operator/probe.ts": [["SDK processes that `coatcheck probe` starts", 32]],
+  "transport/health-listener.ts": [["Connections to an HTTP health listener", 128]],
+  "rpc/health/health-service.ts": [["Open `Watch` streams of the gRPC health service", 10_000]],
+  "cli/commands/probe.ts": [["SDK processes that `coatcheck probe` starts", 32]],
   "store/archive.ts": [["Retention of ended sessions that await archiving", 7 * DAY_MS, "ms"]],
   "store/statistics.ts": [
     ["Days for which session statistics are retained", 31],

@@ -15,8 +15,8 @@ const TABLE = {
     "telemetry/tracing": "",
     store: "base session store/commands telemetry/tracing",
     "session/codec": "session session/rules store/commands telemetry/tracing store",
-    "store/memory/trail": "store/commands store",
-    "store/memory/partition": "base session session/rules store/commands store store/memory/trail",
+    "store/memory/audit": "store/commands store",
+    "store/memory/partition": "base session session/rules store/commands store store/memory/audit",
     "store/memory": "base session session/rules store/commands store store/memory/partition",
     "store/redis/scripts": "session store/commands",
     "store/redis/failover/state": "base session store store/redis/scripts",
@@ -32,54 +32,59 @@ const TABLE = {
     "revocations/log": "base session store",
     "revocations/stream": "base session store revocations/log",
     "revocations/sync": "base session store revocations/log revocations/stream",
-    "transport/internals": "base",
-    transport: "base transport/internals",
     "configuration/callers": "",
-    "rpc/wire": "session store/commands store session/codec revocations/log revocations/sync",
-    "rpc/auth": `base session store/commands store transport/internals configuration/callers
-      rpc/wire`,
-    "overload/limits": "base session transport/internals configuration/callers rpc/wire rpc/auth",
+    "rpc/wire": "base session store/commands store session/codec revocations/log revocations/sync",
+    "transport/internals": "",
+    "overload/limits": "base session configuration/callers rpc/wire transport/internals",
+    transport: "base transport/internals overload/limits",
     "overload/queues": "base",
+    "rpc/auth": `base session store/commands store configuration/callers rpc/wire
+      transport/internals overload/queues`,
     "rpc/validation": "session store session/codec rpc/wire",
-    "overload/shedding": "base rpc/wire rpc/auth overload/queues rpc/validation",
+    "overload/shedding": "base rpc/wire overload/queues rpc/auth rpc/validation",
     overload: "base transport/internals overload/limits overload/queues overload/shedding",
-    configuration: "base session store/redis/connection transport configuration/callers",
-    telemetry: "base session store",
-    "configuration/environment": "base session transport configuration telemetry",
-    "rpc/pipeline": `base session store/commands telemetry/tracing store revocations/stream
-      transport/internals configuration/callers rpc/wire rpc/auth overload/limits rpc/validation
+    telemetry: "base session store transport",
+    configuration: "base session store/redis/connection configuration/callers transport telemetry",
+    "configuration/environment": "base session transport telemetry configuration",
+    "rpc/pipeline": `base store/commands telemetry/tracing store revocations/stream
+      configuration/callers rpc/wire transport/internals overload/limits rpc/auth rpc/validation
       overload/shedding`,
+    "rpc/common": "base session store/commands store session/codec rpc/wire rpc/pipeline",
     "rpc/provider": `base session store/commands store session/codec rpc/wire overload/limits
-      rpc/validation rpc/pipeline`,
+      rpc/auth rpc/validation rpc/pipeline rpc/common`,
     "rpc/admin": `base session store/commands store session/codec revocations/log
-      revocations/stream revocations/sync rpc/wire overload/limits rpc/validation rpc/pipeline
-      rpc/provider`,
+      revocations/stream revocations/sync rpc/wire overload/limits rpc/auth rpc/validation
+      rpc/pipeline rpc/common rpc/provider`,
     "rpc/health": "base rpc/wire overload/limits",
     "rpc/session": `base session session/rules store/commands store session/codec revocations/log
-      configuration/callers rpc/wire rpc/auth overload/limits overload/queues rpc/validation
-      overload/shedding rpc/pipeline rpc/provider`,
+      configuration/callers rpc/wire overload/limits overload/queues rpc/auth rpc/validation
+      overload/shedding rpc/pipeline rpc/common rpc/provider`,
     "rpc/migration": `session store session/codec rpc/wire rpc/validation rpc/pipeline
       rpc/provider rpc/session`,
     "rpc/revocation": `base session session/codec revocations/log revocations/stream
-      revocations/sync configuration/callers rpc/wire rpc/auth overload/limits rpc/validation
+      revocations/sync configuration/callers rpc/wire overload/limits rpc/auth rpc/validation
       rpc/pipeline`,
     audit: "base session store/commands store session/codec",
     authority: `base session store session/codec store/memory revocations/log revocations/stream
-      revocations/sync transport rpc/wire rpc/auth overload/limits rpc/validation
-      overload/shedding overload configuration telemetry configuration/environment rpc/pipeline
-      rpc/admin rpc/health rpc/session rpc/migration rpc/revocation audit`,
-    ".": `base store/redis/doctor store/redis transport configuration telemetry
+      revocations/sync rpc/wire transport/internals overload/limits transport rpc/auth
+      rpc/validation overload/shedding overload telemetry configuration
+      configuration/environment rpc/pipeline rpc/common rpc/admin rpc/health rpc/session
+      rpc/migration rpc/revocation audit`,
+    ".": `base store/redis/doctor store/redis transport telemetry configuration
       configuration/environment authority`,
+    "cli/common": `base session session/codec store/redis/connection transport telemetry
+      configuration configuration/environment`,
     "cli/import": "base session/codec store/redis/scripts store/redis/connection",
     "cli/init": "base",
-    "cli/probe": "base session telemetry",
+    "cli/probe": "base session telemetry configuration",
+    "cli/watch": "base cli/common",
     "console/page": "",
-    console: "base session/codec authority console/page",
-    edge: "base transport configuration telemetry",
-    "cli/operator": `base session store session/codec store/redis/connection store/redis/doctor
-      store/redis transport configuration telemetry configuration/environment audit . cli/import
-      cli/init cli/probe console edge`,
-    cli: "base transport configuration/environment cli/operator",
+    console: "base session/codec transport authority console/page",
+    edge: "base transport/internals transport telemetry configuration",
+    "cli/commands": `base session store session/codec store/redis/connection store/redis/doctor
+      store/redis transport telemetry configuration configuration/environment audit . cli/common
+      cli/import cli/init cli/probe cli/watch console edge`,
+    cli: "base transport telemetry configuration/environment cli/common cli/commands",
   },
   client: {
     base: "",

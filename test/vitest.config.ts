@@ -6,8 +6,8 @@ import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config
 import { parseCLI } from "vitest/node";
 
 // Rejects an invalid seed before anything else is printed.
-import "./kit/seed.js";
-import { openShipped } from "./guarantee/model/parts/open-shipped.js";
+import "./kit/random/seed.js";
+import { exposeInternals } from "./guarantee/model/expose-internals.js";
 
 // The lists below hold path prefixes.
 
@@ -50,7 +50,7 @@ const MODES: Readonly<Record<string, readonly string[]>> = {
 const GROUPS = ["adapters", "api", "external", "guarantee", "store"];
 
 /** The tests of a project with this set-up may `inject("redisUrl")`. */
-const REDIS = "kit/redis-global-setup.ts";
+const REDIS = "kit/redis/global-setup.ts";
 
 const GLOBAL_SETUP: Readonly<Record<string, string>> = {
   contract: REDIS,
@@ -101,12 +101,12 @@ function projects(mode: string): TestProjectInlineConfiguration[] {
     // which is for bundlers and names files that Node cannot load. Only `ssr` reaches modules that
     // run in Node: `resolve.conditions` does not.
     ssr: { resolve: { conditions: ["@coatcheck/source", "node", "development|production"] } },
-    plugins: name === "model" ? [openShipped()] : [],
+    plugins: name === "model" ? [exposeInternals()] : [],
     test: {
       name,
       include: files.filter((path) => projectOf(path) === name),
       globalSetup: GLOBAL_SETUP[name] ?? [],
-      setupFiles: ["kit/property-setup.ts"],
+      setupFiles: ["kit/random/property-setup.ts"],
       provide: { isModelDeep: mode === "model", storeSteps: mode === "stores" ? 100_000 : 2_000 },
       // The files of a project share their modules, which saves loading them for each file. So a
       // test must leave modules and the process unchanged.

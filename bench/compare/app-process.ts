@@ -1,6 +1,6 @@
-import { type Child, startChild } from "../../test/kit/child.js";
-import { eventually } from "../../test/kit/eventually.js";
-import type { Contestant } from "./contestants.js";
+import { type Child, startChild } from "../../test/kit/process/child.js";
+import { eventually } from "../../test/kit/time/eventually.js";
+import type { Contestant } from "./libraries.js";
 
 /** The longest time that a user waits for a page, in ms. */
 const PATIENCE_MS = 10_000;

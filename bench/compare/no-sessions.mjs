@@ -6,7 +6,7 @@ import { serve, variant } from "./serve.mjs";
 
 const app = express();
 
-// The optimization of client/src/web/dictionary-mode.ts, which also speeds up Express itself.
+// The optimization of client/src/web/node-http.ts, which also speeds up Express itself.
 if (variant === "dictionary-mode") {
   const scratch = Symbol("scratch");
   app.use((request, response, next) => {

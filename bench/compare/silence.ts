@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { startCutProxy } from "../../test/kit/cut-proxy.js";
+import { startTcpProxy } from "../../test/kit/network/tcp-proxy.js";
 import { AppProcess, type Cookies } from "./app-process.js";
-import type { Contestant } from "./contestants.js";
+import type { Contestant } from "./libraries.js";
 
 /*
  * A line to the store that falls silent: nothing arrives any more, and nobody is told. A firewall
@@ -29,7 +29,7 @@ export async function watchSilence(
   watchMs: number,
 ): Promise<Silence> {
   const store = new URL(storeUrl);
-  const line = await startCutProxy({ targetPort: Number(store.port) });
+  const line = await startTcpProxy({ targetPort: Number(store.port) });
   store.port = String(line.port);
   const apps = await Promise.all([
     AppProcess.start(contestant, storeUrl),

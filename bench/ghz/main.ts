@@ -1,8 +1,8 @@
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { printable } from "#server/base/printable.js";
-import { connect } from "#server/cli/operator/connection.js";
+import { printable } from "#server/base/sanitize.js";
+import { connect } from "#server/cli/common/connection.js";
 
 import { runCommand } from "../runner/command.js";
 import { formatNumber } from "../runner/report/format.js";

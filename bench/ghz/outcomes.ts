@@ -1,4 +1,4 @@
-import { call, type Connection } from "#server/cli/operator/connection.js";
+import { call, type Connection } from "#server/cli/common/connection.js";
 import { GetStatsRequest, type GetStatsResponse, ValidationOutcome } from "@coatcheck/proto";
 
 /*

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 
-import { ROOT, startProcess } from "../../test/kit/child.js";
+import { ROOT, startProcess } from "../../test/kit/process/child.js";
 
 const MODULE = "github.com/bojand/ghz/cmd/ghz@v0.121.0";
 const INSTALL_FOLDER = `${ROOT}node_modules/.cache/ghz`;

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { call, type Connection } from "#server/cli/operator/connection.js";
+import { call, type Connection } from "#server/cli/common/connection.js";
 import {
   TouchMode,
   ValidateSessionRequest,

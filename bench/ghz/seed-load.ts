@@ -1,10 +1,10 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { type Connection } from "#server/cli/operator/connection.js";
-import { type ConnectionOptions, readSecurity } from "#server/cli/operator/credentials.js";
+import { type Connection } from "#server/cli/common/connection.js";
+import { type ConnectionOptions, readTransportSecurity } from "#server/cli/common/credentials.js";
 
-import { ROOT } from "../../test/kit/child.js";
+import { ROOT } from "../../test/kit/process/child.js";
 import { createSessions, newSubjects, type Seeded } from "../runner/seed.js";
 import { type Part, partsOf } from "./workloads.js";
 
@@ -49,7 +49,7 @@ export async function seedLoad(site: Site, load: string, seeding: Seeding = {}):
       ...part.config,
       ...(part.isUsedUp === true && { total: sessions.length }),
       host: options.target,
-      insecure: readSecurity(options) === "plaintext",
+      insecure: readTransportSecurity(options) === "plaintext",
       cacert: options.ca,
       cert: options.cert,
       key: options.key,

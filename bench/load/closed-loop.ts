@@ -2,9 +2,9 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { checkOutcomes, readCounts } from "../ghz/outcomes.js";
 import { measure, type Throughput } from "../runner/rounds.js";
+import type { Stage } from "./instance.js";
 import { LeanConnection } from "./lean-connection.js";
 import type { Requests } from "./requests.js";
-import type { Stage } from "./stage.js";
 
 /** The number of connections and the deadline are the same as in the ghz runs. */
 const CONNECTIONS_EACH = 4;

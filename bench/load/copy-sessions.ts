@@ -4,7 +4,7 @@ import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 
 import type { Bench } from "../runner/scenario.js";
 import type { Seeded } from "../runner/seed.js";
-import { seedHotSet, type Stage } from "./stage.js";
+import { seedHotSet, type Stage } from "./instance.js";
 
 /** KEYS: the original, then the key prefixes of records and indexes. ARGV: id, digest, … */
 const COPY = `

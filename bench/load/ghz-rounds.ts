@@ -3,10 +3,10 @@ import { findGhz, type GhzReport } from "../ghz/program.js";
 import { runLoad } from "../ghz/run-load.js";
 import { seedLoad } from "../ghz/seed-load.js";
 import { endedChildrenUs, type Processes } from "../runner/cpu.js";
-import type { BenchRedis } from "../runner/deployment.js";
 import { interleave, measure, type Throughput, throughputFigures } from "../runner/rounds.js";
 import type { Bench, Figure } from "../runner/scenario.js";
-import { roundSeconds, seedHotSet, type Stage, startStage } from "./stage.js";
+import type { BenchRedis } from "../runner/servers.js";
+import { roundSeconds, seedHotSet, type Stage, startStage } from "./instance.js";
 
 /** One round under ghz. */
 interface GhzRound extends Throughput {

@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 
-import { eventually } from "../../test/kit/eventually.js";
+import { eventually } from "../../test/kit/time/eventually.js";
 import { seedSessions } from "../runner/seed.js";
 import { percentile } from "../runner/statistics.js";
+import type { Stage } from "./instance.js";
 import { LeanConnection } from "./lean-connection.js";
 import { type Offered, openLoop } from "./open-loop.js";
 import { type Requests, revokeRequests, syncRequests } from "./requests.js";
-import type { Stage } from "./stage.js";
 
 /** The SDK's deadline. A later response does not count as answered. */
 export const DEADLINE_MS = 1_000;

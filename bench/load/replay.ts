@@ -1,6 +1,6 @@
-import { startProcess } from "../../test/kit/child.js";
-import type { BenchRedis } from "../runner/deployment.js";
+import { startProcess } from "../../test/kit/process/child.js";
 import { measure, type Throughput } from "../runner/rounds.js";
+import type { BenchRedis } from "../runner/servers.js";
 import type { ScriptCall } from "./script-calls.js";
 
 /** A pipeline deep enough that Redis never waits for the generator. */

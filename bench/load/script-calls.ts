@@ -1,14 +1,14 @@
 import { hash } from "node:crypto";
 
-import { call } from "#server/cli/operator/connection.js";
-import { loadScript, SCRIPT_NAMES } from "#server/store/redis/scripts/scripts.js";
+import { call } from "#server/cli/common/connection.js";
+import { loadScript, SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.js";
 import { BatchValidateSessionsRequest } from "@coatcheck/proto";
 
-import type { BenchRedis } from "../runner/deployment.js";
 import type { Seeded } from "../runner/seed.js";
+import type { BenchRedis } from "../runner/servers.js";
+import type { Stage } from "./instance.js";
 import { commandsDuring, type Sent } from "./monitor.js";
 import { validationOf } from "./requests.js";
-import type { Stage } from "./stage.js";
 
 /*
  * Nothing here knows a script's name, arguments or reply: the calls are taken from a running

@@ -3,11 +3,11 @@ import { join } from "node:path";
 
 import { SessionServiceService } from "@coatcheck/proto";
 
-import { startBuilt } from "../runner/built.js";
+import { startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
 import { type Seeded, seedSessions } from "../runner/seed.js";
+import type { Stage } from "./instance.js";
 import { validationOf } from "./requests.js";
-import type { Stage } from "./stage.js";
 
 interface Echo {
   readonly address: string;
@@ -21,7 +21,7 @@ export async function startEcho(bench: Bench, stage: Stage): Promise<Echo> {
   const reply = await replyBytes(stage, session);
   const replyFile = join(bench.folder, "reply.bin");
   writeFileSync(replyFile, reply);
-  const child = startBuilt(bench, "bench/load/echo-server.ts", { args: [replyFile] });
+  const child = startBuilt(bench, "bench/load/processes/echo-server.ts", { args: [replyFile] });
   const [, address = ""] = await child.waitForLine(/^listening on (\S+)$/);
   return { address, pid: child.pid, responseBytes: reply.length };
 }

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../../test/kit/child.js";
+import { ROOT } from "../../test/kit/process/child.js";
 import type { Bench, Findings, Scenario } from "./scenario.js";
 
 const FOLDER = `${ROOT}bench/scenarios`;

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { call, connect, type Connection } from "#server/cli/operator/connection.js";
-import { CommandError, EXIT } from "#server/cli/operator/exit.js";
+import { call, connect, type Connection } from "#server/cli/common/connection.js";
+import { CommandError, EXIT } from "#server/cli/common/exit.js";
 import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
 
 /** The tenant of seeded sessions. */

@@ -1,20 +1,19 @@
 import { instantOf } from "./base/instant.js";
 import type { Changes } from "./cache/log-follower.js";
 import { ValidationCache } from "./cache/validation-cache.js";
-import { AwaitedEnds } from "./follow/awaited-ends.js";
-import type { EndedSession } from "./follow/ended-session.js";
+import { AwaitedEnds, type EndedSession } from "./follow/expiry-tracker.js";
 import { Followers } from "./follow/followers.js";
 import type { FollowerState } from "./follow/session-check.js";
 import { Mutations } from "./mutations/mutations.js";
-import { OwnCalls } from "./mutations/own-calls.js";
 import type { LearnedWait } from "./mutations/revocations.js";
+import { OwnCalls } from "./mutations/tenant-calls.js";
 import {
   INITIAL_STALENESS_MS,
   SDK_VERSION,
   type ResolvedOptions,
   STALENESS_MIN_MS,
 } from "./options/client-options.js";
-import { RevocationWatch } from "./sync/revocation-watch.js";
+import { RevocationWatch } from "./sync/cache-synchronizer.js";
 import { readStatus, type ClientStatus } from "./telemetry/client-status.js";
 import { Listeners } from "./telemetry/listeners.js";
 import { registerMetrics } from "./telemetry/register-metrics.js";
@@ -158,7 +157,7 @@ export class ClientCore {
     this.#unregister?.();
     await Promise.all([this.#touches.close(), this.#refusals.close()]);
     this.#transport.close();
-    this.#cache.forgetEverything();
+    this.#cache.clear();
   }
 
   #createFollowers(): Followers {

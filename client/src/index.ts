@@ -6,10 +6,10 @@ export {
 } from "./base/errors.js";
 export { InvalidArgumentError } from "./base/invalid-argument.js";
 export { Token, type TokenLike } from "./base/token.js";
-export type { EndedSession } from "./follow/ended-session.js";
+export type { EndedSession } from "./follow/expiry-tracker.js";
 export type { Follow } from "./follow/followers.js";
-export type { FailureCause } from "./sync/failure-report.js";
-export type { Freshness } from "./sync/freshness.js";
+export type { FailureCause } from "./sync/failure-tracker.js";
+export type { Freshness } from "./sync/cache-synchronizer.js";
 export type { Logger } from "./base/logger.js";
 export type {
   Attributes,
@@ -55,7 +55,7 @@ export type {
   WithSubjectLike,
 } from "./mutations/owner.js";
 export type { SessionClientOptions } from "./options/client-options.js";
-export type { ReadyOptions } from "./options/ready-options.js";
+export type { ReadyOptions } from "./options/client-options.js";
 export { createSessionClient, type SessionClient, type TenantSessions } from "./session-client.js";
 export type {
   ClientStatus,
@@ -85,7 +85,7 @@ export type {
   ProgressEvent,
   WatchEvent,
 } from "./watch/watch-event.js";
-export type { OnRevokedOptions, WatchOptions } from "./watch/watch-options.js";
+export type { OnRevokedOptions, WatchOptions } from "./watch/watchers.js";
 
 // For libraries
 export { systemClock, type Clock, type Timer } from "./base/clock.js";

@@ -3,7 +3,7 @@ import type { RevocationEvent } from "./base/event.js";
 import type { AttributeVersion, ImportOutcome, ProviderLogin, Session } from "./base/session.js";
 import { Token, type TokenLike } from "./base/token.js";
 import { ClientCore } from "./client-core.js";
-import type { EndedSession } from "./follow/ended-session.js";
+import type { EndedSession } from "./follow/expiry-tracker.js";
 import type { Follow } from "./follow/followers.js";
 import type {
   CreateOptions,
@@ -37,13 +37,17 @@ import type {
   UpdatedSession,
 } from "./mutations/mutation-results.js";
 import { Mutations } from "./mutations/mutations.js";
-import type { OwnCalls } from "./mutations/own-calls.js";
 import type { SubjectLike, WithSubjectLike } from "./mutations/owner.js";
 import { Revocations } from "./mutations/revocations.js";
-import { resolveOptions, type SessionClientOptions } from "./options/client-options.js";
-import { callable, name } from "./options/kinds.js";
+import type { OwnCalls } from "./mutations/tenant-calls.js";
+import {
+  READY,
+  type ReadyOptions,
+  resolveOptions,
+  type SessionClientOptions,
+} from "./options/client-options.js";
+import { callable, name } from "./options/option-validators.js";
 import { readArgument, readOptions } from "./options/read-options.js";
-import { READY, type ReadyOptions } from "./options/ready-options.js";
 import { chooseTenant, isServed } from "./options/tenant-choice.js";
 import type { ClientStatus, CompleteStatus } from "./telemetry/client-status.js";
 import type { ValidateOptions } from "./validation/validate-options.js";
@@ -51,7 +55,7 @@ import { COUNT_WITHHELD } from "./validation/validation-counters.js";
 import type { TenantScope } from "./validation/validation-input.js";
 import type { CompleteValidation, Validation } from "./validation/validation.js";
 import type { WatchEvent } from "./watch/watch-event.js";
-import { ON_REVOKED, type OnRevokedOptions, type WatchOptions } from "./watch/watch-options.js";
+import { ON_REVOKED, type OnRevokedOptions, type WatchOptions } from "./watch/watchers.js";
 
 /**
  * A client of the Coatcheck authority. It validates tokens from a local cache when possible, and

@@ -5,7 +5,6 @@ import {
   createAuthority,
 } from "./authority/create-authority.js";
 import type { Log } from "./base/log.js";
-import { exitAtOnce, queueConsole, stdout, writeFatal } from "./base/output.js";
 import { SERVER_VERSION } from "./base/version.js";
 import {
   type EnvironmentSettings,
@@ -18,6 +17,7 @@ import { PasswordFileError, redisCredentials } from "./configuration/redis-crede
 import { UnsafeRedisError } from "./store/redis/doctor/preflight.js";
 import { createRedisStore } from "./store/redis/redis-store.js";
 import { createProcessLog, stopOnUncaught } from "./telemetry/logging.js";
+import { exitImmediately, queueConsole, stdout, writeFatal } from "./telemetry/output.js";
 import { CertificateError } from "./transport/certificate-files.js";
 
 /*
@@ -136,7 +136,7 @@ function stopOnSignals(authority: Authority, log: Log): void {
   let isStopping = false;
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
     process.on(signal, () => {
-      if (isStopping) exitAtOnce(130);
+      if (isStopping) exitImmediately(130);
       isStopping = true;
       stop(authority, 0);
     });

@@ -16,10 +16,10 @@ import express, { type Request } from "express";
 import type {} from "express-session";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import type { Replica } from "../kit/replica.js";
+import type { AuthorityProcess } from "../kit/deployment/authority-process.js";
+import { type Application, SITES } from "./support/applications.js";
 import { Build, CURRENT } from "./support/build.js";
 import { releasesSince } from "./support/releases.js";
-import { type Application, SITES } from "./support/sites.js";
 
 const SECRETS = ["s".repeat(32)];
 const OPTIONS = { cookie: { recoveryPath: "/recover" }, csrf: { secrets: SECRETS } };
@@ -64,7 +64,7 @@ const CORRECTED = [
 type Results = Map<string, object>;
 type HeaderValues = Record<string, string>;
 
-let authority: Replica;
+let authority: AuthorityProcess;
 
 beforeAll(async () => {
   authority = await CURRENT.serve();

@@ -8,11 +8,15 @@ import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../kit/eventually.js";
-import { runOperator } from "../kit/operator.js";
-import { type RedisServer, startRedisServer } from "../kit/redis-server.js";
-import { freshNamespace, type Replica, startReplica } from "../kit/replica.js";
-import { msUntilDropped, say, warm } from "../kit/services.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../kit/deployment/authority-process.js";
+import { runCli } from "../kit/process/run-cli.js";
+import { type RedisServer, startRedisServer } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
 
@@ -31,11 +35,11 @@ beforeAll(async () => {
 
 afterAll(async () => {
   redis.disconnect();
-  await server.stop();
+  await server.close();
   rmSync(directory, { recursive: true });
 });
 
-async function running(starting: Promise<Replica>): Promise<Replica> {
+async function running(starting: Promise<AuthorityProcess>): Promise<AuthorityProcess> {
   const instance = await starting;
   onTestFinished(async () => {
     await instance.child.kill();
@@ -43,7 +47,7 @@ async function running(starting: Promise<Replica>): Promise<Replica> {
   return instance;
 }
 
-async function connect({ address: target }: Replica): Promise<SessionClient> {
+async function connect({ address: target }: AuthorityProcess): Promise<SessionClient> {
   const options = { target, tenantId: "acme", clientName: "test", deadlineMs: 60_000 };
   const client = createSessionClient({ ...options, credentials: "plaintext" });
   onTestFinished(() => client.close());
@@ -54,10 +58,10 @@ async function connect({ address: target }: Replica): Promise<SessionClient> {
 /** Has `other` revoke a session that `client` has cached, and returns its token. */
 async function revokeCached(client: SessionClient, other: SessionClient): Promise<string> {
   const token = (await client.create({ subject: "ada" })).token.reveal();
-  await warm(client, token);
+  await warmCache(client, token);
   await other.revokeSubject("ada");
   await msUntilDropped(client, token, performance.now());
-  expect(await say(client, token)).toBe("revoked");
+  expect(await validationOutcome(client, token)).toBe("revoked");
   return token;
 }
 
@@ -68,7 +72,11 @@ describe.each(RELEASES)("release $name", ({ name }) => {
     const [older, current] = await Promise.all([
       running(new Build(name).serve(env)),
       running(
-        startReplica({ redisUrl: server.url, namespace, env: { COATCHECK_CONFIG: configuration } }),
+        startAuthorityProcess({
+          redisUrl: server.url,
+          namespace,
+          env: { COATCHECK_CONFIG: configuration },
+        }),
       ),
     ]);
     const [atOlder, atCurrent] = [await connect(older), await connect(current)];
@@ -82,7 +90,7 @@ describe.each(RELEASES)("release $name", ({ name }) => {
 
     expect(await redis.hmget(head, "gen", "seq")).toEqual(revision);
     const atStarted = await connect(await running(new Build(name).serve(env)));
-    expect(await say(atStarted, token)).toBe("revoked");
+    expect(await validationOutcome(atStarted, token)).toBe("revoked");
     await revokeCached(atOlder, atStarted);
     await revokeCached(atStarted, atCurrent);
     await revokeCached(atCurrent, atOlder);
@@ -98,7 +106,7 @@ it("coatcheck sessions find filters by subject although release ae8e04c9 does no
   await client.create({ subject: "bob" });
   const { sessionId } = (await client.create({ subject: "ada" })).session;
 
-  const { stdout } = await runOperator(["sessions", "find", "--subject", "ada", "--ids"], {
+  const { stdout } = await runCli(["sessions", "find", "--subject", "ada", "--ids"], {
     COATCHECK_TARGET: authority.address,
   });
 

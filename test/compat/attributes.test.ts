@@ -9,12 +9,12 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type CreateSessionRequest, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../kit/authority.js";
-import { ConfigurationOnDisk } from "../kit/callers.js";
-import { eventually } from "../kit/eventually.js";
-import { startRedisServer } from "../kit/redis-server.js";
-import { freshNamespace } from "../kit/replica.js";
-import { failure, SessionApi } from "../kit/session-api.js";
+import { failure, SessionApi } from "../kit/clients/session-api.js";
+import { freshNamespace } from "../kit/deployment/authority-process.js";
+import { createAuthority } from "../kit/deployment/authority.js";
+import { ConfigurationOnDisk } from "../kit/deployment/callers.js";
+import { startRedisServer } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 
 const privateAttributes = new Map([["refresh_token", "canary"]]);
@@ -53,7 +53,7 @@ describe.each(["plaintext", "encrypted"])("release ae8e04c9 with %s attributes",
     closers.push(
       () => authority.close(),
       () => child.kill(),
-      () => redis.stop(),
+      () => redis.close(),
     );
     for (const file of [olderFile, currentFile]) closers.push(file.remove.bind(file));
     await eventually(() =>

@@ -6,16 +6,16 @@ import { join } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { startProcess } from "../kit/child.js";
-import { compile } from "../kit/compile.js";
-import type { Replica } from "../kit/replica.js";
+import type { AuthorityProcess } from "../kit/deployment/authority-process.js";
+import { startProcess } from "../kit/process/child.js";
+import { compile } from "../kit/process/compile.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
 import { fixtureFolder, RELEASES } from "./support/releases.js";
 import { createProgram, typeErrors } from "./support/type-check.js";
 
 describe.each(RELEASES)("a program written against release $name", ({ name }) => {
   const builds = [new Build(name), CURRENT];
-  const authorities = new Map<Build, Replica>();
+  const authorities = new Map<Build, AuthorityProcess>();
 
   beforeAll(async () => {
     for (const build of builds) {

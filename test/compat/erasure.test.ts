@@ -4,13 +4,13 @@ import { ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { expect, it, onTestFinished } from "vitest";
 
-import { erase, exportAll } from "../api/rpc/privacy-calls.js";
-import { createAuthority } from "../kit/authority.js";
-import { ROOT } from "../kit/child.js";
-import { eventually } from "../kit/eventually.js";
-import { startRedisServer } from "../kit/redis-server.js";
-import { freshNamespace } from "../kit/replica.js";
-import { SessionApi } from "../kit/session-api.js";
+import { erase, exportAll } from "../kit/clients/privacy-calls.js";
+import { SessionApi } from "../kit/clients/session-api.js";
+import { freshNamespace } from "../kit/deployment/authority-process.js";
+import { createAuthority } from "../kit/deployment/authority.js";
+import { ROOT } from "../kit/process/child.js";
+import { startRedisServer } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
 
@@ -34,7 +34,7 @@ it.each(RELEASES.map(({ name }) => name))(
       for (const api of [older, current]) api.close();
       redis.disconnect();
       await Promise.all([client.close(), authority.close(), child.kill()]);
-      await server.stop();
+      await server.close();
     });
     await client.ready();
     const [live, ended] = [await older.create(), await older.create()];

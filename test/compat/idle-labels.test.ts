@@ -5,12 +5,12 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, beforeAll, expect, it } from "vitest";
 
-import { createAuthority } from "../kit/authority.js";
-import { ConfigurationOnDisk } from "../kit/callers.js";
-import { eventually } from "../kit/eventually.js";
-import { startRedisServer } from "../kit/redis-server.js";
-import { freshNamespace } from "../kit/replica.js";
-import { createService } from "../kit/services.js";
+import { createTestClient } from "../kit/clients/sdk.js";
+import { freshNamespace } from "../kit/deployment/authority-process.js";
+import { createAuthority } from "../kit/deployment/authority.js";
+import { ConfigurationOnDisk } from "../kit/deployment/callers.js";
+import { startRedisServer } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 
 const closers: (() => unknown)[] = [];
@@ -31,13 +31,13 @@ beforeAll(async () => {
   const authority = await createAuthority({
     createStore: (options) => createRedisStore({ ...options, url: redis.url, namespace }),
   });
-  older = createService(address, { deadlineMs: 30_000 });
-  current = createService(authority.address, { deadlineMs: 30_000 });
+  older = createTestClient(address, { deadlineMs: 30_000 });
+  current = createTestClient(authority.address, { deadlineMs: 30_000 });
   closers.push(
     () => Promise.all([older.close(), current.close()]),
     () => authority.close(),
     () => child.kill(),
-    () => redis.stop(),
+    () => redis.close(),
     file.remove.bind(file),
   );
   await eventually(() =>

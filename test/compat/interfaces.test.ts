@@ -8,8 +8,8 @@ import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
 import { runToolAsync } from "../../scripts/run-tool.js";
-import { startProcess } from "../kit/child.js";
-import { WORKSPACES } from "../kit/compile.js";
+import { startProcess } from "../kit/process/child.js";
+import { WORKSPACES } from "../kit/process/compile.js";
 import { apiBreaks } from "./support/api-breaks.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
 import { RELEASES, releasesSince } from "./support/releases.js";

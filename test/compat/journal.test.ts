@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createTemporaryFolder } from "../kit/compile.js";
-import { eventually } from "../kit/eventually.js";
-import { backUp } from "../kit/redis-backup.js";
-import { type RedisServer, startRedisServer } from "../kit/redis-server.js";
-import { createService } from "../kit/services.js";
+import { createTestClient } from "../kit/clients/sdk.js";
+import { createTemporaryFolder } from "../kit/process/compile.js";
+import { backUp } from "../kit/redis/snapshots.js";
+import { type RedisServer, startRedisServer } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
 import { releasesSince } from "./support/releases.js";
 
@@ -28,7 +28,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     server = await startRedisServer();
     const env = { COATCHECK_REDIS_URL: server.url, COATCHECK_JOURNAL_DIR: join(folder, "written") };
     const { child, address } = await release.serve(env);
-    await using client = createService(address, OPTIONS);
+    await using client = createTestClient(address, OPTIONS);
     await client.ready();
     for (const subject of ["session", "rotation", "subject", "client", "untouched"]) {
       tokens.set(subject, (await client.create({ subject, clientId: subject })).token.reveal());
@@ -45,7 +45,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   });
 
   afterAll(async () => {
-    await server.stop();
+    await server.close();
   });
 
   /** Restores the backup, and returns the variables for a copy of the journal. */
@@ -61,7 +61,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     onTestFinished(async () => {
       await child.kill();
     });
-    await using client = createService(address, OPTIONS);
+    await using client = createTestClient(address, OPTIONS);
     await client.ready();
 
     for (const [subject, token] of tokens) {
@@ -99,7 +99,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     onTestFinished(async () => {
       await child.kill();
     });
-    await using client = createService(address, OPTIONS);
+    await using client = createTestClient(address, OPTIONS);
     await client.ready();
     await outputOf(CURRENT.start(["--target", address, "incident", "end"]));
     // An instance learns of the end from each partition's log, shortly after the command.
@@ -116,7 +116,7 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     onTestFinished(async () => {
       await older.child.kill();
     });
-    await using olderClient = createService(older.address, OPTIONS);
+    await using olderClient = createTestClient(older.address, OPTIONS);
     await olderClient.ready();
     expect(await olderClient.importSession(oldId, { subject: "ada" })).toBe("ended");
   });

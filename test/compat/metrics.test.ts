@@ -8,12 +8,12 @@ import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporte
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { type Child, ROOT } from "../kit/child.js";
-import { eventually } from "../kit/eventually.js";
-import { freePort } from "../kit/free-port.js";
-import { declared, parseSeries, scrape } from "../kit/prometheus.js";
-import { startRedisServer } from "../kit/redis-server.js";
-import { warm } from "../kit/services.js";
+import { warmCache } from "../kit/clients/sdk.js";
+import { type Child, ROOT } from "../kit/process/child.js";
+import { freePort } from "../kit/process/free-port.js";
+import { startRedisServer } from "../kit/redis/start-redis.js";
+import { declaredMetrics, parseSeries, scrape } from "../kit/telemetry/prometheus.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
 
@@ -124,7 +124,7 @@ async function exposedBy(build: Build): Promise<Map<string, string[]>> {
     return new Map([...scrapes].map(([source, text]) => [source, describeScrape(text)]));
   } finally {
     for (const child of children.reverse()) await child.kill("SIGTERM");
-    await redis.stop();
+    await redis.close();
   }
 }
 
@@ -139,7 +139,7 @@ async function useSdk(build: Build, target: string): Promise<string> {
   try {
     await client.ready();
     const token = (await client.create({ subject: "ada" })).token.reveal();
-    await warm(client, token);
+    await warmCache(client, token);
     await client.revoke({ token }, { reason: "user-logout" });
     return new PrometheusSerializer().serialize((await reader.collect()).resourceMetrics);
   } finally {
@@ -166,7 +166,7 @@ async function scrapeWith(address: string, pattern: string): Promise<string> {
 
 /** One line for each metric's type, for each series' name, and for each label with its value. */
 function describeScrape(text: string): string[] {
-  const types = [...declared(text)].map((pair) => pair.join(" is a "));
+  const types = [...declaredMetrics(text)].map((pair) => pair.join(" is a "));
   const series = parseSeries(text).flatMap(({ name, labels }) => [
     name,
     ...Object.entries(labels).map(([label, value]) =>

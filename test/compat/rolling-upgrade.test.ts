@@ -6,12 +6,16 @@ import type { SessionClient } from "@coatcheck/client";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../kit/eventually.js";
-import { startKeyedAuthority } from "../kit/keyed-authority.js";
-import { startRedisServer, type RedisServer } from "../kit/redis-server.js";
-import { freshNamespace, startReplica, type Replica } from "../kit/replica.js";
-import { msUntilDropped, say, warm } from "../kit/services.js";
-import { failure, SessionApi } from "../kit/session-api.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
+import { failure, SessionApi } from "../kit/clients/session-api.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../kit/deployment/authority-process.js";
+import { startKeyedAuthority } from "../kit/deployment/keyed-authority.js";
+import { startRedisServer, type RedisServer } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
 
@@ -24,7 +28,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await redis.stop();
+  await redis.close();
 });
 
 function connect(sdk: typeof currentSdk, target: string, tenantId = "acme"): SessionClient {
@@ -34,7 +38,7 @@ function connect(sdk: typeof currentSdk, target: string, tenantId = "acme"): Ses
   return client;
 }
 
-async function serveRedis(release: Build, namespace: string): Promise<Replica> {
+async function serveRedis(release: Build, namespace: string): Promise<AuthorityProcess> {
   const instance = await release.serve({
     COATCHECK_REDIS_URL: redis.url,
     COATCHECK_NAMESPACE: namespace,
@@ -51,7 +55,7 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
     const namespace = freshNamespace();
     const [older, current] = await Promise.all([
       serveRedis(release, namespace),
-      startReplica({ redisUrl: redis.url, namespace }),
+      startAuthorityProcess({ redisUrl: redis.url, namespace }),
     ]);
     onTestFinished(async () => {
       await current.child.kill();
@@ -72,7 +76,7 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
 });
 
 describe("the current SDK at an authority of release 12c9e9ef", () => {
-  let authority: Replica;
+  let authority: AuthorityProcess;
 
   beforeAll(async () => {
     authority = await new Build("12c9e9ef").serve();
@@ -114,7 +118,7 @@ describe("the current SDK at an authority of release 12c9e9ef", () => {
 
     await acme.update(sessionId, { ...change, subject: "ada" });
     expect(await acme.revoke({ sessionId }, { subject: "ada" })).toMatchObject({ found: true });
-    expect(await say(acme, token.reveal())).toBe("revoked");
+    expect(await validationOutcome(acme, token.reveal())).toBe("revoked");
   });
 
   it("serves several tenants, although the authority reports no coverage", async () => {
@@ -131,8 +135,8 @@ describe("the current SDK at an authority of release 12c9e9ef", () => {
     const token = (await named.tenant("globex").create({ subject: "ada" })).token.reveal();
     await all.ready();
 
-    await warm(named.tenant("globex"), token);
-    expect(await say(all.tenant("globex"), token)).toBe("valid");
+    await warmCache(named.tenant("globex"), token);
+    expect(await validationOutcome(all.tenant("globex"), token)).toBe("valid");
     expect(all.status()).toMatchObject({ entries: 0, coveredTenants: 0 });
     expect(await all.validateAnyTenant(token)).toEqual({
       kind: "unavailable",
@@ -187,7 +191,7 @@ async function doAll(client: SessionClient, other: SessionClient): Promise<void>
   await client.ready({ signal: AbortSignal.timeout(60_000) });
   const { token, session } = await client.create({ subject: "ada", device: { id: "phone" } });
   const { sessionId } = session;
-  await warm(client, token.reveal());
+  await warmCache(client, token.reveal());
 
   expect(await client.list("ada")).toMatchObject({ sessions: [{ sessionId }] });
   const updated = await client.update(sessionId, { set: { theme: "dark" } });
@@ -199,19 +203,19 @@ async function doAll(client: SessionClient, other: SessionClient): Promise<void>
     const rotated = await client.rotate(current, { trigger: "periodic" });
     if (rotated.kind !== "rotated") throw new Error(`Not rotated: ${rotated.outcome}`);
     current = rotated.token;
-    expect(await say(client, current.reveal())).toBe("valid");
+    expect(await validationOutcome(client, current.reveal())).toBe("valid");
   }
   expect(following.signal.aborted).toBe(false);
 
-  await warm(client, current.reveal());
+  await warmCache(client, current.reveal());
   await other.revoke({ sessionId }, { reason: "user-logout" });
   expect(await msUntilDropped(client, current.reveal(), performance.now())).toBeLessThan(L_MS);
-  expect(await say(client, current.reveal())).toBe("revoked");
+  expect(await validationOutcome(client, current.reveal())).toBe("revoked");
   await eventually(() => following.signal.aborted);
 
   const second = await client.create({ subject: "ada" });
-  await warm(client, second.token.reveal());
+  await warmCache(client, second.token.reveal());
   await other.revokeSubject("ada");
   expect(await msUntilDropped(client, second.token.reveal(), performance.now())).toBeLessThan(L_MS);
-  expect(await say(client, second.token.reveal())).toBe("revoked");
+  expect(await validationOutcome(client, second.token.reveal())).toBe("revoked");
 }

@@ -3,11 +3,11 @@
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, beforeAll, expect, it } from "vitest";
 
-import { ConfigurationOnDisk } from "../kit/callers.js";
-import { eventually } from "../kit/eventually.js";
-import { startRedisServer } from "../kit/redis-server.js";
-import { freshNamespace } from "../kit/replica.js";
-import { createService } from "../kit/services.js";
+import { createTestClient } from "../kit/clients/sdk.js";
+import { freshNamespace } from "../kit/deployment/authority-process.js";
+import { ConfigurationOnDisk } from "../kit/deployment/callers.js";
+import { startRedisServer } from "../kit/redis/start-redis.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 
 const NOT_IMPLEMENTED = { name: "SessionAuthorityError", reason: "not-implemented" };
@@ -22,13 +22,13 @@ beforeAll(async () => {
   const file = new ConfigurationOnDisk({
     limits: { store_wait_max: "10s", event_loop_delay_max: "0s" },
   });
-  closers.push(() => redis.stop(), file.remove.bind(file));
+  closers.push(() => redis.close(), file.remove.bind(file));
   const { child, address } = await new Build("ae8e04c9").serve({
     COATCHECK_REDIS_URL: redis.url,
     COATCHECK_NAMESPACE: freshNamespace(),
     COATCHECK_CONFIG: file.path,
   });
-  sessions = createService(address, { deadlineMs: 30_000 });
+  sessions = createTestClient(address, { deadlineMs: 30_000 });
   closers.unshift(
     () => sessions.close(),
     () => child.kill(),

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { eventually } from "../kit/eventually.js";
+import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
 import { deploy, type Deployment, type Instance } from "./support/deployment.js";
 import { loadFixture, type Fixture, type Steps } from "./support/fixture.js";

@@ -1,6 +1,6 @@
-import { compileTree } from "./compile.js";
-import { print } from "./print.js";
-import { SEED } from "./seed.js";
+import { compileTree } from "./process/compile.js";
+import { print } from "./process/print.js";
+import { SEED } from "./random/seed.js";
 
 /** Prints the seed, and compiles the server once for all the processes that tests start. */
 export function setup(): void {

@@ -7,7 +7,7 @@ import ts from "typescript";
 import { expect, it } from "vitest";
 
 import { FIXED_LIMITS } from "../../scripts/fixed-limits.js";
-import { ROOT } from "../kit/child.js";
+import { ROOT } from "../kit/process/child.js";
 
 it.each(Object.entries(FIXED_LIMITS))("%s declares its documented limits", (file, limits) => {
   const unmatched = typescriptConstants(file);
@@ -20,9 +20,9 @@ it.each(Object.entries(FIXED_LIMITS))("%s declares its documented limits", (file
 
 it.each([
   ["create_session.lua", "store/memory/create-session.ts", 4],
-  ["find_sessions.lua", "store/memory/find-sessions.ts", 500],
-  ["revoke_device.lua", "store/memory/revoke-device.ts", 100],
-  ["revoke_device.lua", "store/memory/revoke-device.ts", 10],
+  ["find_sessions.lua", "store/memory/read-sessions.ts", 500],
+  ["revoke_device.lua", "store/memory/revoke-sessions.ts", 100],
+  ["revoke_device.lua", "store/memory/revoke-sessions.ts", 10],
   ["revoke_scope.lua", "store/memory/partition/cutoff-table.ts", 1000],
   ["lib/log.lua", "store/memory/partition/memory-log.ts", 16],
   ["lib/log.lua", "store/redis/scripts/keys.ts", 1], // The schema version.
@@ -30,8 +30,8 @@ it.each([
   ["lib/log_ageing.lua", "store/revocation-log.ts", 4000],
   ["lib/rotation.lua", "session/rules/rotation.ts", 4],
   ["lib/session_limit.lua", "session/rules/session-limit.ts", 10],
-  ["lib/settling.lua", "store/memory/settle-sessions.ts", 25],
-  ["lib/survey.lua", "store/memory/survey.ts", 60],
+  ["lib/settling.lua", "store/memory/cleanup.ts", 25],
+  ["lib/survey.lua", "store/memory/limit-scan.ts", 60],
 ])("%s and %s both declare the constant %d", (lua, typescript, value) => {
   expect(luaConstants(lua)).toContain(value);
   expect(typescriptConstants(typescript)).toContain(value);

@@ -6,8 +6,8 @@ import { describe, expect, it } from "vitest";
 
 import { TABLES } from "../../scripts/document-tables.js";
 import { DOCUMENTS, renderDocument } from "../../scripts/documents.js";
-import { ROOT } from "../kit/child.js";
-import { filesUnder } from "../kit/files.js";
+import { filesUnder } from "../kit/docs/files.js";
+import { ROOT } from "../kit/process/child.js";
 
 describe("the tables of the documents", () => {
   it.each(DOCUMENTS)(

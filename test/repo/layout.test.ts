@@ -7,7 +7,7 @@ import ts from "typescript";
 import { describe, expect, it } from "vitest";
 
 import { ALLOWED_IMPORTS } from "../../scripts/import-rules.mjs";
-import { filesUnder } from "../kit/files.js";
+import { filesUnder } from "../kit/docs/files.js";
 
 type Workspace = keyof typeof ALLOWED_IMPORTS;
 

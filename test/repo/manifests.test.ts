@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 
 import { readManifest, WORKSPACES } from "../../scripts/release/manifests.js";
 import { readVersion } from "../../scripts/release/version.js";
-import { ROOT } from "../kit/child.js";
+import { ROOT } from "../kit/process/child.js";
 
 describe.each(WORKSPACES)("the package of the %s", (workspace) => {
   const { version, exports = {}, typesVersions, dependencies = {} } = readManifest(ROOT, workspace);

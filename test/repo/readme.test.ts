@@ -3,8 +3,8 @@ import { readEnvironment } from "#server/configuration/environment/read-environm
 import { startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { filesUnder } from "../kit/files.js";
-import { SnippetPackage, snippetsOf, type Snippet } from "../kit/snippets.js";
+import { filesUnder } from "../kit/docs/files.js";
+import { SnippetPackage, snippetsOf, type Snippet } from "../kit/docs/snippets.js";
 
 /*
  * Tests the examples that a new user pastes first: every Markdown code block marked with `<!--
@@ -25,7 +25,7 @@ const banner = formatBanner({
 const snippets: readonly Snippet[] = [
   ...filesUnder(".", ".md").flatMap(snippetsOf),
   {
-    place: "the banner",
+    location: "the banner",
     code: /# Create and validate a session with the SDK:\n([\s\S]*?)\n\n/.exec(banner)?.[1] ?? "",
   },
 ];
@@ -45,8 +45,8 @@ afterAll(async () => {
 
 function packageOf(some: readonly Snippet[]): SnippetPackage {
   return new SnippetPackage(
-    some.map(({ place, code }) => ({
-      place,
+    some.map(({ location, code }) => ({
+      location,
       code: code.replaceAll(DOCUMENTED_ADDRESS, authority.address),
     })),
   );
@@ -54,7 +54,7 @@ function packageOf(some: readonly Snippet[]): SnippetPackage {
 
 describe("a runnable example", () => {
   it("appears in the root, client and server READMEs and in the start-up banner", () => {
-    const homes = new Set(snippets.map(({ place }) => place.replace(/:\d+$/, "")));
+    const homes = new Set(snippets.map(({ location }) => location.replace(/:\d+$/, "")));
 
     expect([...homes]).toEqual(
       expect.arrayContaining(["README.md", "client/README.md", "server/README.md", "the banner"]),
@@ -65,14 +65,14 @@ describe("a runnable example", () => {
   it("compiles with the project's strict TypeScript options", () => {
     const errors = pasted.typeErrors();
 
-    const failures = snippets.flatMap(({ place }, index) =>
-      (errors[index] ?? []).map((error) => `${place}, ${error}`),
+    const failures = snippets.flatMap(({ location }, index) =>
+      (errors[index] ?? []).map((error) => `${location}, ${error}`),
     );
     expect(failures).toEqual([]);
   });
 
-  it.for(snippets.map(({ place }, index) => ({ place, index })))(
-    "runs and exits with 0: $place",
+  it.for(snippets.map(({ location }, index) => ({ location, index })))(
+    "runs and exits with 0: $location",
     async ({ index }) => {
       const child = pasted.start(index);
       const { code } = await child.exited;
@@ -85,10 +85,10 @@ describe("a runnable example", () => {
 describe("a broken example", () => {
   it("is detected by a compiler error or a non-zero exit code", async () => {
     using broken = packageOf([
-      { place: "no such option", code: optionsWith("colour: 1") },
-      { place: "throws", code: 'throw new Error("as it stands");' },
-      { place: "waits for nothing", code: "await new Promise(() => undefined);" },
-      { place: "TLS to a plaintext port", code: createWith("") },
+      { location: "no such option", code: optionsWith("colour: 1") },
+      { location: "throws", code: 'throw new Error("as it stands");' },
+      { location: "waits for nothing", code: "await new Promise(() => undefined);" },
+      { location: "TLS to a plaintext port", code: createWith("") },
     ]);
 
     const errors = broken.typeErrors();
@@ -121,8 +121,8 @@ describe("the code blocks of a Markdown document", () => {
     ].join("\n");
 
     expect(snippetsOf({ path: "a.md", text })).toEqual([
-      { place: "a.md:9", code: "first();\n" },
-      { place: "a.md:14", code: "second();\n" },
+      { location: "a.md:9", code: "first();\n" },
+      { location: "a.md:14", code: "second();\n" },
     ]);
   });
 });

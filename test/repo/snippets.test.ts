@@ -3,8 +3,8 @@ import { edgeSchema } from "#server/edge/schema.js";
 import { describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { filesUnder } from "../kit/files.js";
-import { type Snippet, SnippetPackage } from "../kit/snippets.js";
+import { filesUnder } from "../kit/docs/files.js";
+import { type Snippet, SnippetPackage } from "../kit/docs/snippets.js";
 
 /*
  * Checks the manual's examples that cannot run alone. readme.test.ts runs the complete programs.
@@ -39,7 +39,7 @@ function blocksIn(language: string): Snippet[] {
     .filter(({ path }) => !path.startsWith("docs/sdk/api/"))
     .flatMap(({ path, text }) =>
       [...text.matchAll(block)].map(({ 1: code = "", index }) => ({
-        place: `${path}:${text.slice(0, index).split("\n").length}`,
+        location: `${path}:${text.slice(0, index).split("\n").length}`,
         code,
       })),
     );
@@ -49,16 +49,16 @@ it("the manual's TypeScript fragments compile", () => {
   // Next.js is not a dependency of this repository.
   const fragments = blocksIn("ts").filter(({ code }) => !code.includes('from "next/'));
   using pasted = new SnippetPackage([
-    ...fragments.map(({ place, code }) => ({
-      place,
+    ...fragments.map(({ location, code }) => ({
+      location,
       code: code + (OTHER_CONTEXTS.find(([pattern]) => pattern.test(code))?.[1] ?? ""),
     })),
-    { place: "the context", code: CONTEXT },
+    { location: "the context", code: CONTEXT },
   ]);
 
   const failures = pasted
     .typeErrors()
-    .flatMap((errors, at) => errors.map((error) => `${fragments[at]?.place}, ${error}`));
+    .flatMap((errors, at) => errors.map((error) => `${fragments[at]?.location}, ${error}`));
 
   expect(fragments).not.toEqual([]);
   expect(failures).toEqual([]);
@@ -73,13 +73,13 @@ describe("the manual's configuration files", () => {
           code,
         ),
     )
-    .map(({ place, code }) => ({
-      place,
+    .map(({ location, code }) => ({
+      location,
       code: code.replaceAll(/(?<="sha256:)[^"]+/g, "a".repeat(64)),
     }));
 
-  it.for(files)("are valid: $place", ({ place, code }) => {
-    const isEdge = place.startsWith("docs/operations/edge");
+  it.for(files)("are valid: $location", ({ location, code }) => {
+    const isEdge = location.startsWith("docs/operations/edge");
 
     expect(isEdge ? parseYaml(code, edgeSchema) : parseConfigurationFile(code)).not.toEqual({});
   });

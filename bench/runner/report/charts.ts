@@ -1,4 +1,4 @@
-import { drawSvg } from "../../../test/kit/draw-svg.js";
+import { drawSvg } from "../../../test/kit/telemetry/draw-svg.js";
 import type { Findings, Plot, Table } from "../scenario.js";
 import { median } from "../statistics.js";
 import { formatNumber } from "./format.js";

@@ -3,8 +3,8 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus, loadavg, totalmem } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../../../test/kit/child.js";
-import { REDIS_PROGRAM } from "../../../test/kit/redis-program.js";
+import { ROOT } from "../../../test/kit/process/child.js";
+import { REDIS_PROGRAM } from "../../../test/kit/redis/program.js";
 import type { Findings } from "../scenario.js";
 
 /** The circumstances of a run. Each scenario has its own, because each can be run again alone. */

@@ -3,7 +3,7 @@ import { dirname, join, relative, resolve } from "node:path";
 
 import { format, resolveConfig } from "prettier";
 
-import { ROOT } from "../../../test/kit/child.js";
+import { ROOT } from "../../../test/kit/process/child.js";
 import { findScenarios, loadScenario } from "../run-scenario.js";
 import type { Figure, Scenario, Table } from "../scenario.js";
 import { median } from "../statistics.js";

@@ -1,20 +1,19 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Replica } from "../../../test/kit/replica.js";
-import { sharedMs } from "../../../test/kit/service-fleet.js";
-import { latency } from "../../fleet/figures.js";
-import type { Watchers } from "../../fleet/processes/watchers.js";
-import { startRemote } from "../../fleet/remote.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { openApi, startBare } from "../../fleet/start-bare.js";
-import { revoke } from "../../fleet/streams.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
+import type { AuthorityProcess } from "../../../test/kit/deployment/authority-process.js";
+import { sharedMs } from "../../../test/kit/services/service-fleet.js";
+import type { Watchers } from "../../load/processes/watchers.js";
+import { startRemote } from "../../load/remote.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
+import { openApi, startBare } from "../../load/start-bare.js";
+import { revoke } from "../../load/streams.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { type Seeded, seedSessions } from "../../runner/seed.js";
-import { median, ratio } from "../../runner/statistics.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { latency, median, ratio } from "../../runner/statistics.js";
 
 interface Size {
   readonly watchers: number;
@@ -119,7 +118,11 @@ export const scenario: Scenario = {
 /** Starts the watchers of a server, and returns the function that runs a round with them. */
 async function openSide(
   bench: Bench,
-  { address, child, session: recorded }: Omit<Replica, "port"> & { readonly session?: Seeded },
+  {
+    address,
+    child,
+    session: recorded,
+  }: Omit<AuthorityProcess, "port"> & { readonly session?: Seeded },
   kind: "stream" | "sdk",
 ): Promise<(size: Size, isWarmUp: boolean) => Promise<Round>> {
   const api = openApi(bench, address);

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 
-import { sharedMs } from "../../../test/kit/service-fleet.js";
-import { cost } from "../../fleet/figures.js";
-import type { Watchers } from "../../fleet/processes/watchers.js";
-import { startRemote } from "../../fleet/remote.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { openApi } from "../../fleet/start-bare.js";
-import { revoke } from "../../fleet/streams.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { sharedMs } from "../../../test/kit/services/service-fleet.js";
+import type { Watchers } from "../../load/processes/watchers.js";
+import { startRemote } from "../../load/remote.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
+import { openApi } from "../../load/start-bare.js";
+import { revoke } from "../../load/streams.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, measure } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { seedSessions } from "../../runner/seed.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Mass reconnection",

@@ -1,20 +1,19 @@
 import assert from "node:assert/strict";
 
-import { sharedMs } from "../../../test/kit/service-fleet.js";
-import { asItIs, connect, PATHS } from "../../fleet/bare-service.js";
-import { cost, latency } from "../../fleet/figures.js";
-import { paced } from "../../fleet/load.js";
-import type { Watchers } from "../../fleet/processes/watchers.js";
-import { startRemote } from "../../fleet/remote.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { openApi, startBare } from "../../fleet/start-bare.js";
-import { revoke } from "../../fleet/streams.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { sharedMs } from "../../../test/kit/services/service-fleet.js";
+import { asItIs, connect, PATHS } from "../../load/bare-service.js";
+import type { Watchers } from "../../load/processes/watchers.js";
+import { startRemote } from "../../load/remote.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
+import { openApi, startBare } from "../../load/start-bare.js";
+import { revoke } from "../../load/streams.js";
+import { paced } from "../../runner/concurrency.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, rateOf } from "../../runner/rounds.js";
 import type { Bench, Scenario } from "../../runner/scenario.js";
 import { seedSessions } from "../../runner/seed.js";
-import { ratio } from "../../runner/statistics.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost, latency, ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Staleness in normal operation",

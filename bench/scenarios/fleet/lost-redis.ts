@@ -4,14 +4,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { type CutProxy, startCutProxy } from "../../../test/kit/cut-proxy.js";
-import { eventually } from "../../../test/kit/eventually.js";
-import { startTcpBalancer } from "../../../test/kit/tcp-balancer.js";
-import { cost } from "../../fleet/figures.js";
-import { accepts, openSdk } from "../../fleet/sdk.js";
-import { type BenchRedis, startAuthority, startRedis } from "../../runner/deployment.js";
+import { startTcpBalancer } from "../../../test/kit/network/tcp-balancer.js";
+import { startTcpProxy, type TcpProxy } from "../../../test/kit/network/tcp-proxy.js";
+import { eventually } from "../../../test/kit/time/eventually.js";
+import { accepts, openSdk } from "../../load/sdk.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { newSubjects, type Seeded, seedSessions } from "../../runner/seed.js";
+import { type BenchRedis, startAuthority, startRedis } from "../../runner/servers.js";
+import { cost } from "../../runner/statistics.js";
 
 const SDKS = 4;
 const CALL_INTERVAL_MS = 200;
@@ -25,8 +25,8 @@ const CASES = [
 ] as const;
 
 interface Instance {
-  readonly toRedis: CutProxy;
-  readonly fromSdks: CutProxy;
+  readonly toRedis: TcpProxy;
+  readonly fromSdks: TcpProxy;
 }
 
 interface Site {
@@ -97,11 +97,11 @@ export const scenario: Scenario = {
 };
 
 async function startInstance(bench: Bench, redis: BenchRedis): Promise<Instance> {
-  const toRedis = await startCutProxy({ targetPort: redis.port });
+  const toRedis = await startTcpProxy({ targetPort: redis.port });
   bench.defer(() => toRedis.close());
   const url = `redis://${toRedis.address}`;
   const { port } = await startAuthority(bench, { url }, { limits: { store_wait_max: undefined } });
-  const fromSdks = await startCutProxy({ targetPort: port });
+  const fromSdks = await startTcpProxy({ targetPort: port });
   bench.defer(() => fromSdks.close());
   return { toRedis, fromSdks };
 }

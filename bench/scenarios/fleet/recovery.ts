@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { sharedMs } from "../../../test/kit/service-fleet.js";
-import { cost } from "../../fleet/figures.js";
-import type { BusyFleet } from "../../fleet/processes/busy-fleet.js";
-import { startRemote } from "../../fleet/remote.js";
+import { sharedMs } from "../../../test/kit/services/service-fleet.js";
+import type { BusyFleet } from "../../load/processes/busy-fleet.js";
+import { startRemote } from "../../load/remote.js";
 import { pinToCores } from "../../runner/cores.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
 import { formatNumber } from "../../runner/report/format.js";
 import type { Bench, Scenario } from "../../runner/scenario.js";
 import { seedSessions } from "../../runner/seed.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost } from "../../runner/statistics.js";
 
 const FULL = {
   rounds: 5,

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { callersSection, newServiceKey } from "../../../test/kit/callers.js";
-import { openSdk } from "../../fleet/sdk.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { callersSection, newServiceKey } from "../../../test/kit/deployment/callers.js";
+import { openSdk } from "../../load/sdk.js";
 import type { Bench, Scenario } from "../../runner/scenario.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
 
 const SDKS = 12;
 const LOW_LIMIT = 4;

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { cost } from "../../fleet/figures.js";
-import { MEMORY_FLAGS, readMemory } from "../../fleet/memory.js";
-import type { Watchers } from "../../fleet/processes/watchers.js";
-import { startRemote } from "../../fleet/remote.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { MEMORY_FLAGS, readMemory } from "../../load/memory.js";
+import type { Watchers } from "../../load/processes/watchers.js";
+import { startRemote } from "../../load/remote.js";
 import { interleave, measure, throughputFigures } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost } from "../../runner/statistics.js";
 
 /**
  * The bound L in ms. At the default of 3 s, 2,000 SDKs would be more than their one process can

@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
 import { ghzFigures, ghzRound, lengthFlags } from "../../load/ghz-rounds.js";
-import { seedHotSet, startStage } from "../../load/stage.js";
+import { seedHotSet, startStage } from "../../load/instance.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";

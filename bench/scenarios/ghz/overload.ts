@@ -1,13 +1,13 @@
 import { findGhz, runGhz } from "../../ghz/program.js";
 import { filesOf, seedLoad } from "../../ghz/seed-load.js";
 import { ghzRound } from "../../load/ghz-rounds.js";
+import { seedHotSet, type Stage, startStage } from "../../load/instance.js";
 import {
   DEADLINE_MS,
   DEFAULT_LIMITS,
   preparePriorityCalls,
   PRIORITY_CALLS_PER_SECOND,
 } from "../../load/priority-calls.js";
-import { seedHotSet, type Stage, startStage } from "../../load/stage.js";
 import { pinToCores } from "../../runner/cores.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";

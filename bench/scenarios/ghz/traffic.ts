@@ -1,10 +1,10 @@
-import { eventually } from "../../../test/kit/eventually.js";
+import { eventually } from "../../../test/kit/time/eventually.js";
 import { bySecond, latencyOf } from "../../ghz/latencies.js";
 import { readCounts } from "../../ghz/outcomes.js";
 import { runLoad } from "../../ghz/run-load.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { lengthFlags } from "../../load/ghz-rounds.js";
-import { startStage } from "../../load/stage.js";
+import { startStage } from "../../load/instance.js";
 import { startCpuCount } from "../../runner/cpu.js";
 import { formatNumber } from "../../runner/report/format.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";

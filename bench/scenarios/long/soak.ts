@@ -1,16 +1,14 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { cost } from "../../fleet/figures.js";
-import { type Memory, MEMORY_FLAGS, readMemory } from "../../fleet/memory.js";
-import type { SoakLoad } from "../../fleet/processes/soak-load.js";
-import { startRemote } from "../../fleet/remote.js";
-import { type SessionBytes, storeSessions } from "../../fleet/session-bytes.js";
-import { fitSlope } from "../../fleet/slope.js";
-import { attributesOf, DEVICE } from "../../lib/own-redis.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { type Memory, MEMORY_FLAGS, readMemory } from "../../load/memory.js";
+import type { SoakLoad } from "../../load/processes/soak-load.js";
+import { startRemote } from "../../load/remote.js";
+import { type SessionBytes, storeSessions } from "../../load/session-bytes.js";
+import { attributesOf, DEVICE } from "../../load/store.js";
 import type { Bench, Figure, Findings, Scenario, Target } from "../../runner/scenario.js";
-import { ratio } from "../../runner/statistics.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost, fitSlope, ratio } from "../../runner/statistics.js";
 
 /**
  * The share of readings that the fit ignores, while the instance collects five minutes of events.

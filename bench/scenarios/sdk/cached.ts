@@ -1,13 +1,12 @@
-import { needRivals } from "../../fleet/apps.js";
-import type { LookUps } from "../../fleet/processes/look-ups.js";
-import { startRemote } from "../../fleet/remote.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import type { BuildOptions } from "../../runner/built.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
-import { NO_SLOWER, RELEASE } from "../../runner/release.js";
+import { needRivals } from "../../compare/apps.js";
+import type { LookUps } from "../../load/processes/lookups.js";
+import { startRemote } from "../../load/remote.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
+import { type BuildOptions, NO_SLOWER, RELEASE } from "../../runner/builds.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Figure, Scenario, Target } from "../../runner/scenario.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
 import { ratio } from "../../runner/statistics.js";
 
 type Way = Parameters<LookUps["run"]>[0];

@@ -1,17 +1,15 @@
-import { cost, latency } from "../../fleet/figures.js";
-import { timeEach } from "../../fleet/load.js";
-import type { ColdSdk } from "../../fleet/processes/cold-sdk.js";
-import { startRemote } from "../../fleet/remote.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { startStage } from "../../load/stage.js";
+import { startStage } from "../../load/instance.js";
+import type { ColdSdk } from "../../load/processes/cold-sdk.js";
+import { startRemote } from "../../load/remote.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
 import { startEcho } from "../../load/start-echo.js";
-import type { BuildOptions } from "../../runner/built.js";
+import { type BuildOptions, RELEASE } from "../../runner/builds.js";
+import { timeEach } from "../../runner/concurrency.js";
 import { pinToCores } from "../../runner/cores.js";
-import { RELEASE } from "../../runner/release.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { ratio } from "../../runner/statistics.js";
+import { cost, latency, ratio } from "../../runner/statistics.js";
 
 const CONCURRENCY = 64;
 const CLIENTS = 50;

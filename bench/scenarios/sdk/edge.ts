@@ -3,16 +3,14 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { eventually } from "../../../test/kit/eventually.js";
-import { PROXIES, startProxy } from "../../../test/kit/proxies/start-proxy.js";
-import { logIn, startApp } from "../../fleet/apps.js";
-import { cost } from "../../fleet/figures.js";
-import { inLanes } from "../../fleet/load.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { runWrk, type Served } from "../../fleet/wrk.js";
-import { startBuilt } from "../../runner/built.js";
+import { PROXIES, startProxy } from "../../../test/kit/reverse-proxies/start-proxy.js";
+import { eventually } from "../../../test/kit/time/eventually.js";
+import { logIn, startApp } from "../../compare/apps.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
+import { runWrk, type Served } from "../../load/wrk.js";
+import { startBuilt } from "../../runner/builds.js";
+import { inLanes } from "../../runner/concurrency.js";
 import type { Processes } from "../../runner/cpu.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
 import { formatNumber } from "../../runner/report/format.js";
 import {
   interleave,
@@ -23,7 +21,8 @@ import {
 } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { seedSessions, TENANT } from "../../runner/seed.js";
-import { ratio } from "../../runner/statistics.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost, ratio } from "../../runner/statistics.js";
 
 interface Side {
   readonly name: string;

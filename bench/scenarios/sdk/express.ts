@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 
-import { type App, logIn, startApp, visit } from "../../fleet/apps.js";
-import { inLanes } from "../../fleet/load.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { runWrk } from "../../fleet/wrk.js";
+import { type App, logIn, startApp, visit } from "../../compare/apps.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
+import { runWrk } from "../../load/wrk.js";
+import { inLanes } from "../../runner/concurrency.js";
 import { pinToCores } from "../../runner/cores.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
 import { formatNumber } from "../../runner/report/format.js";
 import {
   interleave,
@@ -15,6 +14,7 @@ import {
   throughputFigures,
 } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario, Target } from "../../runner/scenario.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
 import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {

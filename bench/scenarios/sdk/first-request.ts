@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 
-import { logIn, startApp, visit } from "../../fleet/apps.js";
-import { cost } from "../../fleet/figures.js";
-import { LONGEST_BOUND } from "../../fleet/sdk.js";
-import { startAuthority, startRedis } from "../../runner/deployment.js";
+import { logIn, startApp, visit } from "../../compare/apps.js";
+import { LONGEST_BOUND } from "../../load/sdk.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
+import { startAuthority, startRedis } from "../../runner/servers.js";
+import { cost } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "First request after a start",

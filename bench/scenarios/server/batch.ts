@@ -1,10 +1,10 @@
 import { partitionOf } from "#server/session/partition.js";
 
 import { leanRound } from "../../load/closed-loop.js";
+import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
 import { replay } from "../../load/replay.js";
 import { batchRequests, type Requests } from "../../load/requests.js";
 import { bareReadsOf, captureValidation } from "../../load/script-calls.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 import { interleave, rates, type Throughput, throughputFigures } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { ratio } from "../../runner/statistics.js";

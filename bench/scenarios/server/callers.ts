@@ -1,7 +1,7 @@
-import { callersSection, newServiceKey } from "../../../test/kit/callers.js";
-import { TestCa } from "../../../test/kit/certificates.js";
+import { callersSection, newServiceKey } from "../../../test/kit/deployment/callers.js";
+import { TestCa } from "../../../test/kit/tls/certificates.js";
 import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
-import { startStage } from "../../load/stage.js";
+import { startStage } from "../../load/instance.js";
 import { rates, serverTimes } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { ratio } from "../../runner/statistics.js";

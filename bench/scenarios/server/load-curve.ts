@@ -1,6 +1,7 @@
-import { eventually } from "../../../test/kit/eventually.js";
+import { eventually } from "../../../test/kit/time/eventually.js";
 import { checkOutcomes, readCounts } from "../../ghz/outcomes.js";
 import { closedLoop } from "../../load/closed-loop.js";
+import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/instance.js";
 import { LeanConnection } from "../../load/lean-connection.js";
 import { openLoop } from "../../load/open-loop.js";
 import {
@@ -13,7 +14,6 @@ import {
   PRIORITY_CALLS_PER_SECOND,
 } from "../../load/priority-calls.js";
 import { type Requests, validateRequests } from "../../load/requests.js";
-import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/stage.js";
 import { pinToCores } from "../../runner/cores.js";
 import { startCpuCount } from "../../runner/cpu.js";
 import { formatNumber } from "../../runner/report/format.js";

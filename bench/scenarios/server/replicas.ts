@@ -1,6 +1,6 @@
 import { leanRound } from "../../load/closed-loop.js";
+import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
 import { validateRequests } from "../../load/requests.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { ratio } from "../../runner/statistics.js";

@@ -1,11 +1,11 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 
-import { eventually } from "../../../test/kit/eventually.js";
-import { freePort } from "../../../test/kit/free-port.js";
-import { scrape, valueOf } from "../../../test/kit/prometheus.js";
+import { freePort } from "../../../test/kit/process/free-port.js";
+import { metricValue, scrape } from "../../../test/kit/telemetry/prometheus.js";
+import { eventually } from "../../../test/kit/time/eventually.js";
 import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
-import { startStage } from "../../load/stage.js";
+import { startStage } from "../../load/instance.js";
 import { rates, serverTimes } from "../../runner/rounds.js";
 import type { Bench, Scenario } from "../../runner/scenario.js";
 import { ratio } from "../../runner/statistics.js";
@@ -35,7 +35,7 @@ export const scenario: Scenario = {
     const rounds = await compareReplicas(bench, plain.redis, { without: plain, with: observed });
 
     const { text } = await scrape(metricsAddress);
-    if ((valueOf(text, "coatcheck_validations_total", { outcome: "valid" }) ?? 0) === 0) {
+    if ((metricValue(text, "coatcheck_validations_total", { outcome: "valid" }) ?? 0) === 0) {
       throw new Error("The run is invalid: the instance's metrics counted no valid session");
     }
     await eventually(() => {

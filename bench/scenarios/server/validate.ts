@@ -3,11 +3,11 @@ import { runGhz } from "../../ghz/program.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { closedLoop, leanRound } from "../../load/closed-loop.js";
 import { ghzFigures, ghzRound, lengthFlags, measureGhz } from "../../load/ghz-rounds.js";
+import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
 import { validateRequests } from "../../load/requests.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 import { startEcho } from "../../load/start-echo.js";
+import { NO_SLOWER, RELEASE } from "../../runner/builds.js";
 import { pinToCores } from "../../runner/cores.js";
-import { NO_SLOWER, RELEASE } from "../../runner/release.js";
 import { formatNumber } from "../../runner/report/format.js";
 import {
   interleave,

@@ -1,11 +1,11 @@
 import { randomBytes, randomUUID } from "node:crypto";
 
-import { call } from "#server/cli/operator/connection.js";
+import { call } from "#server/cli/common/connection.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
 
-import { type Stage, startStage } from "../../load/stage.js";
-import { RELEASE } from "../../runner/release.js";
+import { type Stage, startStage } from "../../load/instance.js";
+import { RELEASE } from "../../runner/builds.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { SESSION_FACTS, TENANT } from "../../runner/seed.js";

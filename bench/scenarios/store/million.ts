@@ -1,7 +1,7 @@
 import { leanRound } from "../../load/closed-loop.js";
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
+import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
 import { validateRequests } from "../../load/requests.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/stage.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";

@@ -1,6 +1,7 @@
 import { partitionOf } from "#server/session/partition.js";
 
 import { leanRound } from "../../load/closed-loop.js";
+import { seedHotSet, type Stage, startStage } from "../../load/instance.js";
 import { commandsDuring } from "../../load/monitor.js";
 import { replay } from "../../load/replay.js";
 import { validateRequests } from "../../load/requests.js";
@@ -10,7 +11,6 @@ import {
   captureValidation,
   type ScriptCall,
 } from "../../load/script-calls.js";
-import { seedHotSet, type Stage, startStage } from "../../load/stage.js";
 import { interleave, throughputFigures } from "../../runner/rounds.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import type { Seeded } from "../../runner/seed.js";

@@ -2,7 +2,7 @@ import { createRemoteJWKSet, customFetch, errors, jwtVerify, type JWTVerifyGetKe
 
 import { type Clock, systemClock } from "../base/clock.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
-import { name, within, withMethods } from "../options/kinds.js";
+import { name, within, withMethods } from "../options/option-validators.js";
 import { readOptions, type Shape } from "../options/read-options.js";
 
 /**

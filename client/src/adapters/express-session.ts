@@ -9,8 +9,7 @@ import { unavailableSession } from "../express-session/session-object.js";
 import { directoryOf, storeFor, storeOfTenant } from "../express-session/session-store.js";
 import { SessionTracker } from "../express-session/session-tracker.js";
 import type { SessionClient } from "../session-client.js";
-import { useDictionaryMode } from "../web/dictionary-mode.js";
-import { isHttpResponse, writeHeadersInTime } from "../web/node-http.js";
+import { isHttpResponse, useDictionaryMode, writeHeadersInTime } from "../web/node-http.js";
 import type { ResponseHeaders } from "../web/session-gate.js";
 
 export type {

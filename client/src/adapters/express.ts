@@ -1,9 +1,13 @@
 import type { NextFunction, Request, Response } from "express";
 
 import type { SessionClient } from "../session-client.js";
-import { useDictionaryMode } from "../web/dictionary-mode.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import { describeRequest, sendRefusal, writeHeadersInTime } from "../web/node-http.js";
+import {
+  describeRequest,
+  sendRefusal,
+  useDictionaryMode,
+  writeHeadersInTime,
+} from "../web/node-http.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { isKnownToPass, refusalOf, SessionGate, type Visit } from "../web/session-gate.js";

@@ -1,5 +1,5 @@
 import type { SessionClient } from "../session-client.js";
-import { copyResponse, headerReader, peekForm } from "../web/fetch-messages.js";
+import { copyResponse, headerReader, peekForm, thrownResponse } from "../web/fetch-messages.js";
 import { needsRelay, relayResponse } from "../web/form-post.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
 import { nodeAddressOf, onNodeEnd } from "../web/node-http.js";
@@ -7,7 +7,6 @@ import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { SessionActions } from "../web/session-actions.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";
-import { thrownResponse } from "../web/thrown-response.js";
 
 export * from "./common.js";
 

@@ -10,8 +10,8 @@ import {
 import { errorClassOf } from "../base/errors.js";
 import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { SessionClient } from "../session-client.js";
+import type { GateRequest } from "../web/gate-context.js";
 import { type GateOptions, readRule, type Rule } from "../web/gate-options.js";
-import type { GateRequest } from "../web/gate-parts.js";
 import { SessionRefusal } from "../web/refusal.js";
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate, type Visit } from "../web/session-gate.js";

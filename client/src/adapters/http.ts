@@ -13,7 +13,7 @@ import {
 import type { RequestSession } from "../web/request-session.js";
 import { refusalOf, SessionGate } from "../web/session-gate.js";
 
-export type { GateRequest } from "../web/gate-parts.js";
+export type { GateRequest } from "../web/gate-context.js";
 export { relayFormPost, sendRefusal } from "../web/node-http.js";
 export { type ResponseHeaders, SessionGate, type Visit } from "../web/session-gate.js";
 export * from "./common.js";

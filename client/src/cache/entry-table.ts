@@ -7,7 +7,7 @@ import type { Session } from "../base/session.js";
  * The session data of a VALID response. The cache stores this data, never the result of a call's
  * conditions (S-18).
  */
-export interface Facts {
+export interface SessionSnapshot {
   readonly session: Session;
   readonly asOf: Revision;
   readonly issued: Revision;
@@ -19,10 +19,10 @@ export interface Facts {
 }
 
 /** One cached validation response. */
-export interface Entry {
+export interface CacheEntry {
   /** The digest of the validated token. The token itself is never stored (S-20). */
   readonly digest: string;
-  readonly facts: Facts;
+  readonly snapshot: SessionSnapshot;
   /** When the request was sent. The response's age counts from this time. */
   readonly sentAt: Instant;
   /** The request's order relative to this client's own mutations. See `MutationOrder`. */
@@ -48,7 +48,9 @@ type Index<Key> = Map<Key, string | Set<string>>;
  * The cache entries by session id, with indexes by digest, subject and partition. When the table is
  * full, it evicts an approximately least recently used entry (see `use`).
  */
-export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: string } = Entry> {
+export class EntryTable<
+  Item extends Pick<CacheEntry, "snapshot"> & { readonly digest?: string } = CacheEntry,
+> {
   readonly #entries: BoundedMap<string, Item>;
   readonly #bySubject: Index<string> = new Map();
   readonly #byPartition: Index<number> = new Map();
@@ -77,15 +79,15 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
    * Marks an entry as recently used. An entry in the newest quarter of the capacity is not moved:
    * it is far from eviction, and moving it costs more than the lookup.
    */
-  use(entry: Item & Pick<Entry, "renewal">): void {
+  use(entry: Item & Pick<CacheEntry, "renewal">): void {
     if (entry.renewal > 0 && this.#renewals - entry.renewal < this.#quarter) return;
     this.#renewals += 1;
     entry.renewal = this.#renewals;
-    this.#entries.refresh(entry.facts.session.sessionId, entry);
+    this.#entries.refresh(entry.snapshot.session.sessionId, entry);
   }
 
   put(entry: Item): void {
-    const { session } = entry.facts;
+    const { session } = entry.snapshot;
     this.#renewals += 1;
     this.drop(session.sessionId);
     this.#index(entry);
@@ -105,7 +107,7 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
    * Finds an entry by digest. It can miss if two digests share their first 30 bits, whereas `get`
    * cannot.
    */
-  ofDigest(digest: string): Item | undefined {
+  findByDigest(digest: string): Item | undefined {
     const entry = this.#byDigest.get(startOf(digest));
     return entry?.digest === digest ? entry : undefined;
   }
@@ -116,7 +118,7 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
    */
   ofSubject(tenantId: string, subject: string): readonly Item[] {
     const entries = this.#lookUp(this.#bySubject.get(subject));
-    return entries.filter(({ facts }) => facts.session.tenantId === tenantId);
+    return entries.filter(({ snapshot }) => snapshot.session.tenantId === tenantId);
   }
 
   /**
@@ -149,14 +151,14 @@ export class EntryTable<Item extends Pick<Entry, "facts"> & { readonly digest?: 
   }
 
   #index(entry: Item): void {
-    const { sessionId, subject } = entry.facts.session;
+    const { sessionId, subject } = entry.snapshot.session;
     if (entry.digest !== undefined) this.#byDigest.set(startOf(entry.digest), entry);
     add(this.#bySubject, subject, sessionId);
     add(this.#byPartition, partitionOf(sessionId), sessionId);
   }
 
   #unindex(entry: Item): void {
-    const { sessionId, subject } = entry.facts.session;
+    const { sessionId, subject } = entry.snapshot.session;
     if (entry.digest !== undefined) this.#byDigest.delete(startOf(entry.digest));
     remove(this.#bySubject, subject, sessionId);
     remove(this.#byPartition, partitionOf(sessionId), sessionId);

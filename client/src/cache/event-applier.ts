@@ -1,7 +1,7 @@
 import type { RevocationEvent } from "../base/event.js";
 import { compareRevisions, type Revision } from "../base/revision.js";
 import type { SessionEnd } from "../base/session.js";
-import type { Entry, EntryTable } from "./entry-table.js";
+import type { CacheEntry, EntryTable } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
 
 /** The sessions that the cache accepted after their revocation, before the event arrived (S-14). */
@@ -46,9 +46,9 @@ export class EventApplier {
       return isNew;
     }
     const { isNew, hasEnded } = this.#known.cut(event);
-    for (const { facts } of this.#entriesUnder(event)) {
-      if (!hasEnded(facts.session, facts.issued)) continue;
-      this.#noteLateAccept(this.#entries.drop(facts.session.sessionId), event);
+    for (const { snapshot } of this.#entriesUnder(event)) {
+      if (!hasEnded(snapshot.session, snapshot.issued)) continue;
+      this.#noteLateAccept(this.#entries.drop(snapshot.session.sessionId), event);
     }
     return isNew;
   }
@@ -57,7 +57,7 @@ export class EventApplier {
     if (event.target.kind === "session") {
       const { sessionId } = event.target;
       this.#known.mark(sessionId, event.revision);
-      const asOf = this.#entries.get(sessionId)?.facts.asOf;
+      const asOf = this.#entries.get(sessionId)?.snapshot.asOf;
       // An entry that was computed at or after the change already reflects it.
       if (asOf !== undefined && compareRevisions(asOf, event.revision) < 0) {
         this.#entries.drop(sessionId);
@@ -65,18 +65,19 @@ export class EventApplier {
       return true;
     }
     this.#raiseFloor(event.revision);
-    for (const { facts } of this.#entriesUnder(event)) this.#entries.drop(facts.session.sessionId);
+    for (const { snapshot } of this.#entriesUnder(event))
+      this.#entries.drop(snapshot.session.sessionId);
     return true;
   }
 
-  #entriesUnder(event: RevocationEvent): readonly Entry[] {
+  #entriesUnder(event: RevocationEvent): readonly CacheEntry[] {
     const { partition } = event.revision;
     if (event.target.kind !== "subject") return this.#entries.ofPartition(partition);
     const entries = this.#entries.ofSubject(event.tenantId, event.target.subject);
-    return entries.filter(({ facts }) => facts.issued.partition === partition);
+    return entries.filter(({ snapshot }) => snapshot.issued.partition === partition);
   }
 
-  #noteLateAccept(entry: Entry | undefined, event: RevocationEvent): void {
+  #noteLateAccept(entry: CacheEntry | undefined, event: RevocationEvent): void {
     const lastHitWallMs = entry?.lastHitWallMs;
     if (lastHitWallMs === undefined || event.revokedAtMs === undefined) return;
     const lateMs = lastHitWallMs - event.revokedAtMs;

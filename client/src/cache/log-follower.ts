@@ -129,7 +129,7 @@ export class LogFollower {
     for (const head of reply.heads) {
       const state = this.partition(head.partition);
       this.#followGeneration(state, head, changes);
-      const proves = state.noteHead(head) && isNotBefore(head, request.position);
+      const proves = state.recordHead(head) && isNotBefore(head, request.position);
       if (proves && state.hasReached(head)) {
         this.#renew(state, { sentAt: request.sentAt, grantedMs });
         if (leaseHolds({ sentAt: request.sentAt, grantedMs }, now)) renewed += 1;

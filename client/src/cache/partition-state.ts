@@ -99,7 +99,7 @@ export class PartitionState {
    * Records a head. Returns false if a newer head was seen before, in which case it cannot renew a
    * lease.
    */
-  noteHead(head: Revision): boolean {
+  recordHead(head: Revision): boolean {
     if (this.#highestHead !== undefined && compareRevisions(head, this.#highestHead) < 0) {
       return false;
     }

@@ -4,7 +4,7 @@
  * processes, event loops or wall clocks.
  *
  * It is a deterministic state machine. It does no I/O, reads no clock and sets no timer; callers
- * pass in messages and the current time. `test/unit/client/cache/promise.property.test.ts` runs two
+ * pass in messages and the current time. `test/unit/client/cache/guarantee.property.test.ts` runs two
  * caches against two authority instances under thousands of adversarial schedules.
  *
  * The design has three principles, which `docs/protocol/cache.md` specifies rule by rule.
@@ -28,27 +28,24 @@
  */
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import { ageMs, type Instant } from "../base/instant.js";
-import { partitionOf, type Revision } from "../base/revision.js";
+import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import { Denials } from "./denials.js";
-import { EntryTable, type Entry } from "./entry-table.js";
+import { type CacheEntry, EntryTable } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
+import { Denials, refusalToKeep } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
-import { leaseOf, reaches } from "./lease-of-entry.js";
 import { LogFollower, type Changes, type PendingSync, type SyncResult } from "./log-follower.js";
-import { MutationApplier } from "./mutation-applier.js";
+import { MutationApplier, type OwnMutation } from "./mutation-applier.js";
 import { MutationOrder } from "./mutation-order.js";
-import type { OwnMutation } from "./own-mutation.js";
-import { leaseHolds, type PartitionState } from "./partition-state.js";
-import { refusalToKeep } from "./refusal-to-keep.js";
+import { type Lease, leaseHolds, type PartitionState } from "./partition-state.js";
 import {
-  factsOf,
+  type FillRefusal,
   isBehind,
   isBelow,
-  type TokenLookup,
-  type FillRefusal,
-  type Hit,
+  type LookupResult,
   type PendingValidation,
+  snapshotOf,
+  type TokenLookup,
   type Verdict,
 } from "./verdict.js";
 
@@ -127,16 +124,16 @@ export class ValidationCache {
   }
 
   /** Iterates over all entries. */
-  entries(): IterableIterator<Entry> {
+  entries(): IterableIterator<CacheEntry> {
     return this.#entries.values();
   }
 
   /**
-   * Finds a token's entry by digest, with rare misses. Only `hit` and `stale` check whether it may
+   * Finds a token's entry by digest, with rare misses. Only `lookup` and `lookupStale` check whether it may
    * be used.
    */
-  entryOfDigest(digest: string): Entry | undefined {
-    return this.#entries.ofDigest(digest);
+  findByDigest(digest: string): CacheEntry | undefined {
+    return this.#entries.findByDigest(digest);
   }
 
   /**
@@ -152,7 +149,7 @@ export class ValidationCache {
   }
 
   /** Looks up a token at `now`, and returns a hit, a denial or a miss. */
-  hit(token: TokenLookup, now: Instant): Hit {
+  lookup(token: TokenLookup, now: Instant): LookupResult {
     const denial = this.#denialOf(token.sessionId);
     if (denial !== undefined) return denial;
     const entry = this.#entryOf(token, now);
@@ -171,10 +168,10 @@ export class ValidationCache {
    * (S-22). It never returns a session that is known to have ended, or an entry older than
    * `minRevision`.
    */
-  stale(
+  lookupStale(
     token: TokenLookup & { readonly staleMaxMs: number },
     now: Instant,
-  ): { readonly entry: Entry; readonly ageMs: number } | undefined {
+  ): { readonly entry: CacheEntry; readonly ageMs: number } | undefined {
     if (this.#denialOf(token.sessionId) !== undefined) return undefined;
     const entry = this.#entryOf(token, now);
     if (entry === undefined) return undefined;
@@ -188,12 +185,12 @@ export class ValidationCache {
   }
 
   /** Returns the tenant in a session's tombstone; an empty string if there is none. */
-  tenantOfEnded(sessionId: string): string {
+  tombstoneTenant(sessionId: string): string {
     return this.#known.tombstoneOf(sessionId)?.tenantId ?? "";
   }
 
   /** Starts a validation that is sent at `now`. */
-  ask(sessionId: string, now: Instant): PendingValidation {
+  beginValidation(sessionId: string, now: Instant): PendingValidation {
     const { applied, floor } = this.#log.partition(partitionOf(sessionId));
     return {
       sessionId,
@@ -201,13 +198,13 @@ export class ValidationCache {
       tick: this.#order.next(),
       appliedAtSend: applied,
       floorAtSend: floor,
-      era: this.#era,
+      clearCount: this.#era,
     };
   }
 
   /** True if a new caller may share the response to this request in flight. */
   isJoinable(request: PendingValidation): boolean {
-    const { sessionId, tick, era, appliedAtSend, floorAtSend } = request;
+    const { sessionId, tick, clearCount: era, appliedAtSend, floorAtSend } = request;
     if (era !== this.#era || !this.#order.isAfterAll(sessionId, tick)) return false;
     // The response may miss a change that arrived after the request was sent (I10). A change to a
     // group of sessions raises the floor, and a change to one session sets its mark.
@@ -222,25 +219,30 @@ export class ValidationCache {
   /**
    * Decides at `now` whether to accept, deny or discard a response. It does not change the cache.
    */
-  judge(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
+  checkResponse(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
     const age = ageMs(request.sentAt, now);
     if (age > this.#directBoundMs(reply)) return { kind: "discard", cause: "too-old" };
-    if (request.era !== this.#era || isBehind(request, reply)) {
+    if (request.clearCount !== this.#era || isBehind(request, reply)) {
       return { kind: "discard", cause: "behind" };
     }
     if (reply.outcome !== "valid") {
       return { kind: "deny", outcome: reply.outcome, ended: reply.ended };
     }
-    const facts = factsOf(reply);
-    if (facts?.session.sessionId !== request.sessionId) {
+    const snapshot = snapshotOf(reply);
+    if (snapshot?.session.sessionId !== request.sessionId) {
       return { kind: "discard", cause: "unusable" };
     }
     const denial = this.#denialOf(request.sessionId);
     if (denial !== undefined) return { ...denial, kind: "deny" };
-    const ended = this.#known.cutoffEndOf(facts.session, facts.issued);
+    const ended = this.#known.cutoffEndOf(snapshot.session, snapshot.issued);
     if (ended !== undefined) return { kind: "deny", outcome: "revoked", ended };
-    if (age >= facts.validForMs) return { kind: "discard", cause: "too-old" };
-    return { kind: "accept", facts, ageMs: age, grantedMs: this.#grantedMs(reply.maxStalenessMs) };
+    if (age >= snapshot.validForMs) return { kind: "discard", cause: "too-old" };
+    return {
+      kind: "accept",
+      snapshot,
+      ageMs: age,
+      grantedMs: this.#grantedMs(reply.maxStalenessMs),
+    };
   }
 
   /**
@@ -253,17 +255,17 @@ export class ValidationCache {
     now: Instant,
   ): FillRefusal | undefined {
     const { digest, reply } = answer;
-    const verdict = this.judge(request, reply, now);
+    const verdict = this.checkResponse(request, reply, now);
     if (verdict.kind === "deny") {
       if (this.#entries.get(request.sessionId)?.digest === digest) this.drop(request.sessionId);
       this.#denials.note(digest, reply.asOf, request.tick);
     }
     if (verdict.kind !== "accept") return undefined;
-    const { facts } = verdict;
+    const { snapshot } = verdict;
     const refusal = refusalToKeep(
-      { request, facts, reply },
+      { request, snapshot, reply },
       {
-        state: this.#log.partition(facts.asOf.partition),
+        state: this.#log.partition(snapshot.asOf.partition),
         entries: this.#entries,
         known: this.#known,
         order: this.#order,
@@ -273,7 +275,7 @@ export class ValidationCache {
     if (refusal !== undefined) return refusal;
     this.#entries.put({
       digest,
-      facts,
+      snapshot,
       sentAt: request.sentAt,
       sentTick: request.tick,
       grantedMs: verdict.grantedMs,
@@ -290,7 +292,7 @@ export class ValidationCache {
   }
 
   /** Starts a Sync that is sent at `now`. */
-  askSync(now: Instant): PendingSync {
+  beginSync(now: Instant): PendingSync {
     return this.#log.ask(now);
   }
 
@@ -302,7 +304,7 @@ export class ValidationCache {
   }
 
   /** Applies the effect of one of this client's own calls, before its promise resolves. */
-  ownMutation(mutation: OwnMutation): Changes {
+  applyOwnMutation(mutation: OwnMutation): Changes {
     const event = this.#mutations.apply(mutation);
     return { events: event === undefined ? [] : [event], resets: [] };
   }
@@ -316,7 +318,7 @@ export class ValidationCache {
    * Clears the whole cache, for example because another deployment's revisions cannot be compared
    * with the known ones. Responses to requests in flight will be discarded.
    */
-  forgetEverything(): void {
+  clear(): void {
     this.#era += 1;
     this.#entries.clear();
     this.#known.clear();
@@ -329,7 +331,7 @@ export class ValidationCache {
     return new LogFollower((event) => this.#applier.apply(event));
   }
 
-  #denialOf(sessionId: string): Extract<Hit, { kind: "denied" }> | undefined {
+  #denialOf(sessionId: string): Extract<LookupResult, { kind: "denied" }> | undefined {
     const tombstone = this.#known.tombstoneOf(sessionId);
     if (tombstone === undefined) return undefined;
     // Report a replaced session as `rotated`, so that a request racing with a login does not log
@@ -338,13 +340,13 @@ export class ValidationCache {
     return { kind: "denied", outcome, ended: tombstone.end };
   }
 
-  #entryOf(token: { sessionId: string; digest: string }, now: Instant): Entry | undefined {
+  #entryOf(token: { sessionId: string; digest: string }, now: Instant): CacheEntry | undefined {
     const entry = this.#entries.get(token.sessionId);
     if (entry?.digest !== token.digest) return undefined;
-    return ageMs(entry.sentAt, now) < entry.facts.validForMs ? entry : undefined;
+    return ageMs(entry.sentAt, now) < entry.snapshot.validForMs ? entry : undefined;
   }
 
-  #use(entry: Entry, now: Instant): void {
+  #use(entry: CacheEntry, now: Instant): void {
     entry.lastHitWallMs = now.wallMs;
     this.#entries.use(entry);
   }
@@ -361,4 +363,32 @@ export class ValidationCache {
     const grantedMs = this.#grantedMs(reply.maxStalenessMs);
     return grantedMs > 0 ? grantedMs : this.#grantedMs(UNGRANTED_BOUND_MS);
   }
+}
+
+/*
+ * Decides which lease applies to a cache entry, and whether the entry satisfies a caller's
+ * `minRevision`. The partition leases are stored in partition-state.ts.
+ */
+
+/**
+ * Returns the newer of an entry's own lease and the partition's Sync lease, if that covers the
+ * entry.
+ */
+export function leaseOf(entry: CacheEntry, state: PartitionState, now: Instant): Lease {
+  const own: Lease = entry;
+  const { lease } = state;
+  if (lease === undefined || !state.covers(entry.snapshot.asOf)) return own;
+  return ageMs(lease.sentAt, now) < ageMs(entry.sentAt, now) ? lease : own;
+}
+
+/** True if both the entry and the client's log position are at or after `minRevision`. */
+export function reaches(entry: CacheEntry, state: PartitionState, minRevision: Revision): boolean {
+  const { asOf } = entry.snapshot;
+  // Revisions of different partitions are not comparable. Miss, and let the authority reject it.
+  if (asOf.partition !== minRevision.partition) return false;
+  return !isBelow(asOf, minRevision) && hasApplied(state, minRevision);
+}
+
+function hasApplied(state: PartitionState, revision: Revision): boolean {
+  return state.applied !== undefined && compareRevisions(state.applied, revision) >= 0;
 }

@@ -1,7 +1,7 @@
 import type { Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { SessionEnd, ValidationOutcome, ValidationReply } from "../base/session.js";
-import type { Entry, Facts } from "./entry-table.js";
+import type { CacheEntry, SessionSnapshot } from "./entry-table.js";
 
 /** A token to look up in the cache. */
 export interface TokenLookup {
@@ -35,14 +35,14 @@ export interface PendingValidation {
    * The number of times that the cache had been cleared. A response from an earlier era is
    * discarded.
    */
-  readonly era: number;
+  readonly clearCount: number;
 }
 
 /** The result of a cache lookup. */
-export type Hit =
+export type LookupResult =
   | {
       readonly kind: "hit";
-      readonly entry: Entry;
+      readonly entry: CacheEntry;
       readonly ageMs: number;
       readonly grantedMs: number;
     }
@@ -57,7 +57,7 @@ export type Hit =
 export type Verdict =
   | {
       readonly kind: "accept";
-      readonly facts: Facts;
+      readonly snapshot: SessionSnapshot;
       readonly ageMs: number;
       readonly grantedMs: number;
     }
@@ -94,7 +94,7 @@ export function isBehind(request: PendingValidation, reply: ValidationReply): bo
  * Extracts the session data from a VALID response; undefined if a required field is missing or
  * inconsistent.
  */
-export function factsOf(reply: ValidationReply): Facts | undefined {
+export function snapshotOf(reply: ValidationReply): SessionSnapshot | undefined {
   const { session, asOf, issued, validForMs, superseded, authenticationAgeMs, tokenFamily } = reply;
   if (session === undefined || asOf === undefined || issued === undefined) return undefined;
   const partition = partitionOf(session.sessionId);

@@ -1,7 +1,15 @@
 import type { Request } from "express";
 
 import { argumentError, wrongValue } from "../base/invalid-argument.js";
-import { callback, flag, type Kind, name, oneOf, text, withMethods } from "../options/kinds.js";
+import {
+  callback,
+  flag,
+  type Kind,
+  name,
+  oneOf,
+  text,
+  withMethods,
+} from "../options/option-validators.js";
 import { nested, readOptions, type Shape } from "../options/read-options.js";
 import type { CsrfOptions, GateOptions } from "../web/gate-options.js";
 import type { LoginOptions } from "../web/request-session.js";

@@ -2,7 +2,7 @@ import { EventEmitter } from "node:events";
 
 import { errorClassOf, SessionAuthorityError } from "../base/errors.js";
 import { argumentError } from "../base/invalid-argument.js";
-import { flag, name, withMethods } from "../options/kinds.js";
+import { flag, name, withMethods } from "../options/option-validators.js";
 import { readArgument, readOptions } from "../options/read-options.js";
 import type { TenantSessions } from "../session-client.js";
 import { anyStore, type SessionOptions, type SessionStoreOptions } from "./options.js";

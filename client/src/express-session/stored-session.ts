@@ -13,7 +13,7 @@ import {
   type LoginLimits,
   maxIdleMsOf,
   policyOf,
-} from "./login-terms.js";
+} from "./login-limits.js";
 import type { OldSessions } from "./old-store.js";
 import type { LoginDetails, SessionOptions } from "./options.js";
 import {

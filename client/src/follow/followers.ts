@@ -9,8 +9,7 @@ import type { Changes } from "../cache/log-follower.js";
 import type { PartitionState } from "../cache/partition-state.js";
 import { Backoff } from "../sync/backoff.js";
 import { callService, inBackground } from "../telemetry/tracing/background.js";
-import type { ValidationResult } from "../validation/validation-result.js";
-import type { Validation } from "../validation/validation.js";
+import type { Validation, ValidationResult } from "../validation/validation.js";
 import { SessionCheck, type FollowerState, type SessionQueries } from "./session-check.js";
 import { UnprovenPartitions } from "./unproven-partitions.js";
 
@@ -268,10 +267,10 @@ export class Followers {
     // A response for a followed session carries no session data, so the known deadlines may be old.
     const hasSessionData = session !== follower.session;
     follower.session = session;
-    follower.tokenFamily = grounds?.facts.tokenFamily;
+    follower.tokenFamily = grounds?.snapshot.tokenFamily;
     if (grounds !== undefined && hasSessionData && !superseded) {
-      const { sentAt: at, facts } = grounds;
-      follower.authorityTime = { ms: deadlineMs(session) - facts.validForMs, at };
+      const { sentAt: at, snapshot } = grounds;
+      follower.authorityTime = { ms: deadlineMs(session) - snapshot.validForMs, at };
     }
     // The token is still valid, so no defensive rotation has replaced it.
     if (follower.rotation === "defensive") follower.rotation = "none";
@@ -300,7 +299,7 @@ export class Followers {
     authorityTime: Follower["authorityTime"],
   ): number {
     const now = instantOf(this.#options.clock);
-    if (grounds !== undefined) return grounds.facts.validForMs - ageMs(grounds.sentAt, now);
+    if (grounds !== undefined) return grounds.snapshot.validForMs - ageMs(grounds.sentAt, now);
     if (authorityTime === undefined) return READ_AGAIN_MS;
     return deadlineMs(session) - authorityTime.ms - ageMs(authorityTime.at, now);
   }

@@ -3,8 +3,7 @@ import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 import type { Token } from "../base/token.js";
 import type { Followed } from "../validation/validation-input.js";
-import type { ValidationResult } from "../validation/validation-result.js";
-import type { Validation } from "../validation/validation.js";
+import type { Validation, ValidationResult } from "../validation/validation.js";
 
 /** The ways to check a followed session. None of them counts as activity. */
 export interface SessionQueries {

@@ -1,6 +1,6 @@
 import type { SessionEnd } from "../base/session.js";
 import { isSessionId } from "../base/token.js";
-import type { OwnMutation } from "../cache/own-mutation.js";
+import type { OwnMutation } from "../cache/mutation-applier.js";
 import type {
   CreateReply,
   RecoverReply,

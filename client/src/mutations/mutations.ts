@@ -48,8 +48,7 @@ import {
   LOOKUP,
   RECOVER,
   UPDATE,
-} from "./mutation-shapes.js";
-import type { OwnCalls } from "./own-calls.js";
+} from "./mutation-schemas.js";
 import { ownerToCreate } from "./owner.js";
 import {
   readDevice,
@@ -61,6 +60,7 @@ import {
 } from "./read-arguments.js";
 import { Revocations } from "./revocations.js";
 import { findIgnored, ignoredOption, readSessionData, toMap } from "./session-data.js";
+import type { OwnCalls } from "./tenant-calls.js";
 
 const STILL_LIVE = "session-still-live";
 

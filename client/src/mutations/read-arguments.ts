@@ -1,13 +1,13 @@
-import { keptAddress, keptDeviceName, keptUserAgent } from "../base/device-bounds.js";
+import { keptAddress, keptDeviceName, keptUserAgent } from "../base/device-limits.js";
 import { SessionAuthorityError } from "../base/errors.js";
 import { argumentError, describeValue, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Device } from "../base/session.js";
 import { isSessionId, sessionIdOf, Token } from "../base/token.js";
-import { subjectLike, text, token as tokenKind } from "../options/kinds.js";
+import { subjectLike, text, token as tokenKind } from "../options/option-validators.js";
 import { nested, readArgument, readOptions } from "../options/read-options.js";
 import type { RevokeCall, RevokeSubjectCall } from "../transport/transport.js";
 import type { DeviceOptions, RevokeSubjectOptions, RotateOptions } from "./mutation-options.js";
-import { ROTATE, TARGET } from "./mutation-shapes.js";
+import { ROTATE, TARGET } from "./mutation-schemas.js";
 
 const LOGIN_DATA = [
   "attributes",

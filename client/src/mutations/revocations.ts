@@ -28,9 +28,9 @@ import {
   REVOKE_PROVIDER,
   REVOKE_SUBJECT,
   REVOKE_TENANT,
-} from "./mutation-shapes.js";
-import type { OwnCalls } from "./own-calls.js";
+} from "./mutation-schemas.js";
 import { readScope, readSubject, readTarget } from "./read-arguments.js";
+import type { OwnCalls } from "./tenant-calls.js";
 
 /**
  * How long a replaced Redis primary may keep responding after a failover, in ms, with the Redis

@@ -3,12 +3,12 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { systemClock } from "../base/clock.js";
 import { toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
-import { name, withMethods, within } from "../options/kinds.js";
+import { readText } from "../base/read-text.js";
+import { name, withMethods, within } from "../options/option-validators.js";
 import { readArgument, readOptions, type Shape } from "../options/read-options.js";
 import type { SessionClient } from "../session-client.js";
 import { type Failure, verifyLogoutToken } from "./logout-token.js";
 import { providerKeys } from "./provider-keys.js";
-import { readText } from "./read-text.js";
 import { refusalReporter } from "./refusal-reporter.js";
 
 /** The options of {@link backChannelLogout}. */

@@ -2,7 +2,7 @@ import { errors, type JWTPayload, jwtVerify, type JWTVerifyGetKey } from "jose";
 
 import { systemClock } from "../base/clock.js";
 import type { ProviderLogin } from "../base/session.js";
-import { isPlainObject } from "../options/kinds.js";
+import { isPlainObject } from "../options/option-validators.js";
 import { KeysUnavailableError } from "./provider-keys.js";
 
 const LOGOUT_EVENT = "http://schemas.openid.net/event/backchannel-logout";

@@ -2,8 +2,8 @@ import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } f
 
 import { systemClock } from "../base/clock.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
-import { isPlainObject } from "../options/kinds.js";
-import { readText } from "./read-text.js";
+import { readText } from "../base/read-text.js";
+import { isPlainObject } from "../options/option-validators.js";
 
 const KEYS_MAX_AGE_MS = 600_000;
 /** The minimum time between two fetches, because any sender can name an unknown key id. */

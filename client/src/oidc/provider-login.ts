@@ -1,6 +1,6 @@
 import { wrongValue } from "../base/invalid-argument.js";
 import type { ProviderLogin } from "../base/session.js";
-import { name } from "../options/kinds.js";
+import { name } from "../options/option-validators.js";
 
 /** The claims of a verified ID token that {@link providerLogin} reads. */
 export interface IdTokenClaims {

@@ -24,14 +24,27 @@ import {
   buffer,
   bytes,
   flag,
+  type Kind,
+  signal,
   text,
   texts,
+  whole,
   within,
   withMethods,
-  whole,
-  type Kind,
-} from "./kinds.js";
-import { readArgument, readOptions, nested, type Shape } from "./read-options.js";
+} from "./option-validators.js";
+import { nested, readArgument, readOptions, type Shape } from "./read-options.js";
+
+/** The options of {@link SessionClient.ready}. */
+export interface ReadyOptions {
+  /**
+   * Stops the wait, which then rejects with the reason `cancelled`. By default, there is no time
+   * limit.
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** The validators for the options of `ready`. */
+export const READY: Shape<ReadyOptions> = { signal };
 
 /** The SDK version that is reported to the authority. */
 export const SDK_VERSION = "0.2.0";

@@ -1,5 +1,5 @@
 import { argumentError, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
-import { isPlainObject, type Kind } from "./kinds.js";
+import { isPlainObject, type Kind } from "./option-validators.js";
 
 /*
  * Validates the arguments of every public function before they are used.

@@ -1,11 +1,10 @@
 import type { Timer } from "../base/clock.js";
-import type { SessionAuthorityError } from "../base/errors.js";
+import { retryAfterMsOf, type SessionAuthorityError } from "../base/errors.js";
 import type { WatchMessage } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
-import { retryAfterMsOf } from "../base/retry-after.js";
 import type { WatchStream } from "../transport/transport.js";
 import { Backoff, startOverPauseMs, STEADY_MS } from "./backoff.js";
-import { isPositionRefused, type FreshnessContext } from "./freshness-context.js";
+import { isPositionRefused, type FreshnessContext } from "./sync-context.js";
 
 /** The state of one attempt to open a stream. In the state `over`, its callbacks are ignored. */
 type AttemptState =

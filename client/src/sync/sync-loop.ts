@@ -1,11 +1,10 @@
 import type { Timer } from "../base/clock.js";
-import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
-import { retryAfterMsOf } from "../base/retry-after.js";
 import type { PendingSync } from "../cache/log-follower.js";
 import { Backoff, startOverPauseMs } from "./backoff.js";
-import { isPositionRefused, type FreshnessContext } from "./freshness-context.js";
+import { isPositionRefused, type FreshnessContext } from "./sync-context.js";
 
 const JITTER = 0.1;
 const DEADLINE_MIN_MS = 200;
@@ -87,7 +86,7 @@ export class SyncLoop {
   async #ask(): Promise<void> {
     const asking = { state: "asking" } as const;
     this.#state = asking;
-    const request = this.#context.cache.askSync(instantOf(this.#context.clock));
+    const request = this.#context.cache.beginSync(instantOf(this.#context.clock));
     const stale = this.#hooks.takeStaleReport();
     this.#context.counters.syncs += 1;
     const answer = await this.#send(request, stale);

@@ -2,9 +2,12 @@ import type { OptionalAsIn } from "../base/added.js";
 import { ageMs, type Instant } from "../base/instant.js";
 import type { Revision } from "../base/revision.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import type { NotedFailure } from "../sync/failure-report.js";
-import { partitionFreshness, type Freshness } from "../sync/freshness.js";
-import type { RevocationWatch } from "../sync/revocation-watch.js";
+import {
+  type Freshness,
+  partitionFreshness,
+  type RevocationWatch,
+} from "../sync/cache-synchronizer.js";
+import type { NotedFailure } from "../sync/failure-tracker.js";
 import type { ValidationCounters } from "../validation/validation-counters.js";
 
 /** A {@link ClientStatus} as the client returns it, in which the added members are required. */

@@ -9,7 +9,7 @@ import {
   toChannelCredentials,
 } from "./channel-options.js";
 import { openIdentity, openRoots, openServiceKey } from "./credential-files.js";
-import type { LiveFiles, WatchContext } from "./live-files.js";
+import type { LiveFiles, WatchContext } from "./reloadable-files.js";
 
 /** The options with which a client and the authority authenticate each other. */
 export interface SecurityOptions extends WatchContext {

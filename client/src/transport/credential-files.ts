@@ -3,7 +3,7 @@ import { createSecureContext } from "node:tls";
 
 import type { Clock } from "../base/clock.js";
 import { type TlsCredentials, toServiceKey } from "./channel-options.js";
-import { LiveFiles, NamedFile } from "./live-files.js";
+import { LiveFiles, NamedFile } from "./reloadable-files.js";
 
 /** A certificate chain and its key. */
 type Identity = Required<Pick<TlsCredentials, "certificateChain" | "privateKey">>;

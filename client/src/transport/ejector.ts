@@ -21,7 +21,7 @@ import type { Clock, Timer } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import type { Dialled, RedialingChannel } from "./redialing-channel.js";
-import { type Probed, type Survey, survey } from "./store-probe.js";
+import { type Probed, probeInstances, type Survey } from "./store-probe.js";
 
 /** The pause after a search, in ms, by its outcome. Failures during the pause start no search. */
 const PAUSE_MS = { stayed: 400, moved: 1_000, mixed: 1_000, unreachable: 4_000 } as const;
@@ -157,7 +157,7 @@ export class Ejector<Client extends Dialled & Probed> {
     const { channel, clock, randomness, dials, openOne } = this.#options;
     const failing = new Set<string>();
     for (let dial = 1; dial <= DIALS_MAX; dial += 1) {
-      const current = await survey(channel.client, clock);
+      const current = await probeInstances(channel.client, clock);
       if (current.failing.length === 0) return "stayed";
       if (current.isProxied) return current.healthy.length > 0 ? "mixed" : "stayed";
       if (channel.client === this.#single) {
@@ -235,7 +235,7 @@ export class Ejector<Client extends Dialled & Probed> {
     const { channel, clock, onMoved } = this.#options;
     let isAdopted = false;
     try {
-      isAdopted = accept(await survey(candidate, clock)) && channel.adopt(candidate);
+      isAdopted = accept(await probeInstances(candidate, clock)) && channel.adopt(candidate);
     } finally {
       this.#candidates.delete(candidate);
       if (!isAdopted) candidate.close();

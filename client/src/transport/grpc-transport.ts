@@ -1,45 +1,48 @@
 import {
+  type ExchangeSessionResponse,
   GetSessionRequest,
+  type GetSessionResponse,
   ListSessionsRequest,
   type RevokeImportedSessionResponse,
   selectAttributes,
   type SessionServiceClient,
-  type ExchangeSessionResponse,
-  type GetSessionResponse,
   type TouchSessionsResponse,
+  type ValidateSessionResponse,
 } from "@coatcheck/proto";
 
-import type { Session } from "../base/session.js";
+import type { Session, ValidationReply } from "../base/session.js";
 import { changeOwned, type Naming, NOTHING_FOUND, sessionNotFound } from "./owned-session.js";
 import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
+  fromCreateResponse,
   fromImportResponse,
+  fromListResponse,
+  fromLookupResponse,
+  fromRecoverResponse,
   fromRevokeProviderResponse,
   fromRevokeResponse,
   fromRevokeSubjectResponse,
   fromRevokeTenantResponse,
+  fromRotateResponse,
+  fromUpdateResponse,
+  fromValidateResponse,
+  toCreateRequest,
   toImportRequest,
+  toRecoverRequest,
+  toReportRequest,
   toRevokeProviderRequest,
   toRevokeRequest,
   toRevokeSubjectRequest,
   toRevokeTenantRequest,
-  fromCreateResponse,
-  fromListResponse,
-  fromLookupResponse,
-  fromRecoverResponse,
-  fromRotateResponse,
-  fromUpdateResponse,
-  toCreateRequest,
-  toRecoverRequest,
-  toReportRequest,
   toRotateRequest,
   toTouchRequest,
   toUpdateRequest,
+  toValidateRequest,
 } from "./session-messages.js";
-import type { CallOptions, GetCall, RevokeReply, Transport } from "./transport.js";
-import { callWithRetries, type CallParts } from "./unary-call.js";
-import { validateCalls } from "./validate-calls.js";
+import type { CallOptions, GetCall, RevokeReply, Transport, ValidateCall } from "./transport.js";
+import { type CallContext, callOnce, callWithRetries } from "./unary-call.js";
+import { ValidationQueue } from "./validation-queue.js";
 import { fromOutcome } from "./wire-enums.js";
 import { fromHistory, fromPrivate, fromSession } from "./wire-session.js";
 
@@ -82,7 +85,7 @@ export function createGrpcTransport(options: RouteOptions): Transport {
 }
 
 function sessionCalls(
-  parts: CallParts<SessionServiceClient>,
+  parts: CallContext<SessionServiceClient>,
 ): Pick<
   Transport,
   "touch" | "reportRefusals" | "get" | "getPrivate" | "history" | "list" | "lookup"
@@ -148,7 +151,7 @@ function sessionCalls(
 }
 
 async function getSession(
-  parts: CallParts<SessionServiceClient>,
+  parts: CallContext<SessionServiceClient>,
   call: GetCall,
   options: CallOptions,
 ): Promise<Session> {
@@ -173,7 +176,7 @@ function toGetRequest({ sessionId, tenantId, subject, keys, prefix }: GetCall): 
 }
 
 function mutations(
-  parts: CallParts<SessionServiceClient>,
+  parts: CallContext<SessionServiceClient>,
 ): Pick<Transport, "create" | "rotate" | "recover" | "update" | "importSession" | "exchange"> {
   return {
     create: async (call, options) =>
@@ -305,4 +308,23 @@ function revocations({
           revocation && { ...fromRevokeResponse(revocation), sessionId },
       }),
   };
+}
+
+/** Builds the transport's validation methods. */
+export function validateCalls(
+  parts: CallContext<SessionServiceClient>,
+): Pick<Transport, "validate" | "streamValidation"> {
+  function unary(make: typeof callOnce) {
+    return async (call: ValidateCall, options: CallOptions): Promise<ValidationReply> =>
+      await make(parts, options, {
+        method: "ValidateSession",
+        send:
+          (client) =>
+          (...rest) =>
+            client.validateSession(toValidateRequest(call), ...rest),
+        read: (response: ValidateSessionResponse) => fromValidateResponse(response, call),
+      });
+  }
+  const queue = new ValidationQueue(parts, unary(callOnce));
+  return { validate: unary(callWithRetries), streamValidation: (outgoing) => queue.send(outgoing) };
 }

@@ -1,7 +1,6 @@
 import type { Clock } from "../base/clock.js";
-import { SessionAuthorityError } from "../base/errors.js";
+import { retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 import type { Randomness } from "../base/random.js";
-import { retryAfterMsOf } from "../base/retry-after.js";
 
 const ATTEMPTS_MAX = 3;
 /** Behind a proxy with one failing instance of two, each attempt has an even chance. */

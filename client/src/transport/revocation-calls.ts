@@ -11,7 +11,7 @@ import {
   toWatchRequest,
 } from "./revocation-messages.js";
 import type { SyncCall, WatchCall, WatchListener, WatchStream } from "./transport.js";
-import { callOnce, type CallParts, toCallError } from "./unary-call.js";
+import { type CallContext, callOnce, toCallError } from "./unary-call.js";
 
 /** The message for a call that was ended because its connection stopped responding. */
 const DEAD_PATH = "the connection to the authority stopped responding and was replaced";
@@ -27,7 +27,7 @@ interface SyncOptions {
  * within the same deadline. The lease still counts from the first attempt, which is safe.
  */
 export async function sendSync(
-  parts: CallParts<RevocationServiceClient>,
+  parts: CallContext<RevocationServiceClient>,
   call: SyncCall,
   { deadlineMs, nextSignal }: SyncOptions,
 ): Promise<SyncReply> {

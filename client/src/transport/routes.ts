@@ -19,11 +19,10 @@ import {
 } from "./channel-options.js";
 import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
 import { DialBudget, Ejector } from "./ejector.js";
-import { OpenCalls } from "./open-calls.js";
 import { RedialingChannel } from "./redialing-channel.js";
 import { followingDns } from "./refreshing-channel.js";
 import { RetryBudget } from "./retry.js";
-import type { CallParts } from "./unary-call.js";
+import { type CallContext, OpenCalls } from "./unary-call.js";
 
 /** The address of the authority, and the clock and randomness of the transport. */
 export interface RouteOptions extends SecurityOptions {
@@ -45,10 +44,10 @@ interface RouteListener {
 
 /** The channel of each kind of call (P-31). */
 export interface Routes {
-  readonly calls: CallParts<SessionServiceClient>;
-  readonly revocations: CallParts<SessionServiceClient>;
-  readonly syncs: CallParts<RevocationServiceClient>;
-  readonly watch: Pick<CallParts<SessionServiceClient>, "retries"> & {
+  readonly calls: CallContext<SessionServiceClient>;
+  readonly revocations: CallContext<SessionServiceClient>;
+  readonly syncs: CallContext<RevocationServiceClient>;
+  readonly watch: Pick<CallContext<SessionServiceClient>, "retries"> & {
     readonly client: () => RevocationServiceClient;
   };
   /** Notes that a Sync succeeded, which proves that some instance can use the store. */
@@ -158,7 +157,7 @@ class RouteFactory {
     for (const files of this.#security.files) files.watch(this.#options);
   }
 
-  open<Client extends GrpcClient>(route: Route<Client>): CallParts<Client> {
+  open<Client extends GrpcClient>(route: Route<Client>): CallContext<Client> {
     const { clock, randomness } = this.#options;
     const { Class, target = this.#options.target, isShared, extra, onMoved, ...callbacks } = route;
     const dial = (address: string, options: ClientOptions): Client =>

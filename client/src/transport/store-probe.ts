@@ -43,7 +43,7 @@ export interface Survey {
  * gives consecutive calls to different connections, so a batch of probes has reached all of them if
  * it has reached one twice.
  */
-export async function survey(client: Probed, clock: Clock): Promise<Survey> {
+export async function probeInstances(client: Probed, clock: Clock): Promise<Survey> {
   for (let count = PROBES_MIN; ; count *= 4) {
     const sent = Array.from({ length: count }, async () => await probe(client, clock));
     const results = await Promise.all(sent);

@@ -11,11 +11,40 @@ import type { Tracer } from "@opentelemetry/api";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
 import { activeSpans, startCallSpan } from "../telemetry/tracing/spans.js";
-import type { OpenCalls } from "./open-calls.js";
 import type { RedialingChannel } from "./redialing-channel.js";
 import { withRetries, type RetryContext } from "./retry.js";
 import { fromServiceError, fromUnsentCall, neverConnected } from "./service-error.js";
 import type { CallOptions } from "./transport.js";
+
+/**
+ * Tracks the calls in flight, so that closing the client can cancel them. Each holds a timer and a
+ * socket.
+ */
+export class OpenCalls {
+  readonly #ends = new Set<() => void>();
+  #isClosed = false;
+
+  /** True once `endAll` has been called. No further calls may be sent. */
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Registers a call in flight with the function that cancels it. */
+  add(end: () => void): void {
+    this.#ends.add(end);
+  }
+
+  /** Removes a call that has ended. */
+  delete(end: () => void): void {
+    this.#ends.delete(end);
+  }
+
+  /** Cancels all calls in flight. */
+  endAll(): void {
+    this.#isClosed = true;
+    for (const end of [...this.#ends]) end();
+  }
+}
 
 /** The message of grpc-js for an HTTP/2 stream that the peer reset with REFUSED_STREAM. */
 const REFUSED_STREAM = "Stream refused by server";
@@ -40,7 +69,7 @@ interface Unary<Client, Res, T> {
 }
 
 /** The dependencies that all calls to one gRPC service share. */
-export interface CallParts<Client extends AnyClient> {
+export interface CallContext<Client extends AnyClient> {
   readonly channel: RedialingChannel<Client>;
   readonly open: OpenCalls;
   readonly retries: RetryContext;
@@ -51,7 +80,7 @@ export interface CallParts<Client extends AnyClient> {
 
 /** Makes a unary call, and retries it if it fails with UNAVAILABLE. */
 export async function callWithRetries<Client extends AnyClient, Res, T>(
-  parts: CallParts<Client>,
+  parts: CallContext<Client>,
   options: CallOptions,
   unary: Unary<Client, Res, T>,
 ): Promise<T> {
@@ -65,7 +94,7 @@ export async function callWithRetries<Client extends AnyClient, Res, T>(
  * SDK also runs its own timer.
  */
 export async function callOnce<Client extends AnyClient, Res, T>(
-  parts: CallParts<Client>,
+  parts: CallContext<Client>,
   options: CallOptions,
   unary: Unary<Client, Res, T>,
 ): Promise<T> {
@@ -106,7 +135,7 @@ function wasSent({ client, call }: MadeCall): boolean {
 }
 
 async function send<Client extends AnyClient, Res, T>(
-  { channel, open, retries: { clock }, tracer }: CallParts<Client>,
+  { channel, open, retries: { clock }, tracer }: CallContext<Client>,
   options: CallOptions,
   unary: Unary<Client, Res, T>,
 ): Promise<T> {

@@ -32,12 +32,12 @@ export interface PendingItem {
   /** The number of attempts that have failed. */
   failures: number;
   /** True if a failed attempt may have taken effect (P-87). */
-  isUnknown: boolean;
+  mayHaveApplied: boolean;
 }
 
 /** Returns the error for an item whose deadline passed while it waited to be sent. */
-export function expiredInQueue({ isUnknown }: PendingItem): SessionAuthorityError {
-  return asKnown(EXPIRED, isUnknown);
+export function expiredInQueue({ mayHaveApplied }: PendingItem): SessionAuthorityError {
+  return asKnown(EXPIRED, mayHaveApplied);
 }
 
 /**

@@ -3,17 +3,18 @@ import { status as Code } from "@grpc/grpc-js";
 
 import type { Clock, Timer } from "../base/clock.js";
 import {
+  type FailureReason,
+  isShed,
+  retryAfterMsOf,
   SessionAuthorityError,
   toSessionAuthorityError,
-  type FailureReason,
 } from "../base/errors.js";
-import { isShed, retryAfterMsOf } from "../base/retry-after.js";
 import type { ValidationReply } from "../base/session.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import { activeSpans } from "../telemetry/tracing/spans.js";
 import { asKnown, isStoreFailure, withRetries } from "./retry.js";
 import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
-import type { CallParts } from "./unary-call.js";
+import type { CallContext } from "./unary-call.js";
 import { expiredInQueue, ValidationBacklog, type PendingItem } from "./validation-backlog.js";
 import { ValidationStream, type StreamEnd } from "./validation-stream.js";
 
@@ -46,7 +47,7 @@ type Unary = (call: ValidateCall, options: CallOptions) => Promise<ValidationRep
  * their deadlines, retries them, replaces streams and falls back to unary calls (P-111 to P-117).
  */
 export class ValidationQueue {
-  readonly #parts: CallParts<SessionServiceClient>;
+  readonly #parts: CallContext<SessionServiceClient>;
   readonly #unary: Unary;
   readonly #clock: Clock;
   readonly #backlog = new ValidationBacklog();
@@ -63,7 +64,7 @@ export class ValidationQueue {
   /** True if the last stream that ended reached a peer but got no response. */
   #wasDropped = false;
 
-  constructor(parts: CallParts<SessionServiceClient>, unary: Unary) {
+  constructor(parts: CallContext<SessionServiceClient>, unary: Unary) {
     this.#parts = parts;
     this.#unary = unary;
     this.#clock = parts.retries.clock;
@@ -78,7 +79,15 @@ export class ValidationQueue {
     const endsAtMs = nowMs + outgoing.deadlineMs;
     const parents = this.#parts.tracer && activeSpans();
     return new Promise((resolve, reject) => {
-      const item = { outgoing, endsAtMs, parents, resolve, reject, failures: 0, isUnknown: false };
+      const item = {
+        outgoing,
+        endsAtMs,
+        parents,
+        resolve,
+        reject,
+        failures: 0,
+        mayHaveApplied: false,
+      };
       if (nowMs < this.#unaryUntilMs || this.#parts.open.isClosed) this.#sendUnary(item);
       else this.#enqueue(item);
     });
@@ -120,7 +129,7 @@ export class ValidationQueue {
           if (isStoreFailure(error) && this.#parts.retries.ejector.isMixed) stream.retire();
           // A failure on the previous channel must not count against the instance of the new one.
           if (hasMoved && error.retryable) {
-            item.isUnknown ||= error.applied === "unknown";
+            item.mayHaveApplied ||= error.applied === "unknown";
             this.#enqueue(item);
           } else this.#sendUnary(item, error);
         },
@@ -213,9 +222,9 @@ export class ValidationQueue {
     const again: PendingItem[] = [];
     for (const item of items) {
       item.failures += 1;
-      item.isUnknown ||= error.applied === "unknown";
+      item.mayHaveApplied ||= error.applied === "unknown";
       if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.endsAtMs) again.push(item);
-      else item.reject(asKnown(error, item.isUnknown));
+      else item.reject(asKnown(error, item.mayHaveApplied));
     }
     if (again.length === 0) return;
     const timer = this.#clock.setTimer(
@@ -248,7 +257,7 @@ export class ValidationQueue {
       outgoing.onSend();
       return await this.#unary(outgoing.call, { deadlineMs, parents });
     }).then(item.resolve, (thrown: unknown) => {
-      item.reject(asKnown(toSessionAuthorityError(thrown), item.isUnknown));
+      item.reject(asKnown(toSessionAuthorityError(thrown), item.mayHaveApplied));
     });
   }
 

@@ -1,8 +1,7 @@
 import type { Span } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
-import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
-import { isShed } from "../base/retry-after.js";
+import { isShed, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { ValidationReply } from "../base/session.js";
 import { activeSpans } from "../telemetry/tracing/spans.js";
 import type { OutgoingValidation, Transport } from "./transport.js";

@@ -15,7 +15,7 @@ import { connectionLost } from "./revocation-calls.js";
 import { fromItemStatus, neverConnected } from "./service-error.js";
 import { fromValidateResponse, toValidateRequest } from "./session-messages.js";
 import type { ValidateCall } from "./transport.js";
-import { toCallError, type CallParts } from "./unary-call.js";
+import { type CallContext, toCallError } from "./unary-call.js";
 import { expiredInQueue, type PendingItem, type ValidationBacklog } from "./validation-backlog.js";
 
 const METHOD = "StreamValidations";
@@ -41,7 +41,7 @@ const AGE_MIN_MS = 4_000;
 /** How often the age is checked, in ms. A stream that sent nothing since the last check retires. */
 const CHECK_INTERVAL_MS = 2_000;
 
-type ChannelCall = ReturnType<CallParts<SessionServiceClient>["channel"]["call"]>;
+type ChannelCall = ReturnType<CallContext<SessionServiceClient>["channel"]["call"]>;
 
 /** One send of an item. It holds credit until its result arrives, even after its deadline. */
 interface Sent {
@@ -75,7 +75,7 @@ interface StreamListener {
  * with the send that it belongs to (P-111, P-112).
  */
 export class ValidationStream {
-  readonly #parts: CallParts<SessionServiceClient>;
+  readonly #parts: CallContext<SessionServiceClient>;
   readonly #listener: StreamListener;
   readonly #opened: ChannelCall;
   readonly #call: ClientDuplexStream<Buffer, StreamValidationsResponse>;
@@ -92,7 +92,7 @@ export class ValidationStream {
   #check: Timer;
 
   constructor(
-    parts: CallParts<SessionServiceClient>,
+    parts: CallContext<SessionServiceClient>,
     listener: StreamListener,
     replaced: ValidationStream | undefined,
   ) {
@@ -280,7 +280,7 @@ export class ValidationStream {
     }
     const isConnected = this.#address !== this.#opened.client.getChannel().getTarget();
     item.reject(
-      isConnected || item.isUnknown
+      isConnected || item.mayHaveApplied
         ? new SessionAuthorityError({
             reason: "timeout",
             applied: "unknown",

@@ -1,5 +1,5 @@
 import type { BindingField, BindingMode, ValidationOutcome } from "../base/session.js";
-import type { Facts } from "../cache/entry-table.js";
+import type { SessionSnapshot } from "../cache/entry-table.js";
 import { isSameAddress } from "./address.js";
 
 /** The conditions of a call with every default filled in. */
@@ -32,24 +32,24 @@ const MET: ConditionVerdict = { kind: "met", bindingWarnings: NO_FIELDS };
  * `ageMs` is the time since the session was fetched, and is added to the authentication's age.
  */
 export function checkConditions(
-  facts: Facts,
+  snapshot: SessionSnapshot,
   asked: ResolvedConditions | undefined,
   ageMs: number,
 ): ConditionVerdict {
   if (asked === undefined) return MET;
-  const { session } = facts;
+  const { session } = snapshot;
   const { audienceClientIds } = asked;
   if (audienceClientIds.length > 0 && !audienceClientIds.includes(session.clientId)) {
     return { kind: "refused", outcome: "not-found" };
   }
-  const binding = compareBinding(facts, asked.binding);
+  const binding = compareBinding(snapshot, asked.binding);
   const { mismatches } = binding;
   if (mismatches.length > 0) return { kind: "refused", outcome: "binding-mismatch", mismatches };
   const hasMethods = asked.requiredAmr.every((method) => session.amr.includes(method));
   if (session.aal < asked.minAal || !hasMethods) {
     return { kind: "refused", outcome: "insufficient-aal" };
   }
-  if (!isRecent(facts.authenticationAgeMs, asked.maxAuthAgeMs, ageMs)) {
+  if (!isRecent(snapshot.authenticationAgeMs, asked.maxAuthAgeMs, ageMs)) {
     return { kind: "refused", outcome: "authentication-too-old" };
   }
   return { kind: "met", bindingWarnings: binding.warnings };
@@ -65,7 +65,7 @@ function isRecent(
 }
 
 function compareBinding(
-  { session }: Facts,
+  { session }: SessionSnapshot,
   presented: ResolvedConditions["binding"],
 ): { readonly mismatches: readonly BindingField[]; readonly warnings: readonly BindingField[] } {
   const { bindingPolicy: policy, device } = session;
@@ -89,7 +89,10 @@ function isSameText(given: string, known: string): boolean {
   return given !== "" && given === known;
 }
 
-function isSameClientAddress(given: string, { bindingPolicy, device }: Facts["session"]): boolean {
+function isSameClientAddress(
+  given: string,
+  { bindingPolicy, device }: SessionSnapshot["session"],
+): boolean {
   const prefixes = { v4: bindingPolicy.ipPrefixV4 ?? 0, v6: bindingPolicy.ipPrefixV6 ?? 0 };
   return given !== "" && isSameAddress(given, device.ipAddress, prefixes);
 }

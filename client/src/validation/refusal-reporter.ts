@@ -1,6 +1,9 @@
 import type { Clock, Timer } from "../base/clock.js";
-import { toSessionAuthorityError, type SessionAuthorityError } from "../base/errors.js";
-import { retryAfterMsOf } from "../base/retry-after.js";
+import {
+  retryAfterMsOf,
+  type SessionAuthorityError,
+  toSessionAuthorityError,
+} from "../base/errors.js";
 import type { BindingField } from "../base/session.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import type {

@@ -1,7 +1,6 @@
 import { BoundedMap } from "../base/bounded-map.js";
 import type { Clock } from "../base/clock.js";
-import { SessionAuthorityError, type FailureReason } from "../base/errors.js";
-import { retryAfterMsOf } from "../base/retry-after.js";
+import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 
 /** The failure reasons that an immediate retry for the same token would get again. */
 const REFUSALS: ReadonlySet<FailureReason> = new Set<FailureReason>(["overloaded", "rate-limited"]);

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from "../base/clock.js";
-import { toSessionAuthorityError } from "../base/errors.js";
+import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.js";
 import {
   ageMs,
   copyInstant,
@@ -9,7 +9,6 @@ import {
   type MovingInstant,
 } from "../base/instant.js";
 import type { Randomness } from "../base/random.js";
-import { retryAfterMsOf } from "../base/retry-after.js";
 import type { Session } from "../base/session.js";
 import { toHexDigest } from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";

@@ -1,4 +1,4 @@
-import { keptAddress, keptUserAgent } from "../base/device-bounds.js";
+import { keptAddress, keptUserAgent } from "../base/device-limits.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 import { keptDigest, sessionIdIn, Token } from "../base/token.js";
@@ -6,8 +6,7 @@ import type { ValidationCache } from "../cache/validation-cache.js";
 import { readOptions } from "../options/read-options.js";
 import { chooseTenant } from "../options/tenant-choice.js";
 import type { ResolvedConditions } from "./conditions.js";
-import type { Conditions, ValidateOptions } from "./validate-options.js";
-import { VALIDATE } from "./validate-shapes.js";
+import { type Conditions, VALIDATE, type ValidateOptions } from "./validate-options.js";
 import type { Validation } from "./validation.js";
 
 /** A followed session as it was last returned, and the token family to validate. */
@@ -67,8 +66,8 @@ export function readCall(
   const digest = text === undefined ? undefined : keptDigest(text);
   if (text === undefined || digest === undefined) return { kind: "invalid", outcome: "malformed" };
   // A string with a cached digest is that entry's token, so its format and checksum need no check.
-  const entry = cache.entryOfDigest(digest);
-  const sessionId = entry?.facts.session.sessionId ?? sessionIdIn(text);
+  const entry = cache.findByDigest(digest);
+  const sessionId = entry?.snapshot.session.sessionId ?? sessionIdIn(text);
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
   return {
     kind: "asked",

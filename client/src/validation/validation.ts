@@ -1,6 +1,8 @@
 import type { OptionalAsIn } from "../base/added.js";
 import type { FailureReason } from "../base/errors.js";
+import type { Instant } from "../base/instant.js";
 import type { BindingField, Session, SessionEnd, ValidationOutcome } from "../base/session.js";
+import type { SessionSnapshot } from "../cache/entry-table.js";
 
 /**
  * The result of validating a token.
@@ -79,4 +81,18 @@ export interface ValidResult<Form extends Partial<Model> = Partial<Model>> exten
    * `warn`.
    */
   readonly bindingWarnings: readonly BindingField[];
+}
+
+/** A validation result, with its supporting data if it is `valid`. */
+export interface ValidationResult {
+  readonly validation: Validation;
+  readonly grounds?: Grounds;
+}
+
+/**
+ * The data of a valid response, and the send time of its request, from which its durations count.
+ */
+export interface Grounds {
+  readonly snapshot: SessionSnapshot;
+  readonly sentAt: Instant;
 }

@@ -7,25 +7,25 @@ import {
 import { ageMs, instantOf, type Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import type { Entry, Facts } from "../cache/entry-table.js";
+import type { CacheEntry, SessionSnapshot } from "../cache/entry-table.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import type { Hit, PendingValidation } from "../cache/verdict.js";
+import type { LookupResult, PendingValidation } from "../cache/verdict.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
-import type { RevocationWatch } from "../sync/revocation-watch.js";
+import type { RevocationWatch } from "../sync/cache-synchronizer.js";
 import { traceMiss } from "../telemetry/tracing/spans.js";
 import type { ValidateCall, Transport } from "../transport/transport.js";
 import { validationSender, type SendValidation } from "../transport/validation-sender.js";
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
-import { unlessAborted, unusableAnswers } from "./flight-outcome.js";
-import { Rereader } from "./rereader.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
 import {
-  SingleFlight,
   type Arrival,
   type Flight,
   type FlightOutcome,
   type Sending,
+  SingleFlight,
+  unlessAborted,
+  unusableAnswers,
 } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
 import type { TouchReporter } from "./touch-reporter.js";
@@ -40,7 +40,8 @@ import {
   type Followed,
   type TenantScope,
 } from "./validation-input.js";
-import type { ValidationResult } from "./validation-result.js";
+import type { ValidationResult } from "./validation.js";
+import { Rereader } from "./version-hint.js";
 
 /** The maximum number of requests for one validation whose responses keep being discarded. */
 const REQUESTS_MAX = 3;
@@ -155,27 +156,27 @@ export class Validator {
 
   #fromMemory(asked: ValidationInput, now: Instant): ValidationResult | undefined {
     const { cache, counters } = this.#parts;
-    const hit = cache.hit(asked, now);
+    const hit = cache.lookup(asked, now);
     if (hit.kind === "denied") return this.#deny(asked, hit);
     if (hit.kind === "miss" || asked.skipsCache) return undefined;
-    const { facts } = hit.entry;
+    const { snapshot } = hit.entry;
     const elapsedMs = ageMs(hit.entry.sentAt, now);
     // Near the idle deadline a background touch could arrive too late, so ask the authority
     // directly.
-    if (asked.touch && this.#isNearIdle(facts, elapsedMs)) return undefined;
+    if (asked.touch && this.#isNearIdle(snapshot, elapsedMs)) return undefined;
     counters.hits += 1;
-    if (isForAnother(asked, facts.session.tenantId)) return this.#refuse(facts, FOREIGN);
-    const verdict = checkConditions(facts, asked.conditions, elapsedMs);
-    if (verdict.kind === "refused") return this.#refuse(facts, verdict);
-    if (asked.touch) this.#parts.touches.record(facts.session, asked.digest, now);
+    if (isForAnother(asked, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
+    const verdict = checkConditions(snapshot, asked.conditions, elapsedMs);
+    if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
+    if (asked.touch) this.#parts.touches.record(snapshot.session, asked.digest, now);
     return {
       validation: {
         kind: "valid",
-        session: facts.session,
+        session: snapshot.session,
         source: "cache",
         ageMs: hit.ageMs,
-        holdsForMs: Math.min(hit.grantedMs - hit.ageMs, facts.validForMs - elapsedMs),
-        superseded: facts.superseded,
+        holdsForMs: Math.min(hit.grantedMs - hit.ageMs, snapshot.validForMs - elapsedMs),
+        superseded: snapshot.superseded,
         bindingWarnings: verdict.bindingWarnings,
       },
       grounds: hit.entry,
@@ -188,10 +189,10 @@ export class Validator {
    */
   #deny(
     asked: ValidationInput,
-    { outcome, ended }: Extract<Hit, { kind: "denied" }>,
+    { outcome, ended }: Extract<LookupResult, { kind: "denied" }>,
   ): ValidationResult {
     const { cache, counters, refusals } = this.#parts;
-    const owner = cache.tenantOfEnded(asked.sessionId);
+    const owner = cache.tombstoneTenant(asked.sessionId);
     counters.deniedFromMemory += 1;
     if (owner !== "" && isForAnother(asked, owner)) {
       refusals.of(owner)?.noteRoutine("not-found");
@@ -230,7 +231,7 @@ export class Validator {
   ): ValidationResult | "ask-again" {
     const { cache, counters, touches } = this.#parts;
     const now = instantOf(this.#clock);
-    const verdict = cache.judge(request, reply, now);
+    const verdict = cache.checkResponse(request, reply, now);
     if (verdict.kind === "discard") {
       countOne(counters.discarded, verdict.cause);
       return "ask-again";
@@ -241,29 +242,29 @@ export class Validator {
         validation: { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) },
       };
     }
-    const { facts } = verdict;
+    const { snapshot } = verdict;
     const { minRevision } = asked;
-    if (minRevision !== undefined && compareRevisions(facts.asOf, minRevision) < 0) {
+    if (minRevision !== undefined && compareRevisions(snapshot.asOf, minRevision) < 0) {
       return "ask-again";
     }
-    const met = checkConditions(facts, asked.conditions, verdict.ageMs);
-    if (met.kind === "refused") return this.#refuse(facts, met);
+    const met = checkConditions(snapshot, asked.conditions, verdict.ageMs);
+    if (met.kind === "refused") return this.#refuse(snapshot, met);
     if (asked.touch && !flight.touch) {
-      touches.record(facts.session, asked.digest, now);
-      if (this.#isNearIdle(facts, verdict.ageMs)) touches.flushSoon();
+      touches.record(snapshot.session, asked.digest, now);
+      if (this.#isNearIdle(snapshot, verdict.ageMs)) touches.flushSoon();
     }
-    const keptMs = reply.cacheable ? Math.min(verdict.grantedMs, facts.validForMs) : 0;
+    const keptMs = reply.cacheable ? Math.min(verdict.grantedMs, snapshot.validForMs) : 0;
     return {
       validation: {
         kind: "valid",
-        session: facts.session,
+        session: snapshot.session,
         source: "authority",
         ageMs: verdict.ageMs,
         holdsForMs: Math.max(0, keptMs - verdict.ageMs),
-        superseded: facts.superseded,
+        superseded: snapshot.superseded,
         bindingWarnings: met.bindingWarnings,
       },
-      grounds: { facts, sentAt: request.sentAt },
+      grounds: { snapshot, sentAt: request.sentAt },
     };
   }
 
@@ -295,7 +296,7 @@ export class Validator {
         return !sending.isWithdrawn;
       },
       onSend: () => {
-        sending.request = cache.ask(asked.sessionId, instantOf(this.#clock));
+        sending.request = cache.beginValidation(asked.sessionId, instantOf(this.#clock));
       },
       // The caller has given up, but the response can still serve the next one from the cache.
       onLate: (late) => this.#arrive(asked, sending, late),
@@ -321,9 +322,9 @@ export class Validator {
   /** After an outage, a renewed lease turns most of the queued validations into cache hits. */
   #isHit(asked: ValidationInput): boolean {
     const now = instantOf(this.#clock);
-    const hit = this.#parts.cache.hit(asked, now);
+    const hit = this.#parts.cache.lookup(asked, now);
     if (hit.kind !== "hit" || asked.skipsCache) return false;
-    return !asked.touch || !this.#isNearIdle(hit.entry.facts, ageMs(hit.entry.sentAt, now));
+    return !asked.touch || !this.#isNearIdle(hit.entry.snapshot, ageMs(hit.entry.sentAt, now));
   }
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
@@ -350,7 +351,7 @@ export class Validator {
   }
 
   /**
-   * Returns the result after a failed call: `stale` if the caller allows it, and `unavailable`
+   * Returns the result after a failed call: `lookupStale` if the caller allows it, and `unavailable`
    * otherwise.
    */
   #unanswered(
@@ -360,7 +361,7 @@ export class Validator {
     const { cache, counters } = this.#parts;
     const now = instantOf(this.#clock);
     const mayBeStale = STALE_AFTER.has(error.reason) && asked.staleMaxMs > 0;
-    const stale = mayBeStale ? cache.stale(asked, now) : undefined;
+    const stale = mayBeStale ? cache.lookupStale(asked, now) : undefined;
     if (stale !== undefined) {
       return this.#fromStale(asked, stale.entry, { ageMs: stale.ageMs, now });
     }
@@ -377,22 +378,22 @@ export class Validator {
 
   #fromStale(
     asked: ValidationInput,
-    entry: Entry,
+    entry: CacheEntry,
     age: { ageMs: number; now: Instant },
   ): ValidationResult {
     const { counters, touches, watch } = this.#parts;
-    const { facts } = entry;
-    if (isForAnother(asked, facts.session.tenantId)) return this.#refuse(facts, FOREIGN);
-    const verdict = checkConditions(facts, asked.conditions, ageMs(entry.sentAt, age.now));
-    if (verdict.kind === "refused") return this.#refuse(facts, verdict);
+    const { snapshot } = entry;
+    if (isForAnother(asked, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
+    const verdict = checkConditions(snapshot, asked.conditions, ageMs(entry.sentAt, age.now));
+    if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
     counters.staleAccepts += 1;
     watch.noteStaleAccept();
-    if (asked.touch) touches.record(facts.session, asked.digest, age.now);
-    return { validation: { kind: "stale", session: facts.session, ageMs: age.ageMs } };
+    if (asked.touch) touches.record(snapshot.session, asked.digest, age.now);
+    return { validation: { kind: "stale", session: snapshot.session, ageMs: age.ageMs } };
   }
 
   #refuse(
-    { session: { sessionId, tenantId } }: Facts,
+    { session: { sessionId, tenantId } }: SessionSnapshot,
     { outcome, mismatches = [] }: Extract<ConditionVerdict, { kind: "refused" }>,
   ): ValidationResult {
     const refusals = this.#parts.refusals.of(tenantId);
@@ -401,9 +402,9 @@ export class Validator {
     return { validation: { kind: "invalid", outcome } };
   }
 
-  #isNearIdle(facts: Facts, elapsedMs: number): boolean {
-    if (facts.session.idleExpiresAtMs === undefined) return false;
-    return facts.validForMs - elapsedMs <= 2 * this.#parts.options.touchFlushMs;
+  #isNearIdle(snapshot: SessionSnapshot, elapsedMs: number): boolean {
+    if (snapshot.session.idleExpiresAtMs === undefined) return false;
+    return snapshot.validForMs - elapsedMs <= 2 * this.#parts.options.touchFlushMs;
   }
 }
 

@@ -3,7 +3,7 @@ import { hash } from "node:crypto";
 import { argumentError, describeValue, wrongValue } from "../base/invalid-argument.js";
 import { PARTITION_COUNT, partitionOf, type Revision } from "../base/revision.js";
 import { isSessionId } from "../base/token.js";
-import { text } from "../options/kinds.js";
+import { text } from "../options/option-validators.js";
 import { readArgument } from "../options/read-options.js";
 
 /*

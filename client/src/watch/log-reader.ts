@@ -1,11 +1,10 @@
 import { type Clock, type Timer, TIMER_MAX_MS } from "../base/clock.js";
-import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
+import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { WatchMessage } from "../base/event.js";
 import type { Randomness } from "../base/random.js";
-import { retryAfterMsOf } from "../base/retry-after.js";
 import { Backoff, STEADY_MS } from "../sync/backoff.js";
-import { causeOf, LASTING, LASTING_FAILURES_MIN } from "../sync/failure-report.js";
-import { isPositionRefused } from "../sync/freshness-context.js";
+import { causeOf, LASTING_FAILURES_MIN, PERSISTENT_CAUSES } from "../sync/failure-tracker.js";
+import { isPositionRefused } from "../sync/sync-context.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import type { Transport, WatchCall, WatchStream } from "../transport/transport.js";
 import type { LogCursor } from "./log-cursor.js";
@@ -152,7 +151,7 @@ export class LogReader {
   #onEnd({ hasPosition, openedAtMs = Infinity }: Attempt, error: SessionAuthorityError): void {
     this.stop();
     const isRefused = hasPosition && isPositionRefused(error);
-    const isLasting = !isRefused && LASTING.has(causeOf(error));
+    const isLasting = !isRefused && PERSISTENT_CAUSES.has(causeOf(error));
     this.#lastingFailures = isLasting ? this.#lastingFailures + 1 : 0;
     if (this.#lastingFailures >= LASTING_FAILURES_MIN) {
       this.#sink.fail(error);

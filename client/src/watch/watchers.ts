@@ -1,15 +1,42 @@
 import { setMaxListeners } from "node:events";
 
+import type { RevocationGap } from "../base/event.js";
 import type { ValidationReply } from "../base/session.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { readOptions } from "../options/read-options.js";
+import { callback, signal, text } from "../options/option-validators.js";
+import { readOptions, type Shape } from "../options/read-options.js";
 import { parseCheckpoint } from "./checkpoint.js";
 import { LogCursor } from "./log-cursor.js";
 import type { ReaderParts } from "./log-reader.js";
 import { noteValid } from "./session-effect.js";
 import type { WatchEvent } from "./watch-event.js";
-import { WATCH, type WatchOptions } from "./watch-options.js";
 import { Watcher } from "./watcher.js";
+
+/** The options of {@link SessionClient.watch}. */
+export interface WatchOptions {
+  /**
+   * The `checkpoint` of the last event that was handled. Without it, the watch starts at the end of
+   * the log.
+   */
+  readonly checkpoint?: string | undefined;
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The validators for the options of `watch`. */
+export const WATCH: Shape<WatchOptions> = { checkpoint: text, signal };
+
+/** The options of {@link SessionClient.onRevoked}. */
+export interface OnRevokedOptions {
+  /**
+   * Called when the listener may have missed revocations. Validate the sessions that you rely on
+   * again. One outage can cause several calls.
+   */
+  readonly onGap?: (gap: RevocationGap) => void;
+}
+
+/** The validators for the options of `onRevoked`. */
+export const ON_REVOKED: Shape<OnRevokedOptions> = { onGap: callback() };
 
 /** Implements `watch` for one client. */
 export class Watchers {
@@ -29,7 +56,7 @@ export class Watchers {
     const { checkpoint, signal } = readOptions(options, WATCH);
     const from = checkpoint === undefined ? undefined : parseCheckpoint(checkpoint);
     if (!this.#isUsed) {
-      for (const { facts } of this.#cache.entries()) noteValid(facts.session, facts.asOf);
+      for (const { snapshot } of this.#cache.entries()) noteValid(snapshot.session, snapshot.asOf);
       this.#isUsed = true;
     }
     const signals = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];

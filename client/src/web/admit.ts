@@ -1,7 +1,7 @@
 import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
 import { COUNT_WITHHELD } from "../validation/validation-counters.js";
 import { isCrossOrigin, isSafeMethod } from "./csrf.js";
-import type { GateParts } from "./gate-parts.js";
+import type { GateParts } from "./gate-context.js";
 import { SessionRefusal } from "./refusal.js";
 import { NO_TOKEN, type VisitState } from "./visit-state.js";
 

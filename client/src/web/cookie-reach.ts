@@ -1,6 +1,6 @@
 import { isCrossOrigin, isSafeMethod } from "./csrf.js";
+import type { GateRequest } from "./gate-context.js";
 import type { GateOptions } from "./gate-options.js";
-import type { GateRequest } from "./gate-parts.js";
 
 /**
  * Whether a request and its response can carry the session cookie.

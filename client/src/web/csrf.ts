@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { bytes, type Kind, listOf } from "../options/kinds.js";
+import { bytes, type Kind, listOf } from "../options/option-validators.js";
 import { isSigned, sign } from "./signatures.js";
 
 /*

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 
 import { isCrossOrigin } from "./csrf.js";
-import type { GateRequest } from "./gate-parts.js";
+import type { GateRequest } from "./gate-context.js";
 import { SessionRefusal } from "./refusal.js";
 
 /*

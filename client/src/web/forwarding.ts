@@ -1,4 +1,4 @@
-import { keptAddress, keptUserAgent } from "../base/device-bounds.js";
+import { keptAddress, keptUserAgent } from "../base/device-limits.js";
 import type { PresentedBinding } from "../validation/validate-options.js";
 
 /** The header in which one service passes a user's device data and session version to another. */

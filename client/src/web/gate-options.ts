@@ -10,10 +10,14 @@ import {
   oneOf,
   within,
   withMethods,
-} from "../options/kinds.js";
+} from "../options/option-validators.js";
 import { having, nested, readOptions, type Shape } from "../options/read-options.js";
-import type { PresentedBinding, Requirements } from "../validation/validate-options.js";
-import { REQUIREMENTS, VALIDATE } from "../validation/validate-shapes.js";
+import {
+  type PresentedBinding,
+  type Requirements,
+  REQUIREMENTS,
+  VALIDATE,
+} from "../validation/validate-options.js";
 import { csrfSecrets } from "./csrf.js";
 import type { ImportedCookie } from "./imported-cookie.js";
 import { COOKIE, cookieName, type CookieOptions } from "./session-cookies.js";

@@ -1,6 +1,6 @@
 import { stringifySetCookie } from "cookie";
 
-import { listOf, name } from "../options/kinds.js";
+import { listOf, name } from "../options/option-validators.js";
 import type { CookieOptions } from "./session-cookies.js";
 import { isSigned, type Secret } from "./signatures.js";
 

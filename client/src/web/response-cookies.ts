@@ -3,7 +3,7 @@ import type { Follow } from "../follow/followers.js";
 import type { TenantSessions } from "../session-client.js";
 import type { Validation } from "../validation/validation.js";
 import { type CookieInputs, decideCookie } from "./cookie-decision.js";
-import type { GateParts, GateRequest } from "./gate-parts.js";
+import type { GateParts, GateRequest } from "./gate-context.js";
 import { clearImported } from "./imported-cookie.js";
 import type { Issued } from "./request-session.js";
 import { readCookie } from "./session-cookies.js";

@@ -11,8 +11,8 @@ import type {
   WithMaps,
 } from "../mutations/mutation-options.js";
 import type { UpdatedSession } from "../mutations/mutation-results.js";
-import { ROTATE, SESSION_DATA } from "../mutations/mutation-shapes.js";
-import { name } from "../options/kinds.js";
+import { ROTATE, SESSION_DATA } from "../mutations/mutation-schemas.js";
+import { name } from "../options/option-validators.js";
 import { readArgument, readOptions, type Shape } from "../options/read-options.js";
 import type { Requirements } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";

@@ -3,7 +3,7 @@ import { parseCookie, type SetCookie, stringifySetCookie } from "cookie";
 import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOf, Token, type TokenLike } from "../base/token.js";
-import { callback, flag, type Kind, matching, oneOf } from "../options/kinds.js";
+import { callback, flag, type Kind, matching, oneOf } from "../options/option-validators.js";
 import { readOptions, type Shape } from "../options/read-options.js";
 
 /**

@@ -8,7 +8,7 @@ import type { PresentedBinding } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
 import { type CookieReach, cookieReach } from "./cookie-reach.js";
 import { decodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
-import type { GateParts, GateRequest } from "./gate-parts.js";
+import type { GateParts, GateRequest } from "./gate-context.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
 import type { Issued } from "./request-session.js";
 import { ResponseCookies } from "./response-cookies.js";

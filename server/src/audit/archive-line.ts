@@ -2,9 +2,9 @@ import { Session } from "@coatcheck/proto";
 import { z } from "zod";
 
 import type { Keyring } from "../session/cipher.js";
-import { keyIdOf, openFacts } from "../session/codec/encrypted-facts.js";
+import { decryptSessionData, keyIdOf } from "../session/codec/encrypted-data.js";
 import type { SessionRecord } from "../store/commands/session-record.js";
-import { nameOf } from "./audit-line.js";
+import { nameOf } from "./audit-file.js";
 
 const LINE = z.looseObject({ session_id: z.string().optional(), encrypted: z.string().optional() });
 
@@ -38,8 +38,8 @@ export function decryptLine(keyring: Keyring, line: string): string | undefined 
   try {
     const { encrypted, ...rest } = LINE.parse(JSON.parse(line));
     if (encrypted === undefined) return line;
-    const stored = { sessionId: rest.session_id ?? "", facts: Buffer.from(encrypted, "base64") };
-    const facts = openFacts(keyring, stored);
+    const stored = { sessionId: rest.session_id ?? "", data: Buffer.from(encrypted, "base64") };
+    const facts = decryptSessionData(keyring, stored);
     return (
       facts &&
       JSON.stringify({ ...rest, attributes: Object.fromEntries(Session.decode(facts).attributes) })
@@ -49,7 +49,7 @@ export function decryptLine(keyring: Keyring, line: string): string | undefined 
   }
 }
 
-function factsOf({ facts }: SessionRecord): Readonly<Record<string, unknown>> {
+function factsOf({ data: facts }: SessionRecord): Readonly<Record<string, unknown>> {
   let session: Session;
   try {
     session = Session.decode(facts);

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../base/clock.js";
 import type { Log } from "../base/log.js";
 import { randomBase62 } from "../base/random.js";
-import { StateReport } from "../base/state-report.js";
+import { StateReporter } from "../base/state-reporter.js";
 import { LineFile } from "./line-file.js";
 
 /** The interval at which the store is polled for new entries, in ms. */
@@ -70,7 +70,7 @@ export class FileSink {
   readonly #options: FileSinkOptions;
   readonly #file: LineFile;
   readonly #exporter = randomBase62(22);
-  readonly #state: StateReport;
+  readonly #state: StateReporter;
   #timer: Timer | undefined;
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
@@ -83,7 +83,7 @@ export class FileSink {
   constructor(options: FileSinkOptions) {
     this.#options = options;
     this.#file = new LineFile(options.path);
-    this.#state = new StateReport(options.clock, ({ trouble }) => {
+    this.#state = new StateReporter(options.clock, ({ problem: trouble }) => {
       if (trouble === undefined) {
         options.log.info({}, `${options.words.whole} is now being written to its file`);
       } else {
@@ -114,7 +114,7 @@ export class FileSink {
   /**
    * Registers with each feed without claiming it, so that the store retains entries from now on.
    */
-  async announce(): Promise<void> {
+  async register(): Promise<void> {
     const claim = { exporter: this.#exporter, claimMs: 0 };
     // If the store is unreachable, the first export round registers instead.
     await Promise.allSettled(
@@ -201,7 +201,7 @@ export class FileSink {
 
   #note(trouble: string | undefined): void {
     this.#trouble = trouble;
-    this.#state.note(trouble);
+    this.#state.record(trouble);
   }
 
   /** Logs the number of missed entries, at most every ten seconds. */

@@ -1,8 +1,8 @@
 import { type FileHandle, open, realpath, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 
-import { printableJson } from "../base/printable.js";
-import { syncDirectory } from "../base/sync-directory.js";
+import { syncDirectory } from "../base/files.js";
+import { printableJson } from "../base/sanitize.js";
 import { LinePipe } from "./line-pipe.js";
 
 const LINE_END = 0x0a;

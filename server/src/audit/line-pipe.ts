@@ -1,8 +1,7 @@
 import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 
-import { systemClock } from "../base/clock.js";
-import { sleep } from "../base/sleep.js";
+import { sleep, systemClock } from "../base/clock.js";
 
 /** How long a reader may take nothing before the write fails, in ms. */
 const STALL_MAX_MS = 5_000;

@@ -1,5 +1,5 @@
+import type { ListenAddress } from "../base/address.js";
 import type { Clock } from "../base/clock.js";
-import type { ListenAddress } from "../base/listen-address.js";
 import type { Log } from "../base/log.js";
 import type { LimitOverrides } from "../configuration/limits.js";
 import type { PolicyOverrides } from "../configuration/policies.js";

@@ -1,13 +1,13 @@
 import { styleText } from "node:util";
 
-import { isLoopback } from "../base/listen-address.js";
+import { isLoopback } from "../base/address.js";
 import type { Log } from "../base/log.js";
-import { quoteForShell } from "../base/shell-word.js";
+import { quoteForShell } from "../base/sanitize.js";
 import type { EnvironmentSettings } from "../configuration/environment/read-environment.js";
 import { VARIABLES } from "../configuration/environment/variables.js";
 
 /** The description of a started authority, from which the start-up output is made. */
-interface BannerFacts {
+interface BannerInfo {
   readonly address: string;
   readonly version: string;
   readonly config: EnvironmentSettings;
@@ -25,31 +25,31 @@ interface BannerFacts {
  * Returns the text for stdout. A configured authority prints only the start-up line. The
  * development default adds its warnings and three examples to paste.
  */
-export function formatBanner(facts: BannerFacts): string {
-  const paint: Paint = (style, text) => (facts.isColoured ? styleText(style, text) : text);
-  if (isConfigured(facts.config)) return `${startLine(facts, paint)}\n`;
+export function formatBanner(info: BannerInfo): string {
+  const colorize: Colorize = (style, text) => (info.isColoured ? styleText(style, text) : text);
+  if (isConfigured(info.config)) return `${startLine(info, colorize)}\n`;
   return [
     "",
-    startLine(facts, paint),
+    startLine(info, colorize),
     "",
-    paint("yellow", "  MEMORY STORE: all sessions are lost when this process stops."),
-    paint("yellow", "  Use it only for development and tests."),
-    paint("yellow", "  NO CALLERS CONFIGURED: every program on this machine has full access."),
+    colorize("yellow", "  MEMORY STORE: all sessions are lost when this process stops."),
+    colorize("yellow", "  Use it only for development and tests."),
+    colorize("yellow", "  NO CALLERS CONFIGURED: every program on this machine has full access."),
     "",
-    paint("dim", "# Create a session with grpcurl, if you have it installed:"),
-    grpcurl(facts),
+    colorize("dim", "# Create a session with grpcurl, if you have it installed:"),
+    grpcurl(info),
     "",
-    ...program(facts, paint),
+    ...program(info, colorize),
     "",
-    paint("dim", "# To store sessions in Redis 7 or later, stop this process and run:"),
-    startOnRedis(facts),
+    colorize("dim", "# To store sessions in Redis 7 or later, stop this process and run:"),
+    startOnRedis(info),
     "",
     "",
   ].join("\n");
 }
 
 /** Logs the warnings of a configured authority. The development default has them in its banner. */
-export function logStartWarnings({ address, config, hasCallers }: BannerFacts, log: Log): void {
+export function logStartWarnings({ address, config, hasCallers }: BannerInfo, log: Log): void {
   if (!isConfigured(config)) return;
   if (config.redisUrl === undefined) {
     log.warn(
@@ -71,14 +71,14 @@ function isConfigured({ redisUrl, configurationPath, tls }: EnvironmentSettings)
   return redisUrl !== undefined || configurationPath !== undefined || tls !== undefined;
 }
 
-type Paint = (style: "bold" | "dim" | "yellow", text: string) => string;
+type Colorize = (style: "bold" | "dim" | "yellow", text: string) => string;
 
 /** Scripts wait for this line, and read the address between "listens on" and the comma. */
-function startLine({ address, version, config }: BannerFacts, paint: Paint): string {
+function startLine({ address, version, config }: BannerInfo, colorize: Colorize): string {
   // The Redis URL is never shown, because it may contain a password.
   const store = config.redisUrl === undefined ? "memory" : `Redis (key prefix ${config.namespace})`;
   return (
-    `${paint("bold", `Coatcheck ${version}`)} listens on ${paint("bold", address)}, ` +
+    `${colorize("bold", `Coatcheck ${version}`)} listens on ${colorize("bold", address)}, ` +
     `with sessions in ${store} and a staleness bound of ${config.maxStalenessMs / 1000} s`
   );
 }
@@ -86,7 +86,7 @@ function startLine({ address, version, config }: BannerFacts, paint: Paint): str
 /**
  * Returns the command that starts an authority on a local Redis, with this one's other variables.
  */
-function startOnRedis({ config, isFromSource }: BannerFacts): string {
+function startOnRedis({ config, isFromSource }: BannerInfo): string {
   const all: NodeJS.ProcessEnv = { ...config.given, COATCHECK_REDIS_URL: "redis://127.0.0.1:6379" };
   const words = Object.keys(VARIABLES).flatMap((name) => {
     const value = all[name];
@@ -95,7 +95,7 @@ function startOnRedis({ config, isFromSource }: BannerFacts): string {
   return [...words, isFromSource ? "npm start" : "node_modules/.bin/coatcheck serve"].join(" ");
 }
 
-function grpcurl({ address, config, isFromSource }: BannerFacts): string {
+function grpcurl({ address, config, isFromSource }: BannerInfo): string {
   const folder = isFromSource ? "proto" : "node_modules/@coatcheck/proto";
   const schema = config.reflection
     ? ""
@@ -110,7 +110,7 @@ function grpcurl({ address, config, isFromSource }: BannerFacts): string {
 /**
  * Returns a first program that uses the SDK. In a clone, it is wrapped in a command that runs it.
  */
-function program({ address, isFromSource }: BannerFacts, paint: Paint): string[] {
+function program({ address, isFromSource }: BannerInfo, colorize: Colorize): string[] {
   const lines = [
     'import { createSessionClient } from "@coatcheck/client";',
     "const sessions = createSessionClient({",
@@ -123,7 +123,7 @@ function program({ address, isFromSource }: BannerFacts, paint: Paint): string[]
   ];
   return isFromSource
     ? [
-        paint(
+        colorize(
           "dim",
           "# Create and validate a session with the SDK. Run this in the same directory:",
         ),
@@ -131,5 +131,5 @@ function program({ address, isFromSource }: BannerFacts, paint: Paint): string[]
         ...lines,
         "END",
       ]
-    : [paint("dim", "# Create and validate a session with the SDK:"), ...lines];
+    : [colorize("dim", "# Create and validate a session with the SDK:"), ...lines];
 }

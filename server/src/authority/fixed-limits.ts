@@ -33,7 +33,7 @@ export const WATCH_AGE_MAX_MS = 2 * CONNECTION_AGE_MS;
  * The maximum number of revocations that wait for their requested propagation level. Any further
  * revocation returns immediately with the level that it has reached.
  */
-export const WAITING_MAX = 1000;
+export const REVOCATION_WAITS_MAX = 1000;
 
 /** The time limit of a graceful shutdown. By default, Kubernetes kills the process after 30 s. */
 export const DRAIN_MS_MAX = 25_000;
@@ -42,7 +42,7 @@ export const DRAIN_MS_MAX = 25_000;
 export const DRAIN_RECONNECT_MS = 5000;
 
 /** The time that a drain allows for the last response to reach its client. */
-export const ANSWER_GRACE_MS = 250;
+export const RESPONSE_GRACE_MS = 250;
 
 /** The time that a close allows for sending the final status of each stream. */
 export const STATUS_GRACE_MS = 10;

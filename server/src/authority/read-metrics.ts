@@ -1,4 +1,3 @@
-import { stderr } from "../base/output.js";
 import { SERVER_VERSION } from "../base/version.js";
 import type {
   Counts,
@@ -6,23 +5,24 @@ import type {
   MetricsSource,
   PartitionFeed,
 } from "../telemetry/metrics-snapshot.js";
-import type { AuthorityParts } from "./parts.js";
+import { stderr } from "../telemetry/output.js";
+import type { AuthorityContext } from "./context.js";
 
 /** Creates a source that collects metric values from the components of an authority instance. */
-export function createMetricsSource(parts: AuthorityParts): MetricsSource {
+export function createMetricsSource(context: AuthorityContext): MetricsSource {
   let eventLoop = performance.eventLoopUtilization();
   return {
-    calls: parts.measured.calls.durations,
-    scripts: parts.measured.scripts,
+    calls: context.measurements.calls.durations,
+    scripts: context.measurements.scripts,
     read: async () => {
       // If the store is unreachable, omit its sizes but still report the other metrics, because
       // operators need them most during an outage.
-      const sizes = await parts.store.measure().catch(() => []);
+      const sizes = await context.store.measure().catch(() => []);
       const before = eventLoop;
       eventLoop = performance.eventLoopUtilization();
       return {
-        ...readCounters(parts),
-        ...readWatch(parts),
+        ...readCounters(context),
+        ...readWatch(context),
         ...readProcess(),
         eventLoopUtilization: performance.eventLoopUtilization(eventLoop, before).utilization,
         sizes,
@@ -43,21 +43,21 @@ type WatchKey =
 type ProcessKey = "memory" | "cpuSeconds" | "logLinesDropped";
 
 function readCounters(
-  parts: AuthorityParts,
+  context: AuthorityContext,
 ): Omit<MetricsSnapshot, WatchKey | ProcessKey | "sizes" | "eventLoopUtilization"> {
-  const { counters, revocationCounters, measured, store } = parts;
-  const condition = store.condition();
+  const { counters, revocationCounters, measurements: measured, store } = context;
+  const condition = store.health();
   return {
     version: SERVER_VERSION,
     store: store.kind,
-    isReady: parts.health.isReady,
-    callsInFlight: parts.guards.overload.inFlight,
-    loadShares: parts.guards.overload.shares,
-    queueDelayMs: parts.guards.backpressure.queue.delayMs,
-    concurrencyBudget: parts.guards.backpressure.budget.size,
-    throttledClients: parts.guards.backpressure.budget.throttled,
-    connections: parts.guards.connections.size,
-    heldBytes: parts.guards.held.bytes,
+    isReady: context.health.isReady,
+    callsInFlight: context.overloadControl.shedder.inFlight,
+    loadRatios: context.overloadControl.shedder.loadRatios,
+    queueDelayMs: context.overloadControl.backpressure.queue.delayMs,
+    concurrencyBudget: context.overloadControl.backpressure.budget.size,
+    throttledClients: context.overloadControl.backpressure.budget.throttled,
+    connections: context.overloadControl.connections.size,
+    heldBytes: context.overloadControl.heldBytes.bytes,
     outcomes: counters.outcomes,
     cacheRefusals: counters.cacheRefusals,
     sessionsCreated: counters.sessionsCreated,
@@ -65,37 +65,38 @@ function readCounters(
     sessionsRejected: measured.calls.rejected,
     recoveries: counters.recoveries,
     callFailures: measured.calls.failures,
-    limitRefusals: readLimitRefusals(parts),
-    callsShed: parts.guards.overload.counters.shed,
-    deniedCallsDropped: parts.calls.denied.dropped + parts.calls.reported.dropped,
-    auditExported: parts.auditFile?.written ?? 0,
-    auditExportFails: parts.auditFile?.isFailing ?? false,
-    archiveExported: parts.archiveFile?.written ?? 0,
-    archiveMissed: parts.archiveFile?.missed ?? 0,
-    archiveExportFails: parts.archiveFile?.isFailing ?? false,
-    propagationWaits: new Map(Object.entries(parts.waits.results)),
-    certificateExpiries: parts.certificates?.expiries ?? new Map(),
-    tracedCalls: parts.calls.tracer?.traced ?? 0,
+    limitRefusals: readLimitRefusals(context),
+    callsShed: context.overloadControl.shedder.counters.shed,
+    deniedCallsDropped:
+      context.calls.deniedCalls.dropped + context.calls.reportedMismatches.dropped,
+    auditExported: context.auditFile?.written ?? 0,
+    auditExportFails: context.auditFile?.isFailing ?? false,
+    archiveExported: context.archiveFile?.written ?? 0,
+    archiveMissed: context.archiveFile?.missed ?? 0,
+    archiveExportFails: context.archiveFile?.isFailing ?? false,
+    propagationWaits: new Map(Object.entries(context.waits.results)),
+    certificateExpiries: context.certificates?.expiries ?? new Map(),
+    tracedCalls: context.calls.tracer?.traced ?? 0,
     eventsAppended: counters.eventsAppended,
     syncs: revocationCounters.syncs,
     staleAccepts: revocationCounters.staleAccepts,
     storeIsConnected: condition.isConnected,
     storeOpenPartitions: condition.openPartitions,
     storeOutstanding: condition.outstanding,
-    storeBreaks: condition.breaks,
+    storeBreaks: condition.disconnects,
     storeEventsLost: condition.eventsLost,
-    storeEventsReasserted: condition.eventsReasserted,
-    storeUnfitChecks: condition.unfitChecks,
-    storeWentBack: condition.wentBack ?? [],
+    storeEventsReasserted: condition.eventsReplayed,
+    storeUnfitChecks: condition.failedChecks,
+    storeWentBack: condition.rollbackEvidence ?? [],
     journal: condition.journal,
   };
 }
 
-function readLimitRefusals({ guards, watchers }: AuthorityParts): Counts {
+function readLimitRefusals({ overloadControl: guards, watchers }: AuthorityContext): Counts {
   return new Map([...guards.refusals, ["watchers_max", watchers.counters.refused]]);
 }
 
-function readWatch({ hub, watchers }: AuthorityParts): Pick<MetricsSnapshot, WatchKey> {
+function readWatch({ hub, watchers }: AuthorityContext): Pick<MetricsSnapshot, WatchKey> {
   const { pulls, pullsFailed, restarts, resets } = hub.counters;
   const states = new Map<string, number>([
     ["live", 0],

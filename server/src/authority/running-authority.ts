@@ -1,29 +1,27 @@
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
-import { systemClock } from "../base/clock.js";
-import { startHealthListener } from "../base/health-listener.js";
-import type { HttpListener } from "../base/http-listener.js";
-import type { ListenAddress } from "../base/listen-address.js";
-import { sleep } from "../base/sleep.js";
-import { within } from "../base/within.js";
+import type { ListenAddress } from "../base/address.js";
+import { sleep, systemClock, waitWithDeadline } from "../base/clock.js";
 import { installListenerGuards } from "../overload/listener-guards.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
 import type { MetricsServer } from "../telemetry/metrics-server.js";
 import type { OtlpExport } from "../telemetry/otlp-export.js";
 import { bind } from "../transport/bind.js";
 import { refuseExposure } from "../transport/exposure.js";
+import { startHealthListener } from "../transport/health-listener.js";
+import type { HttpListener } from "../transport/http-listener.js";
 import type { Authority, AuthorityOptions } from "./authority.js";
+import { type AuthorityContext, createAuthorityContext } from "./context.js";
 import {
-  ANSWER_GRACE_MS,
   AUDIT_GRACE_MS,
   DRAIN_MS_MAX,
   DRAIN_RECONNECT_MS,
   EXPORT_GRACE_MS,
+  RESPONSE_GRACE_MS,
   START_GRACE_MS,
   STATUS_GRACE_MS,
 } from "./fixed-limits.js";
-import { listenerGuards, createGrpcServer } from "./grpc-server.js";
-import { type AuthorityParts, buildParts } from "./parts.js";
+import { createGrpcServer, listenerContext } from "./grpc-server.js";
 import { exportTelemetry, serveMetrics } from "./serve-metrics.js";
 import { readStats } from "./stats.js";
 
@@ -51,7 +49,7 @@ export class RunningAuthority implements Authority {
   port = 0;
   address = "";
   readonly #options: AuthorityOptions;
-  readonly #parts: AuthorityParts;
+  readonly #context: AuthorityContext;
   readonly #server: Server;
   #metrics: MetricsServer | undefined;
   #healthListener: HttpListener | undefined;
@@ -62,16 +60,16 @@ export class RunningAuthority implements Authority {
 
   constructor(options: AuthorityOptions) {
     this.#options = options;
-    this.#parts = buildParts(options);
-    this.#server = createGrpcServer(this.#parts, options);
+    this.#context = createAuthorityContext(options);
+    this.#server = createGrpcServer(this.#context, options);
   }
 
   get isReady(): boolean {
-    return this.#parts.health.isReady;
+    return this.#context.health.isReady;
   }
 
   get hasCallers(): boolean {
-    return this.#parts.settings.current.callers !== undefined;
+    return this.#context.settings.current.callers !== undefined;
   }
 
   get metricsAddress(): string | undefined {
@@ -83,23 +81,32 @@ export class RunningAuthority implements Authority {
   }
 
   reload(): void {
-    this.#parts.settings.reload();
-    this.#parts.certificates?.reload();
+    this.#context.settings.reload();
+    this.#context.certificates?.reload();
   }
 
   async deploymentId(): Promise<string> {
-    return await this.#parts.deployment.read();
+    return await this.#context.deployment.read();
   }
 
   stats(): AuthorityStats {
-    return readStats(this.#parts);
+    return readStats(this.#context);
   }
 
   /**
    * Starts all components and listens. Rejects if binding the address or starting the store fails.
    */
   async start(listen: ListenAddress): Promise<void> {
-    const { settings, guards, certificates, store, hub, health, log, auditFile } = this.#parts;
+    const {
+      settings,
+      overloadControl: guards,
+      certificates,
+      store,
+      hub,
+      health,
+      log,
+      auditFile,
+    } = this.#context;
     refuseExposure({
       listen,
       storeKind: store.kind,
@@ -108,7 +115,7 @@ export class RunningAuthority implements Authority {
       dangerousPlaintext: this.#options.dangerousPlaintext === true,
     });
     // Loading OpenTelemetry blocks the event loop, which running guards would mistake for overload.
-    this.#export = await exportTelemetry(this.#parts, this.#options);
+    this.#export = await exportTelemetry(this.#context, this.#options);
     settings.start();
     guards.start();
     certificates?.start();
@@ -116,15 +123,15 @@ export class RunningAuthority implements Authority {
       await this.#serveHealth();
       await store.start();
       hub.start();
-      await hub.headsAfterNow(START_GRACE_MS);
+      await hub.freshHeads(START_GRACE_MS);
       health.start(() => {
-        this.#parts.watchers.reportStoreLost();
+        this.#context.watchers.reportStoreLost();
       });
       auditFile?.start();
-      await this.#parts.archiveFile?.announce();
-      this.#parts.archiveFile?.start();
+      await this.#context.archiveFile?.register();
+      this.#context.archiveFile?.start();
       await this.#listen(listen);
-      this.#metrics = await serveMetrics(this.#parts, this.#options);
+      this.#metrics = await serveMetrics(this.#context, this.#options);
     } catch (error) {
       await this.close();
       throw error;
@@ -159,19 +166,19 @@ export class RunningAuthority implements Authority {
   }
 
   async #listen(address: ListenAddress): Promise<void> {
-    const { certificates } = this.#parts;
+    const { certificates } = this.#context;
     const credentials = certificates?.credentials ?? ServerCredentials.createInsecure();
     ({ address: this.address, port: this.port } = await bind(this.#server, address, credentials));
-    installListenerGuards(this.#server, listenerGuards(this.#parts));
+    installListenerGuards(this.#server, listenerContext(this.#context));
   }
 
   async #drain(): Promise<void> {
-    const { health, watchers, guards, waits, log } = this.#parts;
+    const { health, watchers, overloadControl: guards, waits, log } = this.#context;
     const deadline = systemClock.monotonicMs() + DRAIN_MS_MAX;
-    log.info({ watchers: watchers.size, calls: guards.overload.inFlight }, "draining");
+    log.info({ watchers: watchers.size, calls: guards.shedder.inFlight }, "draining");
     health.drain();
     const reconnectMs = this.#options.drainReconnectMs ?? DRAIN_RECONNECT_MS;
-    await within(deadline, watchers.drain(reconnectMs));
+    await waitWithDeadline(deadline, watchers.drain(reconnectMs));
     waits.end();
     const stopped = new Promise<void>((resolve) => {
       this.#server.tryShutdown(() => {
@@ -179,39 +186,48 @@ export class RunningAuthority implements Authority {
       });
     });
     // Health and reflection streams never end by themselves, so `stopped` may never resolve.
-    await within(deadline, Promise.race([stopped, this.#answered()]));
+    await waitWithDeadline(deadline, Promise.race([stopped, this.#waitForResponses()]));
     await this.close();
     log.info({}, "drained");
   }
 
   /** Resolves when the last validation stream or unary call has had time to send its response. */
-  async #answered(): Promise<void> {
-    await this.#parts.validationStreams.drain();
-    const { backpressure, overload } = this.#parts.guards;
-    while (backpressure.queue.size > 0) await sleep(ANSWER_GRACE_MS);
+  async #waitForResponses(): Promise<void> {
+    await this.#context.validationStreams.drain();
+    const { backpressure, shedder: overload } = this.#context.overloadControl;
+    while (backpressure.queue.size > 0) await sleep(RESPONSE_GRACE_MS);
     await overload.idle();
-    await sleep(ANSWER_GRACE_MS);
+    await sleep(RESPONSE_GRACE_MS);
   }
 
   async #close(): Promise<void> {
-    const { settings, guards, certificates, health, watchers, hub, store, auditFile } = this.#parts;
+    const {
+      settings,
+      overloadControl: guards,
+      certificates,
+      health,
+      watchers,
+      hub,
+      store,
+      auditFile,
+    } = this.#context;
     settings.stop();
     guards.stop();
     certificates?.stop();
     health.drain();
     watchers.close();
-    this.#parts.validationStreams.close();
+    this.#context.validationStreams.close();
     // Allow time to send the final status of each stream before the connections are closed.
     await sleep(STATUS_GRACE_MS);
     this.#server.forceShutdown();
     hub.stop();
     await this.#metrics?.close();
     const writtenByMs = systemClock.monotonicMs() + AUDIT_GRACE_MS;
-    for (const file of [auditFile, this.#parts.archiveFile]) {
-      if (file !== undefined) await within(writtenByMs, file.stop());
+    for (const file of [auditFile, this.#context.archiveFile]) {
+      if (file !== undefined) await waitWithDeadline(writtenByMs, file.stop());
     }
     if (this.#export !== undefined) {
-      await within(systemClock.monotonicMs() + EXPORT_GRACE_MS, this.#export.stop());
+      await waitWithDeadline(systemClock.monotonicMs() + EXPORT_GRACE_MS, this.#export.stop());
     }
     await store.close();
     await this.#healthListener?.close();

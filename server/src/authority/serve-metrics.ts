@@ -2,9 +2,9 @@ import { type MetricsServer, startMetricsServer } from "../telemetry/metrics-ser
 import { createMetrics } from "../telemetry/metrics.js";
 import type { OtlpExport } from "../telemetry/otlp-export.js";
 import { isMetricsTls } from "../transport/exposure.js";
-import { followCertificates } from "../transport/follow-certificates.js";
+import { followCertificates } from "../transport/internals/grpc-tls.js";
 import type { AuthorityOptions } from "./authority.js";
-import type { AuthorityParts } from "./parts.js";
+import type { AuthorityContext } from "./context.js";
 import { createMetricsSource } from "./read-metrics.js";
 
 /**
@@ -12,7 +12,7 @@ import { createMetricsSource } from "./read-metrics.js";
  * metrics to unauthenticated peers on the network.
  */
 export async function serveMetrics(
-  parts: AuthorityParts,
+  context: AuthorityContext,
   options: AuthorityOptions,
 ): Promise<MetricsServer | undefined> {
   const { metricsListen: listen, tls, dangerousPlaintext = false } = options;
@@ -20,13 +20,13 @@ export async function serveMetrics(
     return undefined;
   }
   const hasClientCertificates = tls?.clientCaPath !== undefined;
-  const { certificates } = parts;
+  const { certificates } = context;
   const isTls = isMetricsTls({ listen, hasClientCertificates, dangerousPlaintext });
   return await startMetricsServer({
-    metrics: createMetrics(createMetricsSource(parts)),
+    metrics: createMetrics(createMetricsSource(context)),
     listen,
     setting: "COATCHECK_METRICS_LISTEN",
-    log: parts.log,
+    log: context.log,
     followCertificates:
       certificates !== undefined && isTls
         ? (apply) => followCertificates(certificates, apply)
@@ -39,17 +39,17 @@ export async function serveMetrics(
  * If an exporter rejects its environment variables, it logs a warning and exports nothing.
  */
 export async function exportTelemetry(
-  parts: AuthorityParts,
+  context: AuthorityContext,
   { otlp }: AuthorityOptions,
 ): Promise<OtlpExport | undefined> {
   if (otlp === undefined) return undefined;
   const { startOtlpExport } = await import("../telemetry/otlp-export.js");
-  const source = createMetricsSource(parts);
+  const source = createMetricsSource(context);
   try {
-    return startOtlpExport(otlp, source, parts.log);
+    return startOtlpExport(otlp, source, context.log);
   } catch {
     // The exporter's error quotes the header or the endpoint, which may contain a secret (S-44).
-    parts.log.warn(
+    context.log.warn(
       {},
       "no telemetry is exported, because an exporter rejected its settings: OTEL_EXPORTER_OTLP_ENDPOINT must be a URL, and OTEL_EXPORTER_OTLP_HEADERS must be name=value pairs in printable ASCII. The same applies to their TRACES and METRICS variants",
     );

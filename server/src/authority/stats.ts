@@ -1,36 +1,36 @@
 import { systemClock } from "../base/clock.js";
 import { SERVER_VERSION } from "../base/version.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
-import type { AuthorityParts } from "./parts.js";
+import type { AuthorityContext } from "./context.js";
 
 /**
  * Refreshes the deployment id and returns the stats. If the store is unreachable, the last id is
  * used.
  */
-export async function readStatsNow(parts: AuthorityParts): Promise<AuthorityStats> {
+export async function readFreshStats(context: AuthorityContext): Promise<AuthorityStats> {
   try {
-    await parts.deployment.read();
+    await context.deployment.read();
   } catch {
     // GetStats must work while the store is unreachable, because operators need it most then.
   }
-  return readStats(parts);
+  return readStats(context);
 }
 
 /** Reads the counters and gauges that GetStats returns. */
-export function readStats(parts: AuthorityParts): AuthorityStats {
-  const { counters, hub, incidents } = parts;
+export function readStats(context: AuthorityContext): AuthorityStats {
+  const { counters, hub, incidents } = context;
   return {
     serverVersion: SERVER_VERSION,
-    store: parts.store.kind,
-    uptimeMs: systemClock.monotonicMs() - parts.startedAtMs,
+    store: context.store.kind,
+    uptimeMs: systemClock.monotonicMs() - context.startedAtMs,
     outcomes: counters.outcomes,
     sessionsCreated: counters.sessionsCreated,
     eventsAppended: counters.eventsAppended,
-    watchers: parts.watchers.size,
-    syncs: parts.revocationCounters.syncs,
+    watchers: context.watchers.size,
+    syncs: context.revocationCounters.syncs,
     heads: hub.heads(),
     maxStalenessMs: incidents.maxStalenessMs,
-    deploymentId: parts.deployment.lastRead,
+    deploymentId: context.deployment.lastRead,
     incident: incidents.mode,
   };
 }

@@ -32,3 +32,34 @@ export const systemClock: Clock = {
     };
   },
 };
+
+/**
+ * Resolves after `delayMs`. Unlike the timers of a `Clock`, this keeps the process alive, which the
+ * last steps of a shutdown need.
+ */
+export async function sleep(delayMs: number): Promise<void> {
+  await new Promise<void>((resolve) => {
+    setTimeout(resolve, delayMs);
+  });
+}
+
+/** Waits for `work`, but no longer than until `deadlineMs` on the process's monotonic clock. */
+export async function waitWithDeadline(deadlineMs: number, work: Promise<void>): Promise<void> {
+  const leftMs = Math.max(0, deadlineMs - systemClock.monotonicMs());
+  await new Promise<void>((resolve, reject) => {
+    const timer = systemClock.setTimer(leftMs, resolve);
+    work
+      .finally(() => {
+        timer.cancel();
+      })
+      .then(resolve, reject);
+  });
+}
+
+/**
+ * Reads the machine's monotonic clock, in milliseconds. Unlike `Clock.monotonicMs`, it has the same
+ * origin in every process on the machine, so readings from different processes can be compared.
+ */
+export function machineNowMs(): number {
+  return Number(process.hrtime.bigint()) / 1e6;
+}

@@ -13,7 +13,7 @@ const FRAME = /^ {4}at .{1,300}$/;
 const FRAMES_MAX = 6;
 
 /** Returns the class of a thrown value and at most `framesMax` frames of its stack. */
-export function traceOf(thrown: unknown, framesMax = FRAMES_MAX): string {
+export function safeStackTrace(thrown: unknown, framesMax = FRAMES_MAX): string {
   if (!(thrown instanceof Error)) {
     return typeof thrown;
   }

@@ -63,7 +63,7 @@ export function parseInstant(input: string): ParsedInstant {
   const dateText = text.replace(TIME, " ").replace(WEEKDAY, "");
   const dateOnlyZone = /(?:z| utc| gmt)$/.exec(dateText);
   const [year, month, day] = readDate(dateText.slice(0, dateOnlyZone?.index));
-  const clock = time === null ? [] : readClock(time);
+  const clock = time === null ? [] : readTimeOfDay(time);
   const offsetMs = dateOnlyZone === null ? readOffsetMs(time ?? []) : 0;
   const atMs =
     offsetMs === undefined && !ISO_DATE.test(text)
@@ -79,7 +79,7 @@ function epochMs(text: string, digits: number): number {
 }
 
 function readDate(text: string): readonly [year: number, month: number, day: number] {
-  const [year = NaN, month = NaN, day = 1] = inOrder(text.match(/[^\s,./-]+/g) ?? []);
+  const [year = NaN, month = NaN, day = 1] = toYearMonthDay(text.match(/[^\s,./-]+/g) ?? []);
   if (Number.isNaN(year + month + day)) throw new InstantError(NOT_AN_INSTANT);
   const daysInMonth = new Date(Date.UTC(year, month, 0)).getUTCDate();
   if (month < 1 || month > 12 || day < 1 || day > daysInMonth) {
@@ -92,7 +92,7 @@ function readDate(text: string): readonly [year: number, month: number, day: num
  * Orders the parts of a date as year, month and day. Returns an empty array if they do not form a
  * date, and throws an `InstantError` if day and month are ambiguous.
  */
-function inOrder(words: readonly string[]): readonly number[] {
+function toYearMonthDay(words: readonly string[]): readonly number[] {
   const year = words.find((word) => /^\d{4}$/.test(word));
   const numbers = words.filter((word) => /^\d\d?$/.test(word)).map(Number);
   const months = words
@@ -110,15 +110,22 @@ function inOrder(words: readonly string[]): readonly number[] {
 }
 
 /** Returns hours, minutes, seconds and milliseconds. */
-function readClock([, h, m, s = "0", fraction = "", half]: RegExpExecArray): readonly number[] {
+function readTimeOfDay([
+  ,
+  h,
+  m,
+  s = "0",
+  fraction = "",
+  meridiem,
+]: RegExpExecArray): readonly number[] {
   const [hours, minutes, seconds] = [Number(h), Number(m), Number(s)];
   const millis = Number(fraction.padEnd(3, "0").slice(0, 3));
   const isEndOfDay = hours === 24 && minutes + seconds + millis === 0;
-  const isHour = half === undefined ? hours < 24 || isEndOfDay : hours <= 12;
+  const isHour = meridiem === undefined ? hours < 24 || isEndOfDay : hours <= 12;
   if (!isHour || minutes > 59 || seconds > 59) {
     throw new InstantError("names a time of day that does not exist");
   }
-  const hoursOfDay = half === undefined ? hours : (hours % 12) + (half === "pm" ? 12 : 0);
+  const hoursOfDay = meridiem === undefined ? hours : (hours % 12) + (meridiem === "pm" ? 12 : 0);
   return [hoursOfDay, minutes, seconds, millis];
 }
 

@@ -1,6 +1,6 @@
 import { TextDecoder } from "node:util";
 
-import { readSmallFile } from "./small-file.js";
+import { readSmallFile } from "./files.js";
 
 /**
  * Decodes text as an editor or a shell saved it: UTF-8 or UTF-16, with or without a byte-order

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
-import { runOperator } from "./operator/program.js";
+import { runOperator } from "./program.js";
 
 // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
 // and an operator cannot fix.

@@ -5,7 +5,7 @@ import { service as healthService } from "grpc-health-check";
 import { systemClock } from "../base/clock.js";
 import { readEnvironment } from "../configuration/environment/read-environment.js";
 import { readPemFile, type TlsFiles } from "../transport/certificate-files.js";
-import { HEALTH_DEADLINE_MS } from "./operator/deadlines.js";
+import { HEALTH_DEADLINE_MS } from "./common/deadlines.js";
 
 const MUTUAL_TLS_HINT =
   "\nWith mutual TLS, this check presents the authority's own certificate, which fails unless " +

@@ -10,15 +10,15 @@
 
 import type { EventEmitter } from "node:events";
 
-import { systemClock } from "../base/clock.js";
 import {
   formatAddress,
   type ListenAddress,
   parseAddress,
   withDefaultHost,
-} from "../base/listen-address.js";
+} from "../base/address.js";
+import { systemClock } from "../base/clock.js";
 import { readHealthVariables } from "../configuration/environment/health-variables.js";
-import { HEALTH_DEADLINE_MS } from "./operator/deadlines.js";
+import { HEALTH_DEADLINE_MS } from "./common/deadlines.js";
 
 const HTTP_PATHS = new Map([
   ["", "/readyz"],

@@ -2,7 +2,7 @@ import { createSecretKey, type KeyObject } from "node:crypto";
 
 import { z } from "zod";
 
-import { UnreadableFileError } from "../base/small-file.js";
+import { UnreadableFileError } from "../base/files.js";
 import { readSecretFile } from "../base/text.js";
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
 import { name } from "./fields.js";

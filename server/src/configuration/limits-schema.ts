@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { duration, whole } from "./fields.js";
+import { duration, wholeNumber } from "./fields.js";
 import {
   fileKeyOf,
   isDuration,
@@ -22,7 +22,7 @@ export const limitsSchema = z
 
 function fieldOf(name: LimitName): z.ZodType<number> {
   const { min, max } = LIMITS[name];
-  return isDuration(name) ? duration({ min, max }) : whole({ min, max });
+  return isDuration(name) ? duration({ min, max }) : wholeNumber({ min, max });
 }
 
 function toOverrides(section: Readonly<Record<string, number | undefined>>): LimitOverrides {

@@ -1,6 +1,6 @@
-import { type FileWatch, stateOf, watchFiles } from "../base/file-watch.js";
+import { UnreadableFileError } from "../base/files.js";
 import type { Log } from "../base/log.js";
-import { UnreadableFileError } from "../base/small-file.js";
+import { type FileWatch, stateOf, watchFiles } from "../base/reloadable.js";
 import { readTextFile } from "../base/text.js";
 import { isBlank } from "./parse-yaml.js";
 import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";

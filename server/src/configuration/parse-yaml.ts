@@ -1,7 +1,7 @@
 import { Composer, CST, type ErrorCode, Lexer, type ParsedNode, Parser } from "yaml";
 
 /** A fault in a YAML document. The message fits after "line 3" and quotes no value. */
-export class YamlFault extends Error {
+export class YamlError extends Error {
   override readonly name = "YamlFault";
   /** The position of the fault in the text. */
   readonly offset: number;
@@ -42,26 +42,26 @@ const HINTS: Readonly<Partial<Record<ErrorCode, string>>> = {
 
 /**
  * Parses one YAML document in bounded time and memory, and returns its root.
- * Throws a `YamlFault` for the first syntax error, and if the text exceeds a limit.
+ * Throws a `YamlError` for the first syntax error, and if the text exceeds a limit.
  */
 export function parseDocumentRoot(text: string): ParsedNode | null {
   refuseTooManyTokens(text);
   // The library would compare every key of a map with every other.
   const composer = new Composer({ uniqueKeys: false });
   // The library would collect every error with its stack: gigabytes for a file full of them.
-  let first: YamlFault | undefined;
+  let first: YamlError | undefined;
   function onError(source: number | number[] | { offset: number }, code: ErrorCode): never {
     const [at = 0] = [source].flat();
-    first ??= syntaxFault(typeof at === "number" ? at : at.offset, code);
+    first ??= syntaxError(typeof at === "number" ? at : at.offset, code);
     throw first;
   }
   Object.assign(composer, { onError });
   const [document, second, third] = composer.compose(tokensOf(text), true, text.length);
   const [error] = document?.errors ?? [];
-  if (error !== undefined) throw syntaxFault(error.pos[0], error.code);
+  if (error !== undefined) throw syntaxError(error.pos[0], error.code);
   // A last line of --- begins a second document that holds nothing.
   if (second !== undefined && (third !== undefined || !isBlank(text.slice(second.range[0])))) {
-    throw syntaxFault(second.range[0], "MULTIPLE_DOCS");
+    throw syntaxError(second.range[0], "MULTIPLE_DOCS");
   }
   return document?.contents ?? null;
 }
@@ -81,12 +81,12 @@ function refuseTooManyTokens(text: string): void {
     if (brackets > DEPTH_MAX) throw tooDeep(offset);
     if (ENTRY_MARKS.has(source)) entries += 1;
     if (entries > ENTRIES_MAX) {
-      throw new YamlFault(offset, `exceeds the limit of ${ENTRIES_MAX} entries in the file`);
+      throw new YamlError(offset, `exceeds the limit of ${ENTRIES_MAX} entries in the file`);
     }
     count += 1;
     if (count > TOKENS_MAX) {
       const kinds = "each key, value, punctuation mark, run of spaces and line end counts as one";
-      throw new YamlFault(offset, `exceeds the limit of ${TOKENS_MAX} tokens (${kinds})`);
+      throw new YamlError(offset, `exceeds the limit of ${TOKENS_MAX} tokens (${kinds})`);
     }
     offset += source.length;
   }
@@ -97,14 +97,14 @@ function* tokensOf(text: string): Generator<CST.Token> {
   for (const source of new Lexer().lex(text)) {
     if (!/^[# ]/.test(source)) refuseScalar(source, parser.offset);
     for (const token of parser.next(source)) {
-      if (token.type === "error") throw syntaxFault(token.offset, "UNEXPECTED_TOKEN");
+      if (token.type === "error") throw syntaxError(token.offset, "UNEXPECTED_TOKEN");
       yield token;
     }
     // The stack also holds the document and the current scalar.
     if (parser.stack.length > DEPTH_MAX + 2) throw tooDeep(parser.offset);
     if (ENTRY_MARKS.has(source) && parser.stack.some(hasTooManyItems)) {
       const message = `exceeds the limit of ${SIBLINGS_MAX} entries in one list or map`;
-      throw new YamlFault(parser.offset, message);
+      throw new YamlError(parser.offset, message);
     }
   }
   yield* parser.end();
@@ -116,23 +116,23 @@ function hasTooManyItems(token: CST.Token): boolean {
 
 function refuseScalar(source: string, offset: number): void {
   if (source.length > SCALAR_CHARS_MAX) {
-    throw new YamlFault(
+    throw new YamlError(
       offset,
       `has a value of ${source.length} characters, which exceeds the limit of ${SCALAR_CHARS_MAX} characters`,
     );
   }
   if (source.includes("\ufffd")) {
-    throw new YamlFault(offset, "has bytes that are not UTF-8: save the file as UTF-8");
+    throw new YamlError(offset, "has bytes that are not UTF-8: save the file as UTF-8");
   }
 }
 
-function tooDeep(offset: number): YamlFault {
-  return new YamlFault(offset, `exceeds the limit of ${DEPTH_MAX} levels of nesting`);
+function tooDeep(offset: number): YamlError {
+  return new YamlError(offset, `exceeds the limit of ${DEPTH_MAX} levels of nesting`);
 }
 
-function syntaxFault(offset: number, code: ErrorCode): YamlFault {
+function syntaxError(offset: number, code: ErrorCode): YamlError {
   const hint = HINTS[code];
-  return new YamlFault(
+  return new YamlError(
     offset,
     `is not valid YAML (${code})${hint === undefined ? "" : `: ${hint}`}`,
   );

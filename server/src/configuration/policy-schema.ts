@@ -1,7 +1,7 @@
 import { z } from "zod";
 
 import { BINDING_MODES, LIMIT_ACTIONS } from "../session/policy.js";
-import { duration, name, whole } from "./fields.js";
+import { duration, name, wholeNumber } from "./fields.js";
 import {
   ASSURANCE_LEVEL,
   ATTRIBUTE_BYTES,
@@ -32,7 +32,7 @@ export const policySchema = z.strictObject({
   rotation_grace: duration(POLICY_DURATIONS.rotationGraceMs)
     .optional()
     .describe("How long the previous token stays valid after a `PERIODIC` rotation"),
-  max_sessions_per_subject: whole(SESSIONS_PER_SUBJECT)
+  max_sessions_per_subject: wholeNumber(SESSIONS_PER_SUBJECT)
     .optional()
     .describe("The maximum number of live sessions of one subject. 0 means no limit"),
   limit_action: z
@@ -41,7 +41,7 @@ export const policySchema = z.strictObject({
     .describe(
       "What happens if the subject is at `max_sessions_per_subject`: the new session is denied, or existing sessions are revoked",
     ),
-  max_sessions_per_device: whole(SESSIONS_PER_DEVICE)
+  max_sessions_per_device: wholeNumber(SESSIONS_PER_DEVICE)
     .optional()
     .describe(
       "The maximum number of live sessions of one subject with the same device id. 0 means no limit. A limit requires `max_sessions_per_subject` above 0",
@@ -62,20 +62,20 @@ export const policySchema = z.strictObject({
     .describe(
       "How long the record of an ended session is retained, so that a validation can report why it ended",
     ),
-  history_versions: whole(HISTORY_VERSIONS)
+  history_versions: wholeNumber(HISTORY_VERSIONS)
     .optional()
     .describe(
       "The number of earlier versions of a session's attributes that are retained as its [history](../sdk/attributes.md#history)",
     ),
-  max_attributes: whole(ATTRIBUTES)
+  max_attributes: wholeNumber(ATTRIBUTES)
     .optional()
     .describe(
       "The maximum number of a session's attributes. Private attributes are counted separately",
     ),
-  max_attribute_bytes: whole(ATTRIBUTE_BYTES)
+  max_attribute_bytes: wholeNumber(ATTRIBUTE_BYTES)
     .optional()
     .describe("The maximum total size of the keys and values of a session's attributes"),
-  max_private_attribute_bytes: whole(PRIVATE_ATTRIBUTE_BYTES)
+  max_private_attribute_bytes: wholeNumber(PRIVATE_ATTRIBUTE_BYTES)
     .optional()
     .describe(
       "The maximum total size of the keys and values of a session's [private attributes](../sdk/attributes.md#private-attributes). 0 disables them",
@@ -103,19 +103,19 @@ export const policySchema = z.strictObject({
         .enum(BINDING_MODES)
         .optional()
         .describe("Whether a validation compares the request's device id with the session's"),
-      ip_prefix_v4: whole(IP_PREFIX_V4)
+      ip_prefix_v4: wholeNumber(IP_PREFIX_V4)
         .optional()
         .describe(
           "The number of leading bits of an IPv4 address that are compared. 0 compares the whole address",
         ),
-      ip_prefix_v6: whole(IP_PREFIX_V6)
+      ip_prefix_v6: wholeNumber(IP_PREFIX_V6)
         .optional()
         .describe(
           "The number of leading bits of an IPv6 address that are compared. 0 compares the whole address. Note that a device may change the last 64 bits of its address every day",
         ),
     })
     .optional(),
-  min_aal: whole(ASSURANCE_LEVEL)
+  min_aal: wholeNumber(ASSURANCE_LEVEL)
     .optional()
     .describe("The minimum authenticator assurance level (AAL) required to create a session"),
   max_auth_age: duration(POLICY_DURATIONS.maxAuthAgeMs)
@@ -133,7 +133,7 @@ export type PolicyEntry = z.output<typeof policySchema>;
 
 /** Converts the keys that a policy sets in the file to the server's camelCase names. */
 export function toPolicyOverride(entry: PolicyEntry): PolicyOverride {
-  return written({
+  return withoutUndefined({
     idleTimeoutMs: entry.idle_timeout,
     absoluteTimeoutMs: entry.absolute_timeout,
     touchIntervalMs: entry.touch_interval,
@@ -151,7 +151,7 @@ export function toPolicyOverride(entry: PolicyEntry): PolicyOverride {
     allowSecretNames: entry.allow_secret_names,
     binding:
       entry.binding &&
-      written({
+      withoutUndefined({
         ipAddress: entry.binding.ip_address,
         userAgent: entry.binding.user_agent,
         deviceId: entry.binding.device_id,
@@ -164,12 +164,12 @@ export function toPolicyOverride(entry: PolicyEntry): PolicyOverride {
   });
 }
 
-type Written<Settings> = { [Name in keyof Settings]?: Exclude<Settings[Name], undefined> };
+type Defined<Settings> = { [Name in keyof Settings]?: Exclude<Settings[Name], undefined> };
 
 /** Removes undefined properties, so that they do not overwrite inherited values. */
-function written<Settings extends Readonly<Record<string, unknown>>>(
+function withoutUndefined<Settings extends Readonly<Record<string, unknown>>>(
   settings: Settings,
-): Written<Settings> {
+): Defined<Settings> {
   const entries = Object.entries(settings).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(entries) as Written<Settings>;
+  return Object.fromEntries(entries) as Defined<Settings>;
 }

@@ -1,8 +1,8 @@
 import type { z } from "zod";
 
-import { YamlFault } from "./parse-yaml.js";
+import { YamlError } from "./parse-yaml.js";
 import { type ConfigurationFile, fileSchema } from "./schema.js";
-import { quoteValue } from "./spellings.js";
+import { quoteValue } from "./values.js";
 import { keysAt, toInput } from "./yaml-input.js";
 import { readYamlTree, SECRET_KEY, type YamlValue } from "./yaml-tree.js";
 
@@ -43,7 +43,7 @@ export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
     if (result.success) return result.data;
     throw new ConfigurationFileError(explain(result.error, { root, text }, schema));
   } catch (error) {
-    if (!(error instanceof YamlFault)) throw error;
+    if (!(error instanceof YamlError)) throw error;
     throw new ConfigurationFileError(
       `line ${lineAt(text, error.offset)} ${error.message}${hintAt(text, error.offset)}`,
     );

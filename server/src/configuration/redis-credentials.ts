@@ -1,6 +1,6 @@
-import { stateOf } from "../base/file-watch.js";
+import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.js";
 import type { Log } from "../base/log.js";
-import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { stateOf } from "../base/reloadable.js";
 import { decodeText } from "../base/text.js";
 import type { RedisCredentials } from "../store/redis/connection/login.js";
 import {

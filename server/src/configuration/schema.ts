@@ -4,7 +4,7 @@ import { lettersOf } from "../session/denied-names.js";
 import { SHIPPED_POLICIES } from "../session/shipped-policies.js";
 import { ROLES } from "./callers/caller.js";
 import { encryptionSchema } from "./encryption.js";
-import { name, tenantId, whole } from "./fields.js";
+import { name, tenantId, wholeNumber } from "./fields.js";
 import { limitsSchema } from "./limits-schema.js";
 import { completePolicy, DEVICE_LIMIT_BOUND, hasUnboundedSearch } from "./policies.js";
 import { type PolicyEntry, policySchema, toPolicyOverride } from "./policy-schema.js";
@@ -43,7 +43,7 @@ export const tenantSchema = z.strictObject({
     .describe(
       "The policies that the tenant's sessions may use. If omitted, all policies are allowed",
     ),
-  max_live_sessions: whole({ min: 1, max: 1_000_000_000 })
+  max_live_sessions: wholeNumber({ min: 1, max: 1_000_000_000 })
     .optional()
     .describe(
       "The approximate maximum number of live sessions of the tenant. If omitted, there is no limit",
@@ -113,9 +113,9 @@ export const fileSchema = z
   })
   .superRefine((file, context) => {
     const callers = file.callers ?? [];
-    refuseRepeats(placed("tenants", file.tenants, "id"), context);
+    refuseDuplicates(locateValues("tenants", file.tenants, "id"), context);
     for (const key of ["name", "uris", "dns_names"] as const) {
-      refuseRepeats(placed("callers", callers, key), context);
+      refuseDuplicates(locateValues("callers", callers, key), context);
     }
     refuseSharedKeys(callers, context);
     refuseAnonymous(callers, context);
@@ -145,17 +145,17 @@ function text(pattern: RegExp, bound: string): z.ZodString {
 type Context = z.core.$RefinementCtx;
 
 /** A value and its path in the file. */
-interface Placed {
+interface LocatedValue {
   readonly value: string;
   readonly path: (string | number)[];
 }
 
 /** The values of one key in all entries of a section. */
-function placed<Key extends string>(
+function locateValues<Key extends string>(
   section: string,
   entries: readonly Readonly<Record<Key, string | readonly string[]>>[],
   key: Key,
-): readonly Placed[] {
+): readonly LocatedValue[] {
   return entries.flatMap((entry, index) => {
     const values: string | readonly string[] = entry[key];
     return [values].flat().map((value) => ({ value, path: [section, index, key] }));
@@ -163,7 +163,7 @@ function placed<Key extends string>(
 }
 
 /** Rejects a duplicate value, because it is ambiguous which of its entries should apply. */
-function refuseRepeats(values: readonly Placed[], context: Context): void {
+function refuseDuplicates(values: readonly LocatedValue[], context: Context): void {
   const seen = new Set<string>();
   const repeated = values.find(({ value }) => seen.size === seen.add(value).size);
   if (repeated !== undefined) {
@@ -178,8 +178,8 @@ function refuseRepeats(values: readonly Placed[], context: Context): void {
 }
 
 function refuseSharedKeys(callers: readonly CallerEntry[], context: Context): void {
-  const hashes = placed("callers", callers, "service_key_hashes");
-  refuseRepeats(hashes, context);
+  const hashes = locateValues("callers", callers, "service_key_hashes");
+  refuseDuplicates(hashes, context);
   if (hashes.length > SERVICE_KEYS_MAX) {
     context.addIssue({
       code: "custom",

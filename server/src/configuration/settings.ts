@@ -1,5 +1,5 @@
 import { type Keyring, NO_KEYS } from "../session/cipher.js";
-import { type DeniedNames, denyNames } from "../session/denied-names.js";
+import { compileDeniedNames, type DeniedNames } from "../session/denied-names.js";
 import type { SessionPolicy, TenantRules } from "../session/policy.js";
 import { CallerDirectory, type CallerRecord } from "./callers/caller-directory.js";
 import { readKeyring } from "./encryption.js";
@@ -36,7 +36,7 @@ export function limitsOf(settings: Settings, given: LimitOverrides = {}): Limits
 export function defaultSettings(policies: PolicyOverrides): Settings {
   return {
     policies: resolvePolicies(policies),
-    deniedAttributes: denyNames(),
+    deniedAttributes: compileDeniedNames(),
     keyring: NO_KEYS,
     tenants: new Map(),
     callers: undefined,
@@ -59,7 +59,7 @@ export function buildSettings(file: ConfigurationFile, before: Settings | undefi
   );
   return {
     policies: resolvePolicies(Object.fromEntries(overrides)),
-    deniedAttributes: denyNames(file.denied_attributes),
+    deniedAttributes: compileDeniedNames(file.denied_attributes),
     keyring: readKeyring(file.encryption, before?.keyring),
     tenants: new Map(file.tenants.map((tenant) => [tenant.id, toTenantRules(tenant)])),
     callers: file.callers && new CallerDirectory(file.callers.map(toCallerRecord)),

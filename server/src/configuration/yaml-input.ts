@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { parseBoolean } from "./spellings.js";
+import { parseBoolean } from "./values.js";
 import type { YamlValue } from "./yaml-tree.js";
 
 /*
@@ -20,7 +20,7 @@ export function toInput(root: YamlValue, schema: Schema, templates: ReadonlySet<
     const field = fieldOf(schema, key);
     if (field === undefined && templates.has(key)) return [];
     const isLeftOut = isNull(value) && field instanceof z.ZodOptional && isCollection(field);
-    return [[key, isLeftOut ? undefined : convert(untilFirstMistake(value, field), field)]];
+    return [[key, isLeftOut ? undefined : convert(untilFirstInvalid(value, field), field)]];
   });
   return Object.fromEntries(sections);
 }
@@ -33,17 +33,17 @@ export function keysAt(schema: Schema, [key, ...rest]: readonly PropertyKey[]): 
 }
 
 /** Truncates a section after its first invalid entry, so that zod does not collect every error. */
-function untilFirstMistake(node: YamlValue, schema: Schema): YamlValue {
+function untilFirstInvalid(node: YamlValue, schema: Schema): YamlValue {
   const inner = unwrap(schema);
-  function isWrong(entry: YamlValue, entrySchema: z.core.$ZodType): boolean {
+  function isInvalid(entry: YamlValue, entrySchema: z.core.$ZodType): boolean {
     return !z.safeParse(entrySchema, convert(entry, entrySchema)).success;
   }
   if (node.kind === "list" && inner instanceof z.ZodArray) {
-    const at = node.items.findIndex((item) => isWrong(item, inner.element));
+    const at = node.items.findIndex((item) => isInvalid(item, inner.element));
     return at < 0 ? node : { ...node, items: node.items.slice(0, at + 1) };
   }
   if (node.kind === "map" && inner instanceof z.ZodRecord) {
-    const wrong = [...node.entries].find(([, value]) => isWrong(value, inner.valueType));
+    const wrong = [...node.entries].find(([, value]) => isInvalid(value, inner.valueType));
     return wrong === undefined ? node : { ...node, entries: new Map([wrong]) };
   }
   return node;

@@ -1,6 +1,6 @@
 import { type Alias, isAlias, isMap, isScalar, isSeq, type ParsedNode, type Scalar } from "yaml";
 
-import { parseDocumentRoot, YamlFault } from "./parse-yaml.js";
+import { parseDocumentRoot, YamlError } from "./parse-yaml.js";
 
 /** A value of a YAML document, with its aliases and merge keys resolved. */
 export type YamlValue = {
@@ -38,7 +38,7 @@ const VALUES_MAX = 500_000;
 /** A long scalar counts as one extra value per this many characters. */
 const CHARS_PER_VALUE = 64;
 
-/** Reads a document. Throws a `YamlFault`. */
+/** Reads a document. Throws a `YamlError`. */
 export function readYamlTree(text: string): YamlTree {
   const node = parseDocumentRoot(text);
   const resolver = new Resolver();
@@ -73,7 +73,7 @@ class Resolver {
     if (anchor === undefined) {
       const name = isSecret || !/^[\w.-]{1,32}$/.test(source) ? "" : ` (*${source})`;
       const advice = "check its spelling, or put a value that begins with * in quotes";
-      throw new YamlFault(offset, `has an alias${name} without an anchor before it: ${advice}`);
+      throw new YamlError(offset, `has an alias${name} without an anchor before it: ${advice}`);
     }
     this.#aliased.add(anchor.node);
     this.#count(anchor.value.size, offset);
@@ -89,7 +89,7 @@ class Resolver {
       return { kind: "scalar", value: node.value, text: node.source, offset, size };
     }
     if (node.tag !== undefined && !/:(?:map|seq)$/.test(node.tag)) {
-      throw new YamlFault(
+      throw new YamlError(
         offset,
         "has an unsupported YAML tag: remove the word that begins with !",
       );
@@ -116,14 +116,14 @@ class Resolver {
     const [offset] = key.range;
     const name = this.read(key, false);
     if (name.kind !== "scalar") {
-      throw new YamlFault(
+      throw new YamlError(
         offset,
         "has a list or a map as a key: check for an unfilled {{ template }} placeholder",
       );
     }
-    if (seen.has(name.text)) throw new YamlFault(offset, "has a duplicate key");
+    if (seen.has(name.text)) throw new YamlError(offset, "has a duplicate key");
     if (name.text === "__proto__")
-      throw new YamlFault(offset, "has __proto__ as a key, which is not allowed");
+      throw new YamlError(offset, "has __proto__ as a key, which is not allowed");
     return name.text;
   }
 
@@ -131,7 +131,7 @@ class Resolver {
     this.#values += values;
     if (this.#values > VALUES_MAX) {
       const message = `exceeds the limit of ${VALUES_MAX} values, with aliases expanded`;
-      throw new YamlFault(offset, message);
+      throw new YamlError(offset, message);
     }
   }
 }
@@ -146,7 +146,7 @@ function merge(own: Map<string, YamlValue>, merged: YamlValue): ReadonlyMap<stri
   for (const source of merged.kind === "list" ? merged.items : [merged]) {
     if (source.kind === "scalar" && source.value === null) continue;
     if (source.kind !== "map") {
-      throw new YamlFault(merged.offset, "must merge a map or a list of maps, as in <<: *base");
+      throw new YamlError(merged.offset, "must merge a map or a list of maps, as in <<: *base");
     }
     for (const [name, value] of source.entries) if (!own.has(name)) own.set(name, value);
   }

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { Access } from "./access.js";
 import { loadAssets } from "./assets.js";
 import { SessionCounts } from "./counts.js";
-import { RevocationFeed, type Source } from "./feed.js";
+import { type FeedSource, RevocationFeed } from "./feed.js";
 import { createBoundedServer, serve } from "./http-server.js";
 import { Instances } from "./instances.js";
 import { operate } from "./operations.js";
@@ -16,7 +16,7 @@ export interface ConsoleOptions {
   /** The port on loopback, or 0 for a free one. */
   readonly port: number;
   /** The instances of one deployment. The caller closes their gRPC clients. */
-  readonly authorities: readonly Source[];
+  readonly authorities: readonly FeedSource[];
   /** The tenant that forms start with, or an empty string. */
   readonly tenant: string;
   readonly sampleUsers: readonly string[];

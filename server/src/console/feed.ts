@@ -29,7 +29,7 @@ type WatchTarget = Required<Pick<SessionClientOptions, "target" | "credentials">
   Pick<SessionClientOptions, "serviceKey" | "serviceKeyFile">;
 
 /** An authority instance, and how to watch it. */
-export interface Source {
+export interface FeedSource {
   readonly instance: Instance;
   readonly watch: WatchTarget;
 }
@@ -42,7 +42,7 @@ type Content = Omit<FeedRow, "number" | "atMs" | "expiresAtMs">;
  */
 export class RevocationFeed {
   /** The first is being watched. */
-  readonly #sources: Source[];
+  readonly #sources: FeedSource[];
   readonly #clock: Clock;
   readonly #closing = new AbortController();
   #rows: FeedRow[] = [];
@@ -54,7 +54,7 @@ export class RevocationFeed {
   #opened: Promise<void>;
   #onOpened: (() => void) | undefined;
 
-  constructor(sources: readonly Source[], clock: Clock = systemClock) {
+  constructor(sources: readonly FeedSource[], clock: Clock = systemClock) {
     this.#sources = sources.toReversed();
     this.#clock = clock;
     this.#opened = this.#open();

@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 
-import { endUnread, isChunked, readBody } from "../base/http-body.js";
+import { endWithoutReading, isChunked, readBody } from "../transport/http-body.js";
 import { type Access, hasLoopbackHost, isSameOrigin } from "./access.js";
 import { type Asset, CONTENT_SECURITY_POLICY } from "./assets.js";
 import { ConsoleError } from "./failure.js";
@@ -36,7 +36,7 @@ const STATUSES: Readonly<Record<Failure["kind"], number>> = {
 const TOKEN = /ccr?1_[0-9A-Za-z]{40,}/g;
 
 /** What the HTTP server serves. */
-interface Site {
+interface ConsoleContext {
   readonly assets: ReadonlyMap<string, Asset>;
   readonly access: Access;
   readonly operate: (name: string, body: unknown) => Promise<unknown>;
@@ -54,15 +54,17 @@ export function createBoundedServer(): Server {
 }
 
 /** Returns the request listener for a site. */
-export function serve(site: Site): (request: IncomingMessage, response: ServerResponse) => void {
+export function serve(
+  context: ConsoleContext,
+): (request: IncomingMessage, response: ServerResponse) => void {
   let running = 0;
 
-  async function answer(request: IncomingMessage): Promise<Asset> {
+  async function dispatch(request: IncomingMessage): Promise<Asset> {
     const { method, url = "" } = request;
     if (!hasLoopbackHost(request)) {
       throw new ConsoleError("denied", "Open the console as 127.0.0.1 or localhost");
     }
-    const asset = site.assets.get(url);
+    const asset = context.assets.get(url);
     if (asset !== undefined && (method === "GET" || method === "HEAD")) return asset;
     if (method !== "POST" || !url.startsWith("/api/")) {
       throw new ConsoleError("not-found", "No such page");
@@ -70,21 +72,21 @@ export function serve(site: Site): (request: IncomingMessage, response: ServerRe
     if (!isSameOrigin(request)) {
       throw new ConsoleError("denied", "The console accepts requests only from its own page");
     }
-    if (url === "/api/open") return json({ key: site.access.exchange(request) });
-    site.access.require(request);
+    if (url === "/api/open") return json({ key: context.access.exchange(request) });
+    context.access.require(request);
     if (running >= OPERATIONS_MAX) {
       throw new ConsoleError("disconnected", "The console has too many requests in flight");
     }
     running += 1;
     try {
-      return json(await site.operate(url.slice("/api/".length), await readJson(request)));
+      return json(await context.operate(url.slice("/api/".length), await readJson(request)));
     } finally {
       running -= 1;
     }
   }
 
   return (request, response) => {
-    answer(request).then(
+    dispatch(request).then(
       (asset) => {
         writeHead(response, 200, asset).end(asset.body);
       },
@@ -97,7 +99,7 @@ export function serve(site: Site): (request: IncomingMessage, response: ServerRe
         if (!request.complete) response.setHeader("connection", "close");
         writeHead(response, STATUSES[failure.kind], asset);
         if (request.complete) response.end(asset.body);
-        else endUnread(response, asset.body);
+        else endWithoutReading(response, asset.body);
       },
     );
   };

@@ -5,7 +5,7 @@ import type { RequestSession } from "@coatcheck/client/http";
 import type { HeaderReader } from "./proxy-request.js";
 import type { EdgeSettings } from "./settings.js";
 
-interface BindingParts extends Pick<EdgeSettings, "gateOptions"> {
+interface BindingContext extends Pick<EdgeSettings, "gateOptions"> {
   readonly sessions: SessionClient;
   readonly tenantId: string;
 }
@@ -17,7 +17,7 @@ interface BindingParts extends Pick<EdgeSettings, "gateOptions"> {
 export async function needsAddress(
   { validation }: RequestSession,
   header: HeaderReader,
-  { gateOptions, sessions, tenantId }: BindingParts,
+  { gateOptions, sessions, tenantId }: BindingContext,
 ): Promise<boolean> {
   if (validation.kind !== "invalid" || validation.outcome !== "binding-mismatch") return false;
   const token =

@@ -8,7 +8,7 @@ import {
 import type { Counter } from "@opentelemetry/api";
 
 import type { Clock } from "../base/clock.js";
-import { traceOf } from "../base/error-trace.js";
+import { safeStackTrace } from "../base/error-trace.js";
 import type { Log } from "../base/log.js";
 import { needsAddress } from "./address-binding.js";
 import { corsHeaders, isPreflight } from "./cors.js";
@@ -38,15 +38,15 @@ export interface Decision {
 type Verdict = Pick<Decision, "refusal" | "identity" | "assertion">;
 
 /** The settings from one version of the file, with the gate built from them. */
-export interface Gated extends EdgeSettings {
+export interface GatedSettings extends EdgeSettings {
   readonly gate: SessionGate<EdgeRule>;
   readonly sessions: SessionClient;
 }
 
-type NamedRule = EdgeRule & Pick<Gated, "signer"> & { readonly name: string };
+type NamedRule = EdgeRule & Pick<GatedSettings, "signer"> & { readonly name: string };
 
-interface DeciderParts {
-  readonly settings: { readonly current: Gated };
+interface DeciderContext {
+  readonly settings: { readonly current: GatedSettings };
   readonly clock: Clock;
   readonly log: Log;
   readonly decisions: Counter;
@@ -61,7 +61,7 @@ const WARN_EVERY_MS = 10_000;
  * The longest remaining lease, in ms, that the edge lets expire instead of signing an assertion
  * with it.
  */
-const REST_MAX_MS = 250;
+const SHORT_LEASE_MS = 250;
 /** Hints to log for errors from the authority that only an operator can fix. */
 const HINTS = new Map([
   [
@@ -85,21 +85,21 @@ const NO_ADDRESS =
 
 /** Allows or refuses requests. The HTTP and gRPC listeners share it. */
 export class Decider {
-  readonly #parts: DeciderParts;
+  readonly #context: DeciderContext;
   readonly #warnedAtMs = new Map<string, number>();
 
-  constructor(parts: DeciderParts) {
-    this.#parts = parts;
+  constructor(context: DeciderContext) {
+    this.#context = context;
   }
 
   /** The settings that are in effect. */
   get settings(): EdgeSettings {
-    return this.#parts.settings.current;
+    return this.#context.settings.current;
   }
 
   /** Checks a request. Any unexpected error becomes a refusal with status 503. */
   async decide(request: ProxyRequest): Promise<Decision> {
-    const settings = this.#parts.settings.current;
+    const settings = this.#context.settings.current;
     const name = request.rule === "" ? (settings.proxy.defaultRule ?? "") : request.rule;
     const rule = settings.rules.get(name);
     let visit: Visit | undefined;
@@ -121,7 +121,7 @@ export class Decider {
           }));
         if (isUndecidable) throw unavailable(NO_ADDRESS);
         const named = { name, signer: settings.signer, ...rule };
-        verdict = await this.#judge(visit.coatcheck, request, named);
+        verdict = await this.#authorize(visit.coatcheck, request, named);
       }
     } catch (error) {
       const refusal = error instanceof SessionRefusal ? error : unavailable(error);
@@ -136,7 +136,7 @@ export class Decider {
       set: (name, value) => cacheHeaders.push([name, value]),
       append: (_, value) => cookies.push(value),
     });
-    this.#parts.decisions.add(1, {
+    this.#context.decisions.add(1, {
       rule: rule === undefined ? "" : name,
       code: verdict.refusal?.code ?? "ok",
     });
@@ -152,7 +152,7 @@ export class Decider {
     };
   }
 
-  async #judge(
+  async #authorize(
     coatcheck: RequestSession,
     { action }: ProxyRequest,
     { name, isOptional, demands, attributes, audience, signer }: NamedRule,
@@ -165,7 +165,7 @@ export class Decider {
     if (action === "show" || audience === undefined || signer === undefined) {
       return { identity: identityOf(await coatcheck.require(demands), attributes) };
     }
-    const { session, ...times } = await this.#prove(coatcheck, demands);
+    const { session, ...times } = await this.#requireLease(coatcheck, demands);
     const identity = identityOf(session, attributes);
     return {
       identity,
@@ -177,12 +177,12 @@ export class Decider {
    * Requires a valid session, and returns the time until which a cache could accept it (S-63). The
    * clock is read before the validation, so a pause can make that time earlier but never later.
    */
-  async #prove(
+  async #requireLease(
     coatcheck: RequestSession,
     demands: EdgeRule["demands"],
     mayWait = true,
   ): Promise<{ session: Session; issuedAtMs: number; expiresAtMs: number }> {
-    const { clock } = this.#parts;
+    const { clock } = this.#context;
     const issuedAtMs = clock.wallMs();
     const session = await coatcheck.require(demands);
     const { validation } = coatcheck;
@@ -191,9 +191,9 @@ export class Decider {
     const { holdsForMs, ageMs, source } = validation;
     // If Syncs fail, the lease runs out. An assertion signed in its last moments would expire in
     // transit, so wait and validate again.
-    if (mayWait && source === "cache" && holdsForMs < Math.min(REST_MAX_MS, ageMs / 8)) {
+    if (mayWait && source === "cache" && holdsForMs < Math.min(SHORT_LEASE_MS, ageMs / 8)) {
       await new Promise<void>((resolve) => clock.setTimer(holdsForMs + 2, resolve));
-      return await this.#prove(coatcheck, demands, false);
+      return await this.#requireLease(coatcheck, demands, false);
     }
     if (holdsForMs === 0)
       throw unavailable(
@@ -203,21 +203,21 @@ export class Decider {
   }
 
   /** A validation reports every connection failure as `unreachable`. The SDK's status has the cause. */
-  #specific(cause: unknown): unknown {
+  #rootCause(cause: unknown): unknown {
     const reason =
       cause instanceof SessionAuthorityError ? (cause.connectionFailure ?? cause.reason) : cause;
     if (reason !== "unreachable") return reason;
-    const { lastFailure, syncAgeMs = Infinity } = this.#parts.settings.current.sessions.status();
+    const { lastFailure, syncAgeMs = Infinity } = this.#context.settings.current.sessions.status();
     return lastFailure !== undefined && lastFailure.ageMs <= syncAgeMs ? lastFailure.cause : reason;
   }
 
   #warn(cause: unknown, rule: string): void {
-    const { clock, log } = this.#parts;
-    const reason = this.#specific(cause);
+    const { clock, log } = this.#context;
+    const reason = this.#rootCause(cause);
     const why = typeof reason === "string" ? reason : "internal error in the edge";
     if (clock.monotonicMs() < (this.#warnedAtMs.get(why) ?? -Infinity) + WARN_EVERY_MS) return;
     this.#warnedAtMs.set(why, clock.monotonicMs());
-    const trace = reason instanceof Error ? traceOf(reason) : undefined;
+    const trace = reason instanceof Error ? safeStackTrace(reason) : undefined;
     log.warn(
       { why, hint: HINTS.get(why), rule: rule.slice(0, 64), trace },
       "the edge could not check a request and responded with 503; the why field has the cause",

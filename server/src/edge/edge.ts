@@ -10,19 +10,19 @@ import {
 } from "@coatcheck/client";
 import { SessionGate } from "@coatcheck/client/http";
 
+import { isLoopback, type ListenAddress } from "../base/address.js";
 import { type Clock, systemClock } from "../base/clock.js";
-import { startHealthListener } from "../base/health-listener.js";
-import { isLoopback, type ListenAddress } from "../base/listen-address.js";
 import type { Log } from "../base/log.js";
-import { stderr } from "../base/output.js";
 import { LiveFile } from "../configuration/live-file.js";
 import { ConfigurationFileError } from "../configuration/read-file.js";
 import { createExposition } from "../telemetry/exposition.js";
 import { DROPPED_LOG_LINES } from "../telemetry/instruments.js";
 import { startMetricsServer } from "../telemetry/metrics-server.js";
+import { stderr } from "../telemetry/output.js";
 import { CertificateFiles, type TlsFiles } from "../transport/certificate-files.js";
-import { followCertificates } from "../transport/follow-certificates.js";
-import { Decider, type Gated } from "./decider.js";
+import { startHealthListener } from "../transport/health-listener.js";
+import { followCertificates } from "../transport/internals/grpc-tls.js";
+import { Decider, type GatedSettings } from "./decider.js";
 import { createExtAuthzServer } from "./ext-authz.js";
 import { authorityProblem, withHealth } from "./health.js";
 import { createHttpApi } from "./http-api.js";
@@ -184,7 +184,7 @@ function cannotListen(protocol: Protocol, { host, port }: ListenAddress): string
 }
 
 /** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */
-function followFile(options: EdgeOptions): LiveFile<Gated & { sessions: SessionClient }> {
+function followFile(options: EdgeOptions): LiveFile<GatedSettings & { sessions: SessionClient }> {
   const { configurationPath: path, authority, log, clock } = options;
   // Not `systemClock`: its timers would let the process exit while the SDK retries a last report.
   const shared = { ...(clock && { clock }), logger: loggerOf(log) };

@@ -11,13 +11,13 @@ import { clientAddress } from "./proxy-request.js";
  * The gRPC service for Envoy's `ext_authz` filter. `server/edge/proto` defines the fields it uses.
  */
 
-type Texts = Readonly<Partial<Record<string, string>>>;
+type StringMap = Readonly<Partial<Record<string, string>>>;
 
 interface HttpRequest {
   readonly method?: string;
   readonly host?: string;
   readonly path?: string;
-  readonly headers?: Texts;
+  readonly headers?: StringMap;
   readonly headerMap?: {
     readonly headers?: readonly { readonly key: string; readonly rawValue?: Buffer }[];
   };
@@ -29,7 +29,7 @@ interface CheckRequest {
       readonly address?: { readonly socketAddress?: { readonly address?: string } };
     };
     readonly request?: { readonly http?: HttpRequest };
-    readonly contextExtensions?: Texts;
+    readonly contextExtensions?: StringMap;
   };
 }
 
@@ -64,7 +64,7 @@ export function createExtAuthzServer(decider: Decider): Server {
     const headers = headersOf(http);
     // The source is the TCP peer, which may be a load balancer. Envoy can name the client that it
     // trusts in the call's metadata, which a client cannot influence.
-    const seen =
+    const peerAddress =
       metadata.get("x-coatcheck-client-address").at(-1)?.toString() ??
       attributes?.source?.address?.socketAddress?.address;
     decider
@@ -76,7 +76,7 @@ export function createExtAuthzServer(decider: Decider): Server {
         ipAddress: clientAddress(
           decider.settings.proxy.addressHeader,
           (name) => headers[name],
-          seen,
+          peerAddress,
         ),
         header: (name) => (name === "host" ? http.host : headers[name]),
       })
@@ -98,7 +98,7 @@ export function createExtAuthzServer(decider: Decider): Server {
  * Returns the request's headers. Only with `encode_raw_headers` does Envoy keep several `Cookie`
  * headers apart. Otherwise it has already joined them with commas.
  */
-function headersOf({ headers = {}, headerMap }: HttpRequest): Texts {
+function headersOf({ headers = {}, headerMap }: HttpRequest): StringMap {
   if (headerMap?.headers === undefined) return headers;
   const joined = new Map<string, string>();
   for (const { key, rawValue = "" } of headerMap.headers) {
@@ -108,10 +108,10 @@ function headersOf({ headers = {}, headerMap }: HttpRequest): Texts {
   return Object.fromEntries(joined);
 }
 
-function toResponse(decision: Decision, sent: Texts): object {
+function toResponse(decision: Decision, requestHeaders: StringMap): object {
   const { refusal, identity, assertion, cookies, cacheHeaders, loginUrl } = decision;
-  const forUser = cookies.map((cookie) =>
-    option(["set-cookie", cookie], "APPEND_IF_EXISTS_OR_ADD"),
+  const responseHeaders = cookies.map((cookie) =>
+    headerOption(["set-cookie", cookie], "APPEND_IF_EXISTS_OR_ADD"),
   );
   if (refusal !== undefined) {
     const headers = Object.entries({
@@ -124,36 +124,37 @@ function toResponse(decision: Decision, sent: Texts): object {
       status: { code: CODES[refusal.status] },
       deniedResponse: {
         status: { code: loginUrl === undefined ? refusal.status : 302 },
-        headers: [...headers.map((header) => option(header)), ...forUser],
+        headers: [...headers.map((header) => headerOption(header)), ...responseHeaders],
         body: JSON.stringify(refusal),
       },
     };
   }
-  if (cookies.length > 0) forUser.push(...cacheHeaders.map((header) => option(header)));
+  if (cookies.length > 0)
+    responseHeaders.push(...cacheHeaders.map((header) => headerOption(header)));
   else if (identity !== undefined)
-    forUser.push(option(["cache-control", "no-store"], "ADD_IF_ABSENT"));
+    responseHeaders.push(headerOption(["cache-control", "no-store"], "ADD_IF_ABSENT"));
   const stripped = Object.entries(decision.credentials ?? {}).filter(
-    ([name, value]) => value !== (sent[name] ?? ""),
+    ([name, value]) => value !== (requestHeaders[name] ?? ""),
   );
   const injected = { ...identityHeaders(identity, assertion), ...Object.fromEntries(stripped) };
   const named = new Set([
     ...Object.keys(injected),
-    ...Object.keys(sent).filter((name) => IDENTITY_HEADER.test(name)),
+    ...Object.keys(requestHeaders).filter((name) => IDENTITY_HEADER.test(name)),
   ]);
   return {
     status: { code: status.OK },
     okResponse: {
       headers: Object.entries(injected)
         .filter(([, value]) => value !== "")
-        .map((header) => option(header)),
+        .map((header) => headerOption(header)),
       // Envoy removes headers after it sets them, so this list must not include the ones set above.
       headersToRemove: [...named].filter((name) => (injected[name] ?? "") === ""),
-      responseHeadersToAdd: forUser,
+      responseHeadersToAdd: responseHeaders,
     },
   };
 }
 
-function option(
+function headerOption(
   [key, value]: readonly [string, string],
   appendAction: AppendAction = "OVERWRITE_IF_EXISTS_OR_ADD",
 ): object {

@@ -2,8 +2,8 @@ import type { RequestListener } from "node:http";
 
 import type { ClientStatus } from "@coatcheck/client";
 
-import { answerHealth, type Readiness } from "../base/health-endpoints.js";
-import { isChunked, isDeclaredTooLarge } from "../base/http-body.js";
+import { handleHealthRequest, type Readiness } from "../transport/health-endpoints.js";
+import { isChunked, isDeclaredTooLarge } from "../transport/http-body.js";
 
 /** The shortest outage that makes the edge unready, so that a small bound does not cause flapping. */
 const OUTAGE_MIN_MS = 3_000;
@@ -27,6 +27,6 @@ export function withHealth(readiness: Readiness, next: RequestListener): Request
   return (request, response) => {
     // `next` limits the size of a body.
     const hasLargeBody = isDeclaredTooLarge(request) || isChunked(request);
-    if (hasLargeBody || !answerHealth(request, response, readiness)) next(request, response);
+    if (hasLargeBody || !handleHealthRequest(request, response, readiness)) next(request, response);
   };
 }

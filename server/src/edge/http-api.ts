@@ -3,14 +3,14 @@ import type { IncomingMessage, OutgoingHttpHeaders, RequestListener } from "node
 
 import { z } from "zod";
 
+import { decodeText } from "../base/text.js";
 import {
   BODY_BYTES_MAX,
-  endUnread,
+  endWithoutReading,
   isChunked,
   isDeclaredTooLarge,
   readBody,
-} from "../base/http-body.js";
-import { decodeText } from "../base/text.js";
+} from "../transport/http-body.js";
 import { isPreflight, preflightHeaders } from "./cors.js";
 import type { Decider, Decision } from "./decider.js";
 import {
@@ -32,7 +32,7 @@ interface Reply {
   readonly body?: string | object;
 }
 
-interface ApiParts {
+interface ApiContext {
   readonly decider: Decider;
   readonly publicKeys: () => Promise<readonly object[]>;
 }
@@ -43,42 +43,42 @@ type Route = readonly [
   (request: IncomingMessage, rule: string, body: Buffer) => Reply | Promise<Reply>,
 ];
 
-const CONTRACT = new URL("../../edge/openapi.yaml", import.meta.url);
+const OPENAPI_URL = new URL("../../edge/openapi.yaml", import.meta.url);
 /** The maximum size of a validate request, which holds a token, an IP address and a user agent. */
 const JSON_BYTES_MAX = 16_384;
 
 const NO_BODY = Buffer.alloc(0);
 
-const presented = z.strictObject({
+const validateRequestSchema = z.strictObject({
   token: z.string(),
   ip_address: z.string().optional(),
   user_agent: z.string().optional(),
 });
 
 /** Creates the request listener for the edge's HTTP server. */
-export function createHttpApi(parts: ApiParts): RequestListener {
-  const routes = new Map(Object.entries(routesOf(parts)));
+export function createHttpApi(context: ApiContext): RequestListener {
+  const routes = new Map(Object.entries(routesOf(context)));
 
-  async function answer(request: IncomingMessage): Promise<Reply> {
+  async function dispatch(request: IncomingMessage): Promise<Reply> {
     const [path = ""] = (request.url ?? "").split("?", 1);
     const [, start = path, rule = ""] = /^(\/v1\/[a-z]+\/)(.*)$/.exec(path) ?? [];
     const body = await bodyOf(request, start);
     if (body === undefined)
-      return mistake(413, `The request body must be at most ${BODY_BYTES_MAX} bytes`);
+      return badRequest(413, `The request body must be at most ${BODY_BYTES_MAX} bytes`);
     const [method = request.method, reply] = routes.get(start) ?? [];
     if (reply === undefined)
-      return mistake(404, "Unknown path. GET /docs lists the edge's endpoints.");
+      return badRequest(404, "Unknown path. GET /docs lists the edge's endpoints.");
     if (method === request.method) return await reply(request, rule, body);
     return (
-      preflightReply(parts.decider, request, start) ?? {
-        ...mistake(405, `Use the method ${String(method)} for this path`),
+      preflightReply(context.decider, request, start) ?? {
+        ...badRequest(405, `Use the method ${String(method)} for this path`),
         headers: { allow: method },
       }
     );
   }
 
   return (request, response) => {
-    answer(request)
+    dispatch(request)
       .then(({ status, headers, body = "" }) => {
         const text = typeof body === "string" ? body : JSON.stringify(body);
         const isUnread = !request.complete && (isChunked(request) || isDeclaredTooLarge(request));
@@ -89,7 +89,7 @@ export function createHttpApi(parts: ApiParts): RequestListener {
           ...(isUnread && { connection: "close" }),
           ...headers,
         });
-        if (isUnread) endUnread(response, text);
+        if (isUnread) endWithoutReading(response, text);
         else response.end(text);
       })
       // The client disconnected while it was sending the body.
@@ -97,7 +97,7 @@ export function createHttpApi(parts: ApiParts): RequestListener {
   };
 }
 
-function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
+function routesOf({ decider, publicKeys }: ApiContext): Record<string, Route> {
   async function decideOwn(
     { method = "", headers }: IncomingMessage,
     rule: string,
@@ -125,11 +125,11 @@ function routesOf({ decider, publicKeys }: ApiParts): Record<string, Route> {
     "/healthz": [undefined, () => ({ status: 200 })],
     "/openapi.yaml": [
       "GET",
-      async () => page("application/yaml", await readFile(CONTRACT, "utf8")),
+      async () => page("application/yaml", await readFile(OPENAPI_URL, "utf8")),
     ],
     "/docs": [
       "GET",
-      async () => page("text/html", renderOpenApi(await readFile(CONTRACT, "utf8"))),
+      async () => page("text/html", renderOpenApi(await readFile(OPENAPI_URL, "utf8"))),
     ],
   };
 }
@@ -152,7 +152,7 @@ async function authorize(decider: Decider, request: IncomingMessage, rule: strin
   // Traefik routes `GET x:http://host/payment` as `/`, but forwards everything after `x:` to the
   // service.
   if (checked.target?.startsWith("/") === false)
-    return mistake(400, "X-Forwarded-Uri must begin with /");
+    return badRequest(400, "X-Forwarded-Uri must begin with /");
   const decision = await decider.decide({ rule, action: "pass", ...checked });
   const { identity, assertion, loginUrl } = decision;
   // Envoy appends the client's own path and query to `path=`.
@@ -174,9 +174,9 @@ async function authorize(decider: Decider, request: IncomingMessage, rule: strin
 }
 
 async function validate(decider: Decider, body: Buffer, rule: string): Promise<Reply> {
-  const { data } = presented.safeParse(parseJson(body));
+  const { data } = validateRequestSchema.safeParse(parseJson(body));
   if (data === undefined) {
-    return mistake(
+    return badRequest(
       400,
       `The request body must be a JSON object of at most ${JSON_BYTES_MAX} bytes (received ${body.length}), ` +
         'with the string "token", optionally the strings "ip_address" and "user_agent", and no other keys',
@@ -238,6 +238,6 @@ function page(type: string, body: string): Reply {
   return { status: 200, headers: { "content-type": `${type}; charset=utf-8` }, body };
 }
 
-function mistake(status: number, message: string): Reply {
+function badRequest(status: number, message: string): Reply {
   return { status, body: { code: "bad-request", message } };
 }

@@ -5,13 +5,12 @@ import type { AddressInfo, Socket } from "node:net";
 
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
-import { systemClock } from "../base/clock.js";
-import { continueSmallBodies } from "../base/http-body.js";
-import type { ListenAddress } from "../base/listen-address.js";
-import { within } from "../base/within.js";
+import type { ListenAddress } from "../base/address.js";
+import { systemClock, waitWithDeadline } from "../base/clock.js";
 import { bind } from "../transport/bind.js";
 import type { CertificateFiles } from "../transport/certificate-files.js";
-import { followCertificates } from "../transport/follow-certificates.js";
+import { continueSmallBodies } from "../transport/http-body.js";
+import { followCertificates } from "../transport/internals/grpc-tls.js";
 
 /** A running server and its `host:port`. Closing it lets requests in flight finish. */
 export interface Listener {
@@ -107,5 +106,5 @@ export async function listenGrpc(
 }
 
 async function drain(stop: (done: () => void) => void): Promise<void> {
-  await within(systemClock.monotonicMs() + DRAIN_MS, new Promise<void>(stop));
+  await waitWithDeadline(systemClock.monotonicMs() + DRAIN_MS, new Promise<void>(stop));
 }

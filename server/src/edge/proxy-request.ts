@@ -26,17 +26,17 @@ export interface ProxyRequest {
 
 /**
  * Returns the client's IP address, or undefined if there is none. It comes from the header that the
- * configuration names, or else from `seen`, which the proxy itself provides.
+ * configuration names, or else from `peerAddress`, which the proxy itself provides.
  */
 export function clientAddress(
   addressHeader: string | undefined,
   header: HeaderReader,
-  seen: string | undefined,
+  peerAddress: string | undefined,
 ): string | undefined {
   // Envoy does not overwrite this header for a client that it considers internal.
   const isForgeable =
     addressHeader === "x-envoy-external-address" && header("x-envoy-internal") === "true";
-  const list = addressHeader === undefined || isForgeable ? seen : header(addressHeader);
+  const list = addressHeader === undefined || isForgeable ? peerAddress : header(addressHeader);
   // The last address is the one that the proxy saw. The client can forge the earlier ones.
   const entry = list?.split(",").at(-1)?.trim() ?? "";
   // Some load balancers add the client's port.

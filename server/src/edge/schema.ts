@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { duration, name, tenantId, whole } from "../configuration/fields.js";
+import { duration, name, tenantId, wholeNumber } from "../configuration/fields.js";
 
 /* The schema of the edge's YAML file. `docs/operations/edge.md` lists each key. */
 
@@ -9,8 +9,8 @@ const text = z
   .string()
   .regex(/^.{1,1024}$/, { error: "a string of 1 to 1024 characters on one line" });
 
-function texts(most: number): z.ZodArray<z.ZodString> {
-  return z.array(text).min(1).max(most);
+function textList(lengthMax: number): z.ZodArray<z.ZodString> {
+  return z.array(text).min(1).max(lengthMax);
 }
 
 const headerName = z
@@ -32,10 +32,10 @@ const loginUrl = z
   );
 
 const demands = {
-  min_aal: whole({ min: 1, max: 3 }).optional(),
+  min_aal: wholeNumber({ min: 1, max: 3 }).optional(),
   max_auth_age: duration({ min: 1_000, max: 400 * DAY_MS }).optional(),
-  required_amr: texts(16).optional(),
-  clients: texts(1_024).optional(),
+  required_amr: textList(16).optional(),
+  clients: textList(1_024).optional(),
 };
 
 const rule = z
@@ -43,7 +43,7 @@ const rule = z
     session: z.enum(["user", "any", "optional"]).default("user"),
     ...demands,
     tenant: tenantId().optional(),
-    attributes: texts(16).default([]),
+    attributes: textList(16).default([]),
     audience: text.optional(),
     csrf: z.boolean().default(true),
     strip_token: z.boolean().optional(),
@@ -73,16 +73,19 @@ export const edgeSchema = z.strictObject({
     })
     .prefault({}),
   csrf: z
-    .strictObject({ trusted_origins: texts(256).default([]), secret_files: texts(4).optional() })
+    .strictObject({
+      trusted_origins: textList(256).default([]),
+      secret_files: textList(4).optional(),
+    })
     .prefault({}),
   express_session: z
     .strictObject({
-      secret_files: texts(16),
+      secret_files: textList(16),
       name: text.default("connect.sid"),
       domain: text.optional(),
     })
     .optional(),
-  assertions: z.strictObject({ issuer: text, key_files: texts(8) }).optional(),
+  assertions: z.strictObject({ issuer: text, key_files: textList(8) }).optional(),
   proxy: z
     .strictObject({
       method_header: headerName.default("x-forwarded-method"),
@@ -96,7 +99,7 @@ export const edgeSchema = z.strictObject({
     .strictObject({ url: loginUrl, return_parameter: name().default("return_to") })
     .optional(),
   strip_token: z.boolean().default(false),
-  cache_entries_max: whole({ min: 0, max: 10_000_000 }).optional(),
+  cache_entries_max: wholeNumber({ min: 0, max: 10_000_000 }).optional(),
 });
 
 /** The edge's YAML file after validation. */

@@ -2,8 +2,8 @@ import { createPrivateKey, type KeyObject } from "node:crypto";
 
 import { expressSessionCookie, type GateOptions, type Rule } from "@coatcheck/client/http";
 
+import { readSmallFile, UnreadableFileError } from "../base/files.js";
 import { PemError, readPem } from "../base/pem.js";
-import { readSmallFile, UnreadableFileError } from "../base/small-file.js";
 import { decodeText } from "../base/text.js";
 import { ConfigurationFileError, parseYaml } from "../configuration/read-file.js";
 import type { CorsOrigins } from "./cors.js";

@@ -7,7 +7,7 @@ import { calculateJwkThumbprint, exportJWK, type JWK, SignJWT } from "jose";
 import type { Identity } from "./identity.js";
 
 /** The content of an assertion. Times are in ms since the Unix epoch. */
-interface Statement {
+interface AssertionInput {
   /** The name of the rule, which determines the audience and the attributes. */
   readonly rule: string;
   readonly audience: string;
@@ -53,19 +53,24 @@ export class Signer {
   }
 
   /** Returns the JWT for a session that has just been found valid. */
-  async sign(session: Session, statement: Statement): Promise<string> {
-    const { rule, expiresAtMs } = statement;
+  async sign(session: Session, input: AssertionInput): Promise<string> {
+    const { rule, expiresAtMs } = input;
     if (!this.#signed.has(session)) this.#signed.set(session, new Map());
-    const ofRules = this.#signed.get(session);
-    const known = ofRules?.get(rule);
-    if (known !== undefined && Math.abs(known.expiresAtMs - expiresAtMs) < SAME_LEASE_MS)
-      return await known.jwt;
-    const jwt = this.#signAnew(statement);
-    ofRules?.set(rule, { expiresAtMs, jwt });
+    const byRule = this.#signed.get(session);
+    const cached = byRule?.get(rule);
+    if (cached !== undefined && Math.abs(cached.expiresAtMs - expiresAtMs) < SAME_LEASE_MS)
+      return await cached.jwt;
+    const jwt = this.#createJwt(input);
+    byRule?.set(rule, { expiresAtMs, jwt });
     return await jwt;
   }
 
-  async #signAnew({ identity, audience, issuedAtMs, expiresAtMs }: Statement): Promise<string> {
+  async #createJwt({
+    identity,
+    audience,
+    issuedAtMs,
+    expiresAtMs,
+  }: AssertionInput): Promise<string> {
     const [published] = await this.publicKeys;
     const times = { iat: Math.floor(issuedAtMs / 1_000), exp: Math.floor(expiresAtMs) / 1_000 };
     return await new SignJWT({ iss: this.#issuer, aud: audience, ...times, ...identity })

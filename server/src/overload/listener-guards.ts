@@ -9,7 +9,7 @@ import type { Socket } from "node:net";
 import type { Server as GrpcServer } from "@grpc/grpc-js";
 
 import type { Clock } from "../base/clock.js";
-import { listenersOf } from "../transport/internals/grpc-internals.js";
+import { listenersOf } from "../transport/internals/grpc-server.js";
 import type { Connections } from "./limits/connections.js";
 import type { HeldBytes } from "./limits/held-bytes.js";
 import { Transfer } from "./limits/transfers.js";
@@ -32,14 +32,14 @@ interface RequestHead {
 }
 
 /** The limiters that decide which connections and calls reach grpc-js. */
-export interface ListenerGuards {
+export interface ListenerContext {
   readonly connections: Connections;
-  readonly held: HeldBytes;
+  readonly heldBytes: HeldBytes;
   readonly backpressure: Backpressure;
   readonly clock: Clock;
   readonly connectionsMax: number;
   /** The HTTP/2 header list size limit that is advertised to peers, in bytes. */
-  readonly headBytesMax: number;
+  readonly headerBytesMax: number;
   /** True for a watch stream, which has its own handling of slow readers. */
   readonly isWatch: (path: string) => boolean;
   /** Rejects a call based on its headers and returns true, or returns false to let it continue. */
@@ -58,16 +58,16 @@ type StreamEvent = [
 ];
 
 /** Installs the guards on every listener that a server has. Call it after each bind. */
-export function installListenerGuards(server: GrpcServer, parts: ListenerGuards): void {
+export function installListenerGuards(server: GrpcServer, context: ListenerContext): void {
   for (const listener of listenersOf(server)) {
-    guardConnections(listener, parts);
-    guardCalls(listener, parts);
+    guardConnections(listener, context);
+    guardCalls(listener, context);
   }
 }
 
-function guardConnections(listener: Http2Server, parts: ListenerGuards): void {
-  const { connections, connectionsMax } = parts;
-  // Accept one connection above the limit, so that `makeRoom` can choose which one to close.
+function guardConnections(listener: Http2Server, context: ListenerContext): void {
+  const { connections, connectionsMax } = context;
+  // Accept one connection above the limit, so that `enforceLimit` can choose which one to close.
   listener.maxConnections = connectionsMax + 1;
   listener.on("drop", () => {
     connections.closed.connections_max += 1;
@@ -76,39 +76,39 @@ function guardConnections(listener: Http2Server, parts: ListenerGuards): void {
     connections.accept(socket);
   });
   listener.on("connection", () => {
-    connections.makeRoom();
+    connections.enforceLimit();
   });
   listener.prependListener("session", (session: ServerHttp2Session) => {
-    connections.begin(session);
-    parts.backpressure.open(session);
+    connections.attachSession(session);
+    context.backpressure.open(session);
     session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
   });
-  listener.updateSettings({ maxHeaderListSize: parts.headBytesMax });
+  listener.updateSettings({ maxHeaderListSize: context.headerBytesMax });
 }
 
-function guardCalls(listener: Http2Server, parts: ListenerGuards): void {
+function guardCalls(listener: Http2Server, context: ListenerContext): void {
   const handlers = listener.listeners("stream") as ((...event: StreamEvent) => void)[];
   listener.removeAllListeners("stream");
   listener.on("stream", (...event: StreamEvent) => {
     const [stream, headers, , rawHeaders] = event;
-    const connection = parts.connections.of(stream.session);
+    const connection = context.connections.of(stream.session);
     const path = headers[":path"] ?? "";
     if (connection !== undefined) {
-      const transfer = new Transfer(parts, { connection, caller: connection.owner }, stream);
+      const transfer = new Transfer(context, { connection, caller: connection.owner }, stream);
       transfer.countRequest();
-      if (!parts.isWatch(path)) transfer.countReply();
+      if (!context.isWatch(path)) transfer.countReply();
     }
-    if (parts.refuse(stream, { path, rawHeaders })) return;
-    parts.backpressure.admit({
+    if (context.refuse(stream, { path, rawHeaders })) return;
+    context.backpressure.admit({
       stream,
       headers,
-      kind: parts.kindOf(path),
+      kind: context.kindOf(path),
       callerKey: connection?.owner ?? "",
       start: () => {
         for (const handler of handlers) handler(...event);
       },
       refuse: () => {
-        parts.shed(stream, path);
+        context.shed(stream, path);
       },
     });
   });

@@ -51,7 +51,7 @@ export interface DeniedNames {
  * Prepares the configured list, or the default list if there is none. Only the default list allows
  * mentions such as `has_password`.
  */
-export function denyNames(configured?: readonly string[]): DeniedNames {
+export function compileDeniedNames(configured?: readonly string[]): DeniedNames {
   const names = new Map((configured ?? DENIED_NAMES).map((name) => [lettersOf(name), name]));
   return { names, isBuiltIn: configured === undefined };
 }

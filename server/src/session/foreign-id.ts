@@ -15,16 +15,16 @@ export interface ForeignId {
 }
 
 /** The value of an import mapping that cannot be exchanged for a session. */
-export const VOID = "";
+export const VOID_MAPPING = "";
 
 /** Returns the partition and key of the mapping from an old id to its imported session. */
 export function exchangeMapping({ tenantId, foreignId }: ForeignId): {
   partition: number;
-  ticket: string;
+  mappingKey: string;
 } {
   return {
     partition: hashParts("partition", tenantId, foreignId).readUInt8() % PARTITION_COUNT,
-    ticket: keyDigest("exchange", tenantId, foreignId),
+    mappingKey: keyDigest("exchange", tenantId, foreignId),
   };
 }
 

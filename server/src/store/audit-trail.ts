@@ -1,6 +1,8 @@
+import { hash } from "node:crypto";
+
 import type { InitiatingEntity, RevocationReason } from "../session/outcome.js";
 import type { Revision } from "../session/revision.js";
-import type { AuditOrigin } from "./commands/audit-origin.js";
+import type { AuditOrigin } from "./commands/common.js";
 
 /** The default number of entries to retain per stream and partition. */
 export const AUDIT_LENGTH = 20_000;
@@ -50,7 +52,7 @@ export function decodeOffset(number: number): AuditOffset {
 
 /** An audit entry, which records one change, one denied call or one expiry. */
 export interface AuditEntry extends AuditOrigin {
-  readonly place: AuditOffset;
+  readonly offset: AuditOffset;
   readonly eventId: string;
   /** Empty if the entry does not concern a single tenant. */
   readonly tenantId: string;
@@ -93,7 +95,7 @@ export interface AuditQuery {
   /** The maximum number of entries to return, from 1 to `AUDIT_READ_MAX`. */
   readonly limit: number;
   /** The maximum number of entries to scan, whether they match or not. @default AUDIT_SCAN_MAX */
-  readonly look?: number;
+  readonly scanLimit?: number;
   /** The earliest timestamp to include, in ms. @default 0 */
   readonly sinceMs?: number;
   /** @default every entry */
@@ -107,7 +109,7 @@ export interface AuditPage {
   /** The offset at which the scan stopped, or undefined if there are no older entries. */
   readonly through: AuditOffset | undefined;
   /** The number of entries that were scanned. */
-  readonly looked: number;
+  readonly scanned: number;
 }
 
 /** One step of an export, which confirms the previous batch and requests the next. */
@@ -127,7 +129,7 @@ export interface ExportStep {
 /** Marks the end of a batch. The exporter passes it back once it has written the whole batch. */
 interface ExportMark {
   /** The offset of the batch's newest entry, or undefined if the batch is empty. */
-  readonly place: AuditOffset | undefined;
+  readonly offset: AuditOffset | undefined;
   /** The total number of entries that were deleted before they were exported. */
   readonly missed: number;
 }
@@ -163,4 +165,23 @@ export interface AuditTrail {
    * another exporter has claimed the stream.
    */
   export(step: ExportStep): Promise<ExportBatch | undefined>;
+}
+
+/*
+ * The digests by which an audit trail counts the entries of callers and owners. An owner is one
+ * caller in one tenant. `share_of` in `server/lua/lib/trail.lua` computes the same digests.
+ */
+
+/** Returns the digest of a caller. */
+export function callerDigest(caller: string): string {
+  return digest(caller);
+}
+
+/** Returns the digest of an entry's owner. */
+export function ownerOf({ caller, tenantId }: { caller: string; tenantId: string }): string {
+  return digest(`${Buffer.byteLength(caller)}:${caller}${tenantId}`);
+}
+
+function digest(text: string): string {
+  return hash("sha1", text).slice(0, 16);
 }

@@ -1,4 +1,4 @@
-import type { AuditOrigin } from "./commands/audit-origin.js";
+import type { AuditOrigin } from "./commands/common.js";
 
 /** Temporary restrictions that an operator sets for the whole deployment during an incident. */
 export interface IncidentMode {

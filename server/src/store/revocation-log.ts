@@ -2,6 +2,40 @@ import type { RevocationEvent } from "../session/event.js";
 import type { Revision } from "../session/revision.js";
 import type { IncidentMode } from "./incident.js";
 
+/** The listeners to notify when a partition probably has new events. */
+export class NotificationListeners {
+  readonly #listeners = new Set<(partition: number) => void>();
+
+  /** True if there are no listeners. */
+  get isEmpty(): boolean {
+    return this.#listeners.size === 0;
+  }
+
+  /** Adds a listener. Returns the function that removes it again. */
+  add(listener: (partition: number) => void): () => void {
+    // Wrapped, so that the same function subscribed twice is two subscriptions.
+    function subscription(partition: number): void {
+      listener(partition);
+    }
+    this.#listeners.add(subscription);
+    return () => {
+      this.#listeners.delete(subscription);
+    };
+  }
+
+  /** Calls every listener with the partition. */
+  notify(partition: number): void {
+    for (const listener of this.#listeners) {
+      listener(partition);
+    }
+  }
+
+  /** Removes every listener. */
+  clear(): void {
+    this.#listeners.clear();
+  }
+}
+
 /**
  * States whether a reader can resume from its position without missing events.
  *
@@ -71,5 +105,5 @@ export interface RevocationLog {
    * Calls `listener` when a partition probably has new events, written by this instance or another.
    * Notifications may be lost, which only delays the events. Returns a function that unsubscribes.
    */
-  onNudge(listener: (partition: number) => void): () => void;
+  onNotification(listener: (partition: number) => void): () => void;
 }

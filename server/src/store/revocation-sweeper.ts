@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../base/clock.js";
 import { PARTITION_COUNT } from "../session/partition.js";
-import type { SettleResult } from "./commands/settle-sessions.js";
+import type { SweepResult } from "./commands/cleanup.js";
 
 /**
  * The sweeper pauses for nine times as long as it worked, which leaves 90 % of the store's time for
@@ -23,7 +23,7 @@ interface SweeperOptions {
   /**
    * Runs one step in a partition, and blocks further steps there for `pauseMs` on all instances.
    */
-  readonly settle: (partition: number, pauseMs: number) => Promise<SettleResult>;
+  readonly settle: (partition: number, pauseMs: number) => Promise<SweepResult>;
 }
 
 /**
@@ -117,7 +117,7 @@ export class RevocationSweeper {
     const pauseMs = REST_PER_WORK * this.#stepMs * this.#dueAtMs.size;
     this.#dueAtMs.delete(partition);
     try {
-      const { nextInMs, settled } = await this.#options.settle(
+      const { nextInMs, swept: settled } = await this.#options.settle(
         partition,
         Math.min(pauseMs, PAUSE_MAX_MS),
       );

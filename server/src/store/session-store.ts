@@ -1,23 +1,43 @@
 import type { ValidationOutcome } from "../session/outcome.js";
+import type { EraseResult, SweepResult } from "./commands/cleanup.js";
+import type { Precondition } from "./commands/common.js";
 import type { CreateCommand, CreateResult } from "./commands/create-session.js";
-import type { EraseResult } from "./commands/erase-session.js";
-import type { FindQuery, FindStep } from "./commands/find-sessions.js";
-import type { ProviderIndexCommand, ProviderIndexResult } from "./commands/index-provider.js";
-import type { ImportMappingCommand } from "./commands/keep-ticket.js";
-import type { LabelQuery, ListPage, ListQuery } from "./commands/list-sessions.js";
-import type { Precondition } from "./commands/precondition.js";
-import type { ReplaceCommand, ReplaceResult } from "./commands/replace-session.js";
-import type { RevokeDeviceCommand, RevokeDeviceResult } from "./commands/revoke-device.js";
-import type { RevokeScopeCommand, RevokeScopeResult } from "./commands/revoke-scope.js";
-import type { RevokeCommand, RevokeResult } from "./commands/revoke-session.js";
-import type { RewriteCommand, RewriteResult } from "./commands/rewrite-session.js";
-import type { RotateCommand, RotateResult } from "./commands/rotate-session.js";
-import type { SubjectScanQuery, SubjectScanStep } from "./commands/scan-subject.js";
+import type {
+  ImportMappingCommand,
+  ProviderIndexCommand,
+  ProviderIndexResult,
+} from "./commands/external-ids.js";
+import type {
+  FindQuery,
+  FindStep,
+  LabelQuery,
+  ListPage,
+  ListQuery,
+  SubjectScanQuery,
+  SubjectScanStep,
+} from "./commands/read-sessions.js";
+import type {
+  RevokeCommand,
+  RevokeDeviceCommand,
+  RevokeDeviceResult,
+  RevokeResult,
+  RevokeScopeCommand,
+  RevokeScopeResult,
+} from "./commands/revoke-sessions.js";
+import type {
+  ReplaceCommand,
+  ReplaceResult,
+  RotateCommand,
+  RotateResult,
+} from "./commands/rotate-session.js";
 import type { ReadOptions, SessionRecord } from "./commands/session-record.js";
-import type { SettleResult } from "./commands/settle-sessions.js";
-import type { SessionUse } from "./commands/touch-sessions.js";
-import type { UpdateCommand, UpdateResult } from "./commands/update-session.js";
-import type { ValidateCommand, ValidateReply } from "./commands/validate-session.js";
+import type {
+  RewriteCommand,
+  RewriteResult,
+  UpdateCommand,
+  UpdateResult,
+} from "./commands/update-session.js";
+import type { SessionTouch, ValidateCommand, ValidateReply } from "./commands/validate-session.js";
 
 /**
  * The storage interface for sessions.
@@ -54,7 +74,7 @@ export interface SessionStore {
    */
   touch(
     partition: number,
-    uses: readonly SessionUse[],
+    uses: readonly SessionTouch[],
     tenantIds?: readonly string[],
   ): Promise<readonly ValidationOutcome[]>;
   /**
@@ -72,7 +92,7 @@ export interface SessionStore {
    * Reads, creates or extends an import mapping. Returns its session id, an empty string if it is
    * void, or undefined if it does not exist. A mapping's value never changes until it expires.
    */
-  keepTicket(command: ImportMappingCommand): Promise<string | undefined>;
+  upsertImportMapping(command: ImportMappingCommand): Promise<string | undefined>;
   /** Runs one step on the index of the sessions that an OpenID Connect logout ends. */
   indexProvider(command: ProviderIndexCommand): Promise<ProviderIndexResult>;
   /** Reads one page of a subject's live sessions, oldest first. */
@@ -117,7 +137,7 @@ export interface SessionStore {
    * no longer count as live. The partition then skips further steps for `pauseMs`, except those run
    * by a creation at its tenant's session limit.
    */
-  settle(partition: number, pauseMs: number): Promise<SettleResult>;
+  sweep(partition: number, pauseMs: number): Promise<SweepResult>;
   /**
    * Deletes session records and audit entries whose retention has ended, at most `limit` of each.
    * Returns the larger of the two numbers that it processed.

@@ -36,7 +36,7 @@ export const AGE_BOUNDS_SECONDS: readonly number[] = [
 ];
 
 /** The counter names of the lifetime histogram's buckets. */
-export const LASTED_BUCKETS = [...AGE_BOUNDS_SECONDS, Infinity].map((_, at) => `lasted:${at}`);
+export const LIFETIME_BUCKETS = [...AGE_BOUNDS_SECONDS, Infinity].map((_, at) => `lasted:${at}`);
 
 /** Counters by name. A missing counter is 0. */
 export type Counts = ReadonlyMap<string, number>;
@@ -58,7 +58,7 @@ interface DayCounts {
   /** The number of distinct subjects that got a session. In Redis it is a HyperLogLog estimate. */
   readonly subjects: number;
   /** True if the day had more tenants than `STATISTICS_TENANTS_MAX`. */
-  readonly isCrowded: boolean;
+  readonly hasTooManyTenants: boolean;
 }
 
 /** The statistics of one partition for the requested days. */

@@ -2,11 +2,10 @@ import type { Revision } from "../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "./archive.js";
 import type { AuditTrail } from "./audit-trail.js";
 import type { SetIncidentCommand, SetIncidentResult } from "./incident.js";
-import type { Replication } from "./replication.js";
 import type { RevocationLog } from "./revocation-log.js";
 import type { SessionStore } from "./session-store.js";
 import type { PartitionStatistics, StatisticsQuery } from "./statistics.js";
-import type { MeterCommand, PartitionSize, StoreCondition } from "./store-measure.js";
+import type { CommandMeter, PartitionSize, StoreHealth } from "./store-metrics.js";
 
 /** A session store with its revocation log and its life-cycle. */
 export interface Store {
@@ -38,13 +37,13 @@ export interface Store {
    */
   deploymentId(): Promise<string>;
   /** Returns the current health of the store. */
-  condition(): StoreCondition;
+  health(): StoreHealth;
   /**
    * Returns the lowest reply latency since the previous call of this method, in ms, or 0 if no
    * reply arrived. Revocations are excluded. Each call resets the value, so there must be only one
    * consumer.
    */
-  leastWaitMs(): number;
+  takeMinLatencyMs(): number;
   /**
    * Returns the store's time as this process knows it, in ms since the Unix epoch. If the
    * partitions differ, it is the earliest. All stored timestamps use the store's time.
@@ -59,7 +58,7 @@ export interface Store {
    * Returns how long a primary may keep responding after a failover has replaced it, in ms. It is 0
    * if no failover is possible, and Infinity if there is no bound.
    */
-  replacedForMs(): number;
+  stalePrimaryWindowMs(): number;
   /** Returns the size of each partition, omitting those that do not respond in time. */
   measure(): Promise<readonly PartitionSize[]>;
   /** Closes all connections. Calls in flight fail. */
@@ -78,7 +77,7 @@ export interface StoreOptions {
   /** The time that revocation events are kept, in ms. @default LOG_RETENTION_MS */
   readonly logRetentionMs?: number;
   /** Called with the result and latency of each Redis command. The memory store does not use it. */
-  readonly meter?: MeterCommand;
+  readonly meter?: CommandMeter;
   /**
    * The number of audit entries to retain per stream and partition. 0 disables the audit trail.
    * @default AUDIT_LENGTH
@@ -98,3 +97,12 @@ export interface StoreOptions {
    */
   readonly commandTimeoutMs?: number;
 }
+
+/**
+ * The result of waiting for a write to reach the Redis replicas.
+ *
+ * - `replicated`: every online Redis replica has the write.
+ * - `pending`: some have not acknowledged it yet, or their state is unknown.
+ * - `alone`: the store has no replicas, and recently had none that could be promoted.
+ */
+export type Replication = "replicated" | "pending" | "alone";

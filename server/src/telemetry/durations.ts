@@ -14,8 +14,8 @@ export const DURATION_BUCKETS: readonly number[] = [
 
 /** The durations of one pair of labels. */
 export interface DurationSeries {
-  readonly first: string;
-  readonly second: string;
+  readonly firstLabel: string;
+  readonly secondLabel: string;
   /** Non-cumulative counts: one per bound in `DURATION_BUCKETS`, and one for longer durations. */
   readonly buckets: readonly number[];
   readonly count: number;
@@ -46,26 +46,26 @@ export class Durations {
   readonly #series = new Map<string, Map<string, Series>>();
 
   /** Counts one duration. */
-  add(first: string, second: string, durationMs: number): void {
-    let bySecond = this.#series.get(first);
+  add(firstLabel: string, secondLabel: string, durationMs: number): void {
+    let bySecond = this.#series.get(firstLabel);
     if (bySecond === undefined) {
       bySecond = new Map();
-      this.#series.set(first, bySecond);
+      this.#series.set(firstLabel, bySecond);
     }
-    let series = bySecond.get(second);
+    let series = bySecond.get(secondLabel);
     if (series === undefined) {
       series = new Series();
-      bySecond.set(second, series);
+      bySecond.set(secondLabel, series);
     }
     series.add(durationMs / 1000);
   }
 
   /** Returns a copy of everything counted so far. */
   read(): readonly DurationSeries[] {
-    return [...this.#series].flatMap(([first, bySecond]) =>
-      [...bySecond].map(([second, { buckets, count, sumSeconds }]) => ({
-        first,
-        second,
+    return [...this.#series].flatMap(([firstLabel, bySecond]) =>
+      [...bySecond].map(([secondLabel, { buckets, count, sumSeconds }]) => ({
+        firstLabel,
+        secondLabel,
         buckets: [...buckets],
         count,
         sumSeconds,

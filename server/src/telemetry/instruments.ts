@@ -1,4 +1,4 @@
-import { WENT_BACK } from "../store/store-measure.js";
+import { ROLLBACK_EVIDENCE } from "../store/store-metrics.js";
 import type { Counts, MetricsSnapshot, Sample } from "./metrics-snapshot.js";
 import { idleBuckets } from "./session-ages.js";
 
@@ -37,7 +37,7 @@ export const DROPPED_LOG_LINES = {
 };
 
 /** The counters and gauges, which are read at collection time. */
-export const OBSERVED: readonly ObservedInstrument[] = [
+export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
   {
     name: "coatcheck_validations_total",
     kind: "counter",
@@ -45,7 +45,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["outcome"],
     meaning:
       "Validation results returned by this instance, counting each item of a batch or stream",
-    read: ({ outcomes }) => each(outcomes),
+    read: ({ outcomes }) => byLabel(outcomes),
   },
   {
     name: "coatcheck_cache_refusals_total",
@@ -53,7 +53,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{refusal}",
     labels: ["outcome"],
     meaning: "Validations that SDKs rejected from their caches and reported to this instance",
-    read: ({ cacheRefusals }) => each(cacheRefusals),
+    read: ({ cacheRefusals }) => byLabel(cacheRefusals),
   },
   {
     name: "coatcheck_sessions_created_total",
@@ -71,7 +71,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     meaning:
       "Sessions ended by calls to this instance. When all sessions of a subject are revoked, the counter increases by an estimate of their number",
     // Start at 0, because `increase` ignores a series' first value and the first reuse must alert.
-    read: ({ sessionsEnded }) => each(new Map([["token-reuse", 0], ...sessionsEnded])),
+    read: ({ sessionsEnded }) => byLabel(new Map([["token-reuse", 0], ...sessionsEnded])),
   },
   {
     name: "coatcheck_sessions_rejected_total",
@@ -79,7 +79,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{session}",
     labels: ["reason"],
     meaning: "CreateSession calls refused because of a limit, a policy or a full store",
-    read: ({ sessionsRejected }) => each(sessionsRejected),
+    read: ({ sessionsRejected }) => byLabel(sessionsRejected),
   },
   {
     name: "coatcheck_recoveries_total",
@@ -87,7 +87,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{answer}",
     labels: ["outcome"],
     meaning: "Results of RecoverSession. The outcome `valid` means that the session was recovered",
-    read: ({ recoveries }) => each(recoveries),
+    read: ({ recoveries }) => byLabel(recoveries),
   },
   {
     name: "coatcheck_sessions_active",
@@ -113,7 +113,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["partition"],
     meaning:
       "How far the Redis clock is behind the time that Coatcheck uses for session deadlines in this partition. A value above 0 means that the Redis clock was set back. Coatcheck's own time keeps advancing, so sessions still expire",
-    read: ({ sizes }) => byPartition(sizes, ({ aheadMs }) => aheadMs / 1_000),
+    read: ({ sizes }) => byPartition(sizes, ({ clockAheadMs: aheadMs }) => aheadMs / 1_000),
   },
   {
     name: "coatcheck_sessions_kept",
@@ -122,7 +122,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["partition"],
     meaning:
       "Session records in the store, including ended sessions that the reaper has not deleted yet",
-    read: ({ sizes }) => byPartition(sizes, ({ keptSessions }) => keptSessions),
+    read: ({ sizes }) => byPartition(sizes, ({ storedSessions: keptSessions }) => keptSessions),
   },
   {
     name: "coatcheck_sessions_active_peak",
@@ -225,7 +225,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["limit"],
     meaning:
       "Calls, streams and connections refused because of a limit. The label is the limit's key in the configuration file",
-    read: ({ limitRefusals }) => each(limitRefusals),
+    read: ({ limitRefusals }) => byLabel(limitRefusals),
   },
   {
     name: "coatcheck_calls_shed_total",
@@ -233,7 +233,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{call}",
     labels: ["rpc.method"],
     meaning: "Calls refused because the instance was overloaded",
-    read: ({ callsShed }) => each(callsShed),
+    read: ({ callsShed }) => byLabel(callsShed),
   },
   {
     name: "coatcheck_denied_calls_dropped_total",
@@ -251,7 +251,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["partition", "stream"],
     meaning:
       "Entries in the audit trail. The stream `audit` records changes, `denied` records refused calls, and `expired` records expiries",
-    read: ({ sizes }) => byTrail(sizes, ({ entries }) => entries),
+    read: ({ sizes }) => byAuditStream(sizes, ({ entries }) => entries),
   },
   {
     name: "coatcheck_audit_oldest_age_seconds",
@@ -259,7 +259,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "s",
     labels: ["partition", "stream"],
     meaning: "Age of the oldest entry in the audit trail; 0 if the stream is empty",
-    read: ({ sizes }) => byTrail(sizes, ({ oldestAgeMs }) => oldestAgeMs / 1000),
+    read: ({ sizes }) => byAuditStream(sizes, ({ oldestAgeMs }) => oldestAgeMs / 1000),
   },
   {
     name: "coatcheck_audit_displaced_total",
@@ -268,7 +268,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["partition", "stream"],
     meaning:
       "Audit entries evicted before the end of `audit_retention` because the audit trail was full",
-    read: ({ sizes }) => byTrail(sizes, ({ displaced }) => displaced),
+    read: ({ sizes }) => byAuditStream(sizes, ({ evicted: displaced }) => displaced),
   },
   {
     name: "coatcheck_audit_missed_total",
@@ -276,7 +276,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{entry}",
     labels: ["partition", "stream"],
     meaning: "Audit entries deleted before any instance had exported them to its audit file",
-    read: ({ sizes }) => byTrail(sizes, ({ missed }) => missed),
+    read: ({ sizes }) => byAuditStream(sizes, ({ missed }) => missed),
   },
   {
     name: "coatcheck_audit_exported_total",
@@ -310,7 +310,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["source"],
     meaning:
       "Load as a fraction of its limit, for each source: `calls` (calls in flight), `weight` (their estimated cost), `event_loop` (event loop delay) and `store` (the wait for Redis). Load shedding starts when any source reaches 0.5",
-    read: ({ loadShares }) => each(loadShares),
+    read: ({ loadRatios: loadShares }) => byLabel(loadShares),
   },
   {
     name: "coatcheck_queue_delay_seconds",
@@ -363,7 +363,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["result"],
     meaning:
       "Revocations that waited for the propagation level REPLICATED or EVERYWHERE. The result is `reached`, or `short` if the call returned before reaching that level",
-    read: ({ propagationWaits }) => each(propagationWaits),
+    read: ({ propagationWaits }) => byLabel(propagationWaits),
   },
   {
     name: "coatcheck_log_events_total",
@@ -425,7 +425,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["result"],
     meaning:
       "Times that this instance polled the revocation log for new events, by result: `ok` or `failed`",
-    read: ({ pulls }) => each(pulls),
+    read: ({ pulls }) => byLabel(pulls),
   },
   {
     name: "coatcheck_tail_restarts_total",
@@ -442,7 +442,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     unit: "{stream}",
     labels: ["state"],
     meaning: "Open watch streams, by state: `live`, `catching-up` or `lagging`",
-    read: ({ watchers }) => each(watchers),
+    read: ({ watchers }) => byLabel(watchers),
   },
   {
     name: "coatcheck_watcher_lag_events",
@@ -467,7 +467,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["cause"],
     meaning:
       "Watch streams closed, by cause: `ended` (the client disconnected), `drained` (shutdown or maximum age), `too-slow` (the client stopped reading) or `behind` (this instance lagged behind the client)",
-    read: ({ watchersClosed }) => each(watchersClosed),
+    read: ({ watchersClosed }) => byLabel(watchersClosed),
   },
   {
     name: "coatcheck_resets_total",
@@ -476,7 +476,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["reason"],
     meaning:
       "Times that a client could not resume a partition's revocation log from its position, and had to revalidate its cached sessions",
-    read: ({ resets }) => each(resets),
+    read: ({ resets }) => byLabel(resets),
   },
   {
     name: "coatcheck_syncs_total",
@@ -555,7 +555,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     meaning:
       "1 for an hour after this instance found [evidence](../operations/backup.md#when-redis-went-back) that Redis went back to older data",
     read: ({ storeWentBack }) =>
-      WENT_BACK.map((history) => [Number(storeWentBack.includes(history)), history]),
+      ROLLBACK_EVIDENCE.map((history) => [Number(storeWentBack.includes(history)), history]),
   },
   {
     name: "coatcheck_journal_incomplete",
@@ -606,7 +606,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["kind"],
     meaning:
       "Memory used by the process, by kind: `resident` (RSS), `heap` or `external` (buffers)",
-    read: ({ memory }) => each(memory),
+    read: ({ memory }) => byLabel(memory),
   },
   {
     name: "coatcheck_process_cpu_seconds_total",
@@ -631,7 +631,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
     labels: ["certificate"],
     meaning:
       "Unix time at which the certificates in use expire: the earliest expiry in the `server` chain, and the latest among the `client-ca` certificates",
-    read: ({ certificateExpiries }) => each(certificateExpiries),
+    read: ({ certificateExpiries }) => byLabel(certificateExpiries),
   },
   {
     name: "coatcheck_traced_calls_total",
@@ -660,7 +660,7 @@ export const OBSERVED: readonly ObservedInstrument[] = [
 ];
 
 /** The histograms, which are updated as each event happens. */
-export const MEASURED = {
+export const HISTOGRAMS = {
   calls: {
     name: "rpc.server.call.duration",
     kind: "histogram",
@@ -688,14 +688,17 @@ export const MEASURED = {
 } as const satisfies Readonly<Record<string, Instrument>>;
 
 /** All metrics, in the order of the tables. */
-export const INSTRUMENTS: readonly Instrument[] = [...Object.values(MEASURED), ...OBSERVED];
+export const INSTRUMENTS: readonly Instrument[] = [
+  ...Object.values(HISTOGRAMS),
+  ...OBSERVED_INSTRUMENTS,
+];
 
 /** Returns a name as Prometheus shows it. */
 export function prometheusName(name: string): string {
   return name.replaceAll(".", "_");
 }
 
-function each(counts: Counts): Sample[] {
+function byLabel(counts: Counts): Sample[] {
   return [...counts].map(([name, count]): Sample => [count, name]);
 }
 
@@ -706,7 +709,7 @@ function byMethod(failures: ReadonlyMap<string, Counts>): Sample[] {
 }
 
 /** Makes a sample for each stream of the audit trail. */
-function byTrail(
+function byAuditStream(
   sizes: MetricsSnapshot["sizes"],
   read: (size: MetricsSnapshot["sizes"][number]["audit"][number]) => number,
 ): Sample[] {

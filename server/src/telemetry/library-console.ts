@@ -1,16 +1,16 @@
 /* eslint-disable no-console -- this file intercepts the console output of libraries */
-import { traceOf } from "../base/error-trace.js";
+import { safeStackTrace } from "../base/error-trace.js";
 import type { Log } from "../base/log.js";
 
 /** Phrases that ioredis prints if it sends a password to a Redis that requires none. */
-const NO_PASSWORD_ASKED = ["does not require a password", "no password is set"];
+const NO_PASSWORD_WARNINGS = ["does not require a password", "no password is set"];
 
 /**
  * Replaces the console warnings of libraries and of Node with log entries, so that stderr contains
  * only JSON. The original text is omitted, because it could contain a secret (S-46). The output of
  * the gRPC library is not intercepted, because operators request it with its own variables.
  */
-export function takeConsole(log: Log): void {
+export function captureConsole(log: Log): void {
   const printError = console.error.bind(console);
   console.warn = (text: unknown) => {
     write(log, String(text));
@@ -23,14 +23,14 @@ export function takeConsole(log: Log): void {
   process.removeAllListeners("warning");
   process.on("warning", (warning) => {
     log.warn(
-      { at: traceOf(warning) },
+      { at: safeStackTrace(warning) },
       "Node gave a warning; its text is omitted because it could contain a secret",
     );
   });
 }
 
 function write(log: Log, text: string): void {
-  if (NO_PASSWORD_ASKED.some((part) => text.includes(part))) {
+  if (NO_PASSWORD_WARNINGS.some((part) => text.includes(part))) {
     log.warn(
       {},
       "Redis asks for no password although one is configured, so anyone who can reach Redis has full access; set requirepass or an ACL password in Redis",

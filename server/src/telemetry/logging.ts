@@ -1,11 +1,10 @@
 import { type DestinationStream, pino } from "pino";
 
-import { traceOf } from "../base/error-trace.js";
+import { safeStackTrace } from "../base/error-trace.js";
 import type { Log } from "../base/log.js";
-import { prepareFatalOutput, stderr } from "../base/output.js";
-import { printableJson } from "../base/printable.js";
-import { redact } from "../base/redact.js";
-import { takeConsole } from "./library-console.js";
+import { printableJson, redact } from "../base/sanitize.js";
+import { captureConsole } from "./library-console.js";
+import { prepareFatalOutput, stderr } from "./output.js";
 
 /** The levels of the log, from everything to nothing. */
 export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
@@ -19,10 +18,10 @@ export type LogLevel = (typeof LOG_LEVELS)[number];
  */
 export function createProcessLog(level: LogLevel): Log {
   const log = createLog(level, stderr);
-  stderr.onGap = (dropped) => {
+  stderr.onDropped = (dropped) => {
     log.error({ dropped }, "log lines were dropped because stderr did not accept them");
   };
-  takeConsole(log);
+  captureConsole(log);
   return log;
 }
 
@@ -35,7 +34,7 @@ export function stopOnUncaught(log: Log, stop: () => void): void {
     process.on(event, (error: unknown) => {
       prepareFatalOutput();
       log.error(
-        { event, at: traceOf(error) },
+        { event, at: safeStackTrace(error) },
         "stopping: an error was not caught. This is a bug; please report it with this log record",
       );
       stop();

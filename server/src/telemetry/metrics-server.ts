@@ -1,12 +1,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
-import { traceOf } from "../base/error-trace.js";
+import { safeStackTrace } from "../base/error-trace.js";
+import type { Log } from "../base/log.js";
 import {
   type HttpListener,
   type HttpListenerOptions,
   startHttpListener,
-} from "../base/http-listener.js";
-import type { Log } from "../base/log.js";
+} from "../transport/http-listener.js";
 import type { Metrics } from "./exposition.js";
 
 /*
@@ -69,7 +69,7 @@ function sharedScrape(metrics: Metrics, log: Log): Scrape {
       .scrape()
       .catch((error: unknown) => {
         log.error(
-          { at: traceOf(error) },
+          { at: safeStackTrace(error) },
           "collecting the metrics failed, so the scrape gets HTTP status 500",
         );
         return undefined;

@@ -1,4 +1,4 @@
-import type { JournalCondition, PartitionSize, WentBack } from "../store/store-measure.js";
+import type { JournalHealth, PartitionSize, RollbackEvidence } from "../store/store-metrics.js";
 import type { Durations } from "./durations.js";
 
 /** A value and its labels, in the order the instrument names them. */
@@ -23,7 +23,7 @@ export interface MetricsSnapshot {
   readonly isReady: boolean;
   readonly callsInFlight: number;
   /** The load as a fraction of its limit, for each source of load. */
-  readonly loadShares: Counts;
+  readonly loadRatios: Counts;
   /** How long the oldest queued call has waited, in ms. */
   readonly queueDelayMs: number;
   readonly concurrencyBudget: number;
@@ -76,9 +76,9 @@ export interface MetricsSnapshot {
   readonly storeEventsLost: number;
   readonly storeEventsReasserted: number;
   readonly storeUnfitChecks: readonly string[];
-  readonly storeWentBack: readonly WentBack[];
+  readonly storeWentBack: readonly RollbackEvidence[];
   /** Undefined without a revocation journal. */
-  readonly journal: JournalCondition | undefined;
+  readonly journal: JournalHealth | undefined;
   readonly memory: Counts;
   readonly cpuSeconds: number;
   readonly logLinesDropped: number;

@@ -14,7 +14,12 @@ import {
 import { systemClock } from "../base/clock.js";
 import { DURATION_BUCKETS, type Durations, type DurationSeries } from "./durations.js";
 import { createExposition, type Metrics } from "./exposition.js";
-import { type Instrument, MEASURED, OBSERVED, type ObservedInstrument } from "./instruments.js";
+import {
+  HISTOGRAMS,
+  type Instrument,
+  OBSERVED_INSTRUMENTS,
+  type ObservedInstrument,
+} from "./instruments.js";
 import type { MetricsSnapshot, MetricsSource } from "./metrics-snapshot.js";
 import { durationBuckets } from "./session-ages.js";
 
@@ -50,13 +55,13 @@ export function createProducer(
         endTime: millisToHrTime(systemClock.wallMs()),
       };
       const metrics = [
-        timings(MEASURED.calls, source.calls, times),
-        timings(MEASURED.scripts, source.scripts, times),
+        timings(HISTOGRAMS.calls, source.calls, times),
+        timings(HISTOGRAMS.scripts, source.scripts, times),
         histogram(
-          MEASURED.sessions,
+          HISTOGRAMS.sessions,
           durationBuckets(snapshot.sizes).map((value) => ({ ...times, attributes: {}, value })),
         ),
-        ...OBSERVED.map((instrument) => observation(instrument, snapshot, times)),
+        ...OBSERVED_INSTRUMENTS.map((instrument) => observation(instrument, snapshot, times)),
       ].filter(({ dataPoints }) => which === "all" || dataPoints.length > 0);
       return {
         resourceMetrics: {
@@ -113,7 +118,7 @@ function histogram(
 
 function bucketsOf(
   instrument: Instrument,
-  { first, second, buckets, count, sumSeconds }: DurationSeries,
+  { firstLabel: first, secondLabel: second, buckets, count, sumSeconds }: DurationSeries,
   times: Times,
 ): HistogramMetricData["dataPoints"][number] {
   return {

@@ -1,8 +1,8 @@
 import type { Histogram } from "@opentelemetry/sdk-metrics";
 
 import { PARTITION_COUNT } from "../session/partition.js";
-import { addCounts, AGE_BOUNDS_SECONDS, LASTED_BUCKETS } from "../store/statistics.js";
-import type { PartitionSize } from "../store/store-measure.js";
+import { addCounts, AGE_BOUNDS_SECONDS, LIFETIME_BUCKETS } from "../store/statistics.js";
+import type { PartitionSize } from "../store/store-metrics.js";
 import type { Sample } from "./metrics-snapshot.js";
 
 /*
@@ -28,8 +28,10 @@ export function idleBuckets(sizes: readonly PartitionSize[]): Sample[] {
  */
 export function durationBuckets(sizes: readonly PartitionSize[]): Histogram[] {
   if (sizes.length < PARTITION_COUNT) return [];
-  const all = sizes.map(({ lasted }) => lasted).reduce(addCounts, new Map<string, number>());
-  const counts = LASTED_BUCKETS.map((name) => all.get(name) ?? 0);
+  const all = sizes
+    .map(({ lifetimes: lasted }) => lasted)
+    .reduce(addCounts, new Map<string, number>());
+  const counts = LIFETIME_BUCKETS.map((name) => all.get(name) ?? 0);
   const count = counts.reduce((sum, some) => sum + some, 0);
   return [
     {

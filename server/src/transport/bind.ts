@@ -1,8 +1,8 @@
 import type { Server, ServerCredentials } from "@grpc/grpc-js";
 
-import type { ListenAddress } from "../base/listen-address.js";
-import { CANCELLATION_OPTIONS, limitCancellations } from "./internals/cancellations.js";
-import { listenersOf, setHttp2Options } from "./internals/grpc-internals.js";
+import type { ListenAddress } from "../base/address.js";
+import { CANCELLATION_OPTIONS, limitCancellations } from "../overload/limits/cancellations.js";
+import { listenersOf, setHttp2Options } from "./internals/grpc-server.js";
 
 /** The address that a server listens on. */
 interface BoundAddress {

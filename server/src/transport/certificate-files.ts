@@ -4,10 +4,10 @@ import tls from "node:tls";
 import { experimental, type ServerCredentials } from "@grpc/grpc-js";
 
 import { systemClock } from "../base/clock.js";
-import { type FileWatch, stateOf, watchFiles } from "../base/file-watch.js";
+import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.js";
 import type { Log } from "../base/log.js";
 import { PemError, readPem } from "../base/pem.js";
-import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/small-file.js";
+import { type FileWatch, stateOf, watchFiles } from "../base/reloadable.js";
 
 /*
  * Loads a server's TLS certificates from files, and reloads them when they change.

@@ -1,4 +1,4 @@
-import { isLoopback, type ListenAddress } from "../base/listen-address.js";
+import { isLoopback, type ListenAddress } from "../base/address.js";
 
 /** The settings that determine who can reach an authority and how it is protected. */
 interface Exposure {
@@ -10,7 +10,7 @@ interface Exposure {
 }
 
 /** The protections that an authority lacks. A field is true if that protection is missing. */
-interface LackingProtection {
+interface MissingProtections {
   readonly store: boolean;
   readonly tls: boolean;
   readonly callers: boolean;
@@ -21,7 +21,7 @@ interface LackingProtection {
  * configured callers. `dangerousPlaintext` waives TLS, and without TLS also the callers, for
  * deployments in which a proxy provides both (S-25).
  */
-export function lackingProtection(exposure: Exposure): LackingProtection {
+export function missingProtections(exposure: Exposure): MissingProtections {
   const { listen, storeKind, hasTls, hasCallers, dangerousPlaintext } = exposure;
   const isExposed = !isLoopback(listen.host);
   return {
@@ -34,20 +34,20 @@ export function lackingProtection(exposure: Exposure): LackingProtection {
 /** Throws if the authority would listen on a non-loopback address without protection. */
 export function refuseExposure(exposure: Exposure): void {
   const { host } = exposure.listen;
-  const lacks = lackingProtection(exposure);
-  if (lacks.store) {
+  const missing = missingProtections(exposure);
+  if (missing.store) {
     throw new RangeError(
       `Cannot listen on ${host}: with the memory store, only loopback addresses are allowed. ` +
         "Use Redis or listen on 127.0.0.1",
     );
   }
-  if (lacks.tls) {
+  if (missing.tls) {
     throw new RangeError(
       `Cannot listen on ${host}: without TLS, only loopback addresses are allowed. Configure ` +
         "a certificate and key, or listen on 127.0.0.1",
     );
   }
-  if (lacks.callers) {
+  if (missing.callers) {
     throw new RangeError(
       `Cannot listen on ${host}: without configured callers, only loopback addresses are ` +
         "allowed. Add a callers section to the configuration file (COATCHECK_CONFIG)",

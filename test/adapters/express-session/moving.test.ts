@@ -2,12 +2,12 @@ import expressSession from "express-session";
 import { describe, expect, it, vi } from "vitest";
 
 import { connect } from "../web/site.js";
-import { call, changing, collectWarnings, openBoth, renew, userIdOf } from "./shop.js";
+import { call, changing, collectWarnings, openMigration, renew, userIdOf } from "./shop.js";
 
 const DAY_MS = 86_400_000;
 
 it("moves a session with its data and id, once for concurrent requests", async () => {
-  const { sessions, current, visitor, at } = await openBoth();
+  const { sessions, current, visitor, at } = await openMigration();
   await visitor.open("/set?cart=coat");
   const before = await visitor.logIn(7);
 
@@ -31,7 +31,7 @@ it("keeps the lifetime, and the old record alive", async () => {
     visitor,
     at,
     stored,
-  } = await openBoth({ cookie: { maxAge: 7 * DAY_MS } });
+  } = await openMigration({ cookie: { maxAge: 7 * DAY_MS } });
   const { id } = await visitor.logIn(7);
   const touch = vi.spyOn(store, "touch");
 
@@ -50,7 +50,7 @@ it("keeps the lifetime, and the old record alive", async () => {
 it.each(["old", "current"] as const)(
   "keeps a user logged in at both versions until a logout at the %s one",
   async (version) => {
-    const both = await openBoth();
+    const both = await openMigration();
     const { old, current, visitor, at } = both;
     await visitor.logIn(7);
     for (const instance of [current, old, current]) {
@@ -68,7 +68,7 @@ it.each(["old", "current"] as const)(
 );
 
 it("follows a later login at an old instance", async () => {
-  const { old, current, at } = await openBoth();
+  const { old, current, at } = await openMigration();
   await at(current, "/set?cart=coat");
 
   for (const id of [7, 8]) {
@@ -78,7 +78,7 @@ it("follows a later login at an old instance", async () => {
 });
 
 it("does not move a session again after its revocation", async () => {
-  const { sessions, current, visitor, at } = await openBoth();
+  const { sessions, current, visitor, at } = await openMigration();
   await visitor.logIn(7);
   const thief = visitor.copy();
   await at(current);
@@ -90,7 +90,7 @@ it("does not move a session again after its revocation", async () => {
 });
 
 it("does not read the old store for a forged cookie", async () => {
-  const { oldStore: store, current, visitor, at } = await openBoth();
+  const { oldStore: store, current, visitor, at } = await openMigration();
   const { id } = await visitor.logIn(7);
   visitor.jar.setCookieSync(
     `connect.sid=s:${id}.${"A".repeat(43)}; Path=/`,
@@ -102,7 +102,7 @@ it("does not read the old store for a forged cookie", async () => {
 });
 
 it("reports a failure of the old store, and loses nothing", async () => {
-  const { oldStore: store, current, visitor, at } = await openBoth();
+  const { oldStore: store, current, visitor, at } = await openMigration();
   await visitor.logIn(7);
   vi.spyOn(store, "get").mockImplementationOnce((_id, done) => {
     done(new Error("store is down"));
@@ -114,7 +114,7 @@ it("reports a failure of the old store, and loses nothing", async () => {
 });
 
 it("warns about a session that is too large to move, and lets its user log in again", async () => {
-  const { current, visitor, at } = await openBoth();
+  const { current, visitor, at } = await openMigration();
   await visitor.open(`/set?cart=${"x".repeat(9_000)}`);
   await visitor.logIn(7);
   const warnings = collectWarnings();
@@ -127,7 +127,7 @@ it("warns about a session that is too large to move, and lets its user log in ag
 
 describe("a late request with only the old cookie", () => {
   async function openLate() {
-    const both = await openBoth({ saveUninitialized: true }, (app) => {
+    const both = await openMigration({ saveUninitialized: true }, (app) => {
       app.get("/renew", changing(renew));
     });
     await both.visitor.logIn(7);
@@ -192,7 +192,7 @@ describe("a late request with only the old cookie", () => {
 });
 
 it("does not move a session in a request whose response cannot set the cookie", async () => {
-  const { clock, current, visitor } = await openBoth();
+  const { clock, current, visitor } = await openMigration();
   await visitor.logIn(7);
   visitor.instances = [current];
 
@@ -204,7 +204,7 @@ it("does not move a session in a request whose response cannot set the cookie", 
 });
 
 it('keeps a moved session if secure: "auto" gives each protocol its own cookie', async () => {
-  const both = await openBoth();
+  const both = await openMigration();
   await both.visitor.logIn(7);
   const plain = both.visitor.copy();
   const auto = await both.start({ ...both.newOptions, proxy: true, cookie: { secure: "auto" } });
@@ -220,7 +220,7 @@ it('keeps a moved session if secure: "auto" gives each protocol its own cookie',
 describe.each([{ touch: undefined }, { disableTouch: true }])("an old store with %o", (flaw) => {
   async function openMoved() {
     const oldStore = Object.assign(new expressSession.MemoryStore(), flaw);
-    const both = await openBoth({ cookie: { maxAge: 600_000 } }, undefined, oldStore);
+    const both = await openMigration({ cookie: { maxAge: 600_000 } }, undefined, oldStore);
     const { id } = await both.visitor.logIn(7);
     await both.at(both.current);
     both.clock.shiftMs = 400_000;
@@ -263,7 +263,7 @@ describe.each([{ touch: undefined }, { disableTouch: true }])("an old store with
 });
 
 it("extends the old record at once when maxAge grows", async () => {
-  const { oldStore, visitor, at, current } = await openBoth(
+  const { oldStore, visitor, at, current } = await openMigration(
     { cookie: { maxAge: 60_000 } },
     (app) => {
       app.get(
@@ -282,7 +282,7 @@ it("extends the old record at once when maxAge grows", async () => {
 });
 
 it("serves a moved user if the old store cannot be touched, and warns", async () => {
-  const { oldStore, visitor, at, current } = await openBoth();
+  const { oldStore, visitor, at, current } = await openMigration();
   await visitor.logIn(7);
   await at(current);
   vi.spyOn(oldStore, "touch").mockImplementation((_id, _record, done) => {
@@ -296,7 +296,7 @@ it("serves a moved user if the old store cannot be touched, and warns", async ()
 });
 
 it("lets a Passport user without an id stay logged in and sign out", async () => {
-  const { oldStore, visitor, at, current } = await openBoth({}, (app) => {
+  const { oldStore, visitor, at, current } = await openMigration({}, (app) => {
     app.get(
       "/old",
       changing((request) => Reflect.set(request.session, "passport", { user: { name: "ada" } })),
@@ -320,7 +320,7 @@ it.each([
   ["with punctuation", { name: "app+sid" }, "__Host-coatcheck-app+sid"],
   ["that must stay", { name: "__session", exactName: true }, "__session"],
 ])("moves a session whose cookie has a name %s", async (_name, options, name) => {
-  const { visitor, at, current } = await openBoth(options, (app) => {
+  const { visitor, at, current } = await openMigration(options, (app) => {
     app.get(
       "/end",
       changing((request) => call(request, "destroy")),
@@ -339,7 +339,7 @@ it.each([
 });
 
 it("does not move a session again under a subject that was added later", async () => {
-  const both = await openBoth();
+  const both = await openMigration();
   await both.visitor.open("/set?userId=ada&cart=coat");
   await both.at(both.current);
   const later = await both.start({ ...both.newOptions, subject: userIdOf });

@@ -4,9 +4,9 @@ import type { SessionOptions } from "@coatcheck/client/express-session";
 import type { Request, RequestHandler } from "express";
 import { describe, expect, it, vi } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { connect } from "../web/site.js";
-import { call, changing, openBoth, openShop, pause, renew, userIdOf } from "./shop.js";
+import { call, changing, openMigration, openShop, pause, renew, userIdOf } from "./shop.js";
 
 /** Starts a request that runs `change` only when the test releases it. */
 async function openSlow(options: SessionOptions, change: (request: Request) => unknown) {
@@ -120,7 +120,7 @@ describe("a token that has been replaced", () => {
 
 it("does not set the token of a move that another request has replaced since", async () => {
   const slow = pause();
-  const { visitor, current } = await openBoth({}, (app) => {
+  const { visitor, current } = await openMigration({}, (app) => {
     app.get("/slow", slow.handler, (_request, response) => response.end());
     app.get(
       "/rotate",

@@ -2,7 +2,7 @@ import { sessionIdOf } from "@coatcheck/client";
 import type { Request } from "express";
 import { describe, expect, it } from "vitest";
 
-import { ShiftedClock } from "../../kit/shifted-clock.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { call, changing, openShop, pause, renew } from "./shop.js";
 
 const DAY_MS = 86_400_000;

@@ -7,7 +7,7 @@ import type { Request, RequestHandler } from "express";
 import expressSession from "express-session";
 import { onTestFinished, vi } from "vitest";
 
-import { ShiftedClock } from "../../kit/shifted-clock.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { connect } from "../web/site.js";
 import { type Routes, startApplication } from "./application.js";
 import { Visitor } from "./visitor.js";
@@ -38,7 +38,7 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
 }
 
 /** Starts the application with express-session and with its replacement, on one old store. */
-export async function openBoth(
+export async function openMigration(
   given: SessionOptions = {},
   routes?: Routes,
   oldStore: expressSession.Store = new expressSession.MemoryStore(),

@@ -7,7 +7,7 @@ import { Server } from "socket.io";
 import { io as dial } from "socket.io-client";
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { connect } from "../web/site.js";
 import { startApplication } from "./application.js";
 import { openShop } from "./shop.js";

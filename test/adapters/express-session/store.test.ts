@@ -2,7 +2,7 @@ import { session, SessionStore } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 import { expect, it, vi } from "vitest";
 
-import { call, changing, collectWarnings, openBoth, openShop, userIdOf } from "./shop.js";
+import { call, changing, collectWarnings, openMigration, openShop, userIdOf } from "./shop.js";
 
 it("ends a session by req.sessionID, from any process, and again without an error", async () => {
   const { sessions, visitor, stored } = await openShop();
@@ -155,7 +155,7 @@ it("does not return a session that was created before the subject option", async
 });
 
 it.each([false, true])("changes an old record, but not its user (moved: %s)", async (isMoved) => {
-  const { store, visitor, old, current, at } = await openBoth();
+  const { store, visitor, old, current, at } = await openMigration();
   const { id } = await visitor.open("/set?cart=coat");
   if (isMoved) await at(current);
   const values = await store.get(id);
@@ -183,7 +183,7 @@ it("reports an outage instead of a missing session", async () => {
 });
 
 it.each([false, true])("reads and ends an old store's session (moved: %s)", async (isMoved) => {
-  const { sessions, store, visitor, old, current, at } = await openBoth();
+  const { sessions, store, visitor, old, current, at } = await openMigration();
   const { id } = await visitor.logIn(7);
   if (isMoved) await at(current);
 
@@ -195,7 +195,7 @@ it.each([false, true])("reads and ends an old store's session (moved: %s)", asyn
 });
 
 it("does not return the old record of a moved session that was revoked", async () => {
-  const { sessions, oldStore, visitor, current, at } = await openBoth();
+  const { sessions, oldStore, visitor, current, at } = await openMigration();
   const { id } = await visitor.logIn(7);
   await at(current);
 
@@ -207,12 +207,15 @@ it("does not return the old record of a moved session that was revoked", async (
 it.each(["/logout", "/end"])(
   "does not return a moved login after %s at an old instance",
   async (path) => {
-    const { sessions, oldStore, store, visitor, old, current, at } = await openBoth({}, (app) => {
-      app.get(
-        "/end",
-        changing((request) => call(request, "destroy")),
-      );
-    });
+    const { sessions, oldStore, store, visitor, old, current, at } = await openMigration(
+      {},
+      (app) => {
+        app.get(
+          "/end",
+          changing((request) => call(request, "destroy")),
+        );
+      },
+    );
     const { id } = await visitor.logIn(7);
     await at(current);
     const stores = [store, new SessionStore(sessions, { oldStore })];
@@ -235,7 +238,7 @@ it("ends a session that is set with an expired cookie", async () => {
 });
 
 it("keeps an old session that is set with expires: false", async () => {
-  const { store, visitor, old, at } = await openBoth();
+  const { store, visitor, old, at } = await openMigration();
   const { id } = await visitor.logIn(7);
 
   await store.set(id, { ...(await store.get(id)), cookie: { expires: false }, cart: "hat" });
@@ -244,7 +247,7 @@ it("keeps an old session that is set with expires: false", async () => {
 });
 
 it("finds a moved session after its old secret has been removed", async () => {
-  const { sessions, store, newOptions, visitor, start, current, at } = await openBoth();
+  const { sessions, store, newOptions, visitor, start, current, at } = await openMigration();
   await visitor.logIn(7);
   await at(current);
 

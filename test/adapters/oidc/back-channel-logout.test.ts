@@ -18,9 +18,9 @@ import Fastify from "fastify";
 import { SignJWT, UnsecuredJWT } from "jose";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { createService } from "../../kit/services.js";
-import { CLIENT, listen, startProvider, type TestProvider } from "./provider.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { listen, OIDC_CLIENT, startProvider, type TestProvider } from "./provider.js";
 
 type Claims = Record<string, unknown>;
 
@@ -38,7 +38,7 @@ let logged: unknown[];
 
 beforeAll(async () => {
   authority = await createAuthority();
-  sessions = createService(authority.address);
+  sessions = createTestClient(authority.address);
   provider = await startProvider({ redirect_uris: ["https://shop.example.com/callback"] });
 });
 
@@ -49,7 +49,13 @@ afterAll(async () => {
 
 beforeEach(async () => {
   const iat = Math.floor(Date.now() / 1_000) - 10;
-  idToken = { iss: provider.issuer, aud: CLIENT.id, sub: randomUUID(), sid: randomUUID(), iat };
+  idToken = {
+    iss: provider.issuer,
+    aud: OIDC_CLIENT.id,
+    sub: randomUUID(),
+    sid: randomUUID(),
+    iat,
+  };
   token = await logIn(idToken);
   logged = [];
 });
@@ -73,7 +79,7 @@ function handler(
   };
   return backChannelLogout(client, {
     issuer: provider.issuer,
-    clientId: CLIENT.id,
+    clientId: OIDC_CLIENT.id,
     logger,
     ...options,
   });
@@ -121,10 +127,14 @@ describe("a valid logout token", () => {
     ["sid and sub", {}, {}],
     ["only sid", { sub: undefined }, {}],
     ["only sub", { sid: undefined }, {}],
-    ["several audiences", { aud: ["other", CLIENT.id] }, {}],
+    ["several audiences", { aud: ["other", OIDC_CLIENT.id] }, {}],
     ["the generic type", {}, { typ: "JWT" }],
     ["no type", {}, { typ: undefined }],
-    ["Ory Hydra's claims", { exp: undefined, sub: undefined, aud: [CLIENT.id] }, { typ: "JWT" }],
+    [
+      "Ory Hydra's claims",
+      { exp: undefined, sub: undefined, aud: [OIDC_CLIENT.id] },
+      { typ: "JWT" },
+    ],
   ])("with %s ends the session", async (_, change, header) => {
     const response = await handler().fetch(post(await sign(change, header)));
 
@@ -190,7 +200,11 @@ describe("an invalid logout token", () => {
     ["another key's signature", () => sign({}, {}, OTHER_KEY), /not signed with/],
     ["an unknown key id", () => sign({}, { kid: "other" }, OTHER_KEY), /not signed with/],
     ["alg none", () => new UnsecuredJWT(logoutClaims()).encode(), /not signed with/],
-    ["an HMAC", () => sign({}, { alg: "HS256" }, Buffer.from(CLIENT.secret)), /not signed with/],
+    [
+      "an HMAC",
+      () => sign({}, { alg: "HS256" }, Buffer.from(OIDC_CLIENT.secret)),
+      /not signed with/,
+    ],
     ["no JWT structure", () => "<b>garbage</b>", /not a signed JWT/],
     ["another issuer", () => sign({ iss: "https://other.example.com" }), /iss claim/],
     ["another audience", () => sign({ aud: "blog" }), /aud claim/],
@@ -269,7 +283,7 @@ describe("the provider's keys", () => {
 describe("the logout handler", () => {
   it("responds with 503 while the authority is unreachable", async () => {
     const stopped = await createAuthority();
-    const client = createService(stopped.address);
+    const client = createTestClient(stopped.address);
     onTestFinished(() => client.close());
     await stopped.close();
 
@@ -280,7 +294,10 @@ describe("the logout handler", () => {
   });
 
   it("reports a refusal without a logger, and quotes nothing from the token", async () => {
-    const logout = backChannelLogout(sessions, { issuer: provider.issuer, clientId: CLIENT.id });
+    const logout = backChannelLogout(sessions, {
+      issuer: provider.issuer,
+      clientId: OIDC_CLIENT.id,
+    });
     const warning = once(process, "warning");
 
     await logout.fetch(post(await sign({ iss: "forged\n\u001b[2J" })));
@@ -310,7 +327,7 @@ describe("the logout handler", () => {
     ["clientId", { clientId: "" }],
     ["jwksUrl", { jwksUrl: "http://id.example.com/keys" }],
     ["jwks", { jwks: {} }],
-    ["audience", { audience: CLIENT.id }],
+    ["audience", { audience: OIDC_CLIENT.id }],
   ])("rejects a wrong %s at start-up", (option, options) => {
     expect(() => handler(options)).toThrow(expect.objectContaining({ option }));
   });

@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { createService, warm } from "../../kit/services.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import { application } from "./application.js";
 import { Browser, listen, startProvider } from "./provider.js";
 
@@ -19,7 +19,7 @@ async function start({ sendsSid }: { sendsSid: boolean }) {
     backchannel_logout_session_required: sendsSid,
   });
   const clients = [first, second].map((instance) => {
-    const sessions = createService(authority.address);
+    const sessions = createTestClient(authority.address);
     instance.serve(application(sessions, provider.config, instance.url));
     return sessions;
   });
@@ -33,7 +33,7 @@ async function start({ sendsSid }: { sendsSid: boolean }) {
     const browser = new Browser();
     expect((await browser.logIn(`${second.url}/login`, user)).text).toBe(`user:${user}`);
     const token = [...browser.cookies].find(([name]) => name.startsWith("__Host-"))?.[1] ?? "";
-    for (const client of clients) await warm(client, token);
+    for (const client of clients) await warmCache(client, token);
     return browser;
   }
 

@@ -7,7 +7,7 @@ import Provider, { type ClientMetadata } from "oidc-provider";
 import * as openid from "openid-client";
 
 /** The client that every test provider knows. */
-export const CLIENT = { id: "shop", secret: "a client secret for tests" } as const;
+export const OIDC_CLIENT = { id: "shop", secret: "a client secret for tests" } as const;
 
 /** An HTTP server on loopback. Its handler can be set after its URL is known. */
 interface Listening {
@@ -33,7 +33,7 @@ export async function listen(handler?: RequestListener): Promise<Listening> {
 /** A running `oidc-provider`. Its login page accepts any user name as the `sub`. */
 export interface TestProvider {
   readonly issuer: string;
-  /** The openid-client configuration for `CLIENT`. */
+  /** The openid-client configuration for `OIDC_CLIENT`. */
   readonly config: openid.Configuration;
   /** The RS256 key that signs its tokens, with the key id `test`. */
   readonly signingKey: KeyObject;
@@ -50,8 +50,8 @@ export async function startProvider(client: Partial<ClientMetadata>): Promise<Te
   const provider = new Provider(server.url, {
     clients: [
       {
-        client_id: CLIENT.id,
-        client_secret: CLIENT.secret,
+        client_id: OIDC_CLIENT.id,
+        client_secret: OIDC_CLIENT.secret,
         grant_types: ["authorization_code", "refresh_token"],
         token_endpoint_auth_method: "client_secret_post",
         ...client,
@@ -76,10 +76,16 @@ export async function startProvider(client: Partial<ClientMetadata>): Promise<Te
   server.serve((request, response) => {
     handle(request, response).catch(() => response.destroy());
   });
-  const config = await openid.discovery(new URL(server.url), CLIENT.id, CLIENT.secret, undefined, {
-    // eslint-disable-next-line @typescript-eslint/no-deprecated -- the provider is on loopback
-    execute: [openid.allowInsecureRequests],
-  });
+  const config = await openid.discovery(
+    new URL(server.url),
+    OIDC_CLIENT.id,
+    OIDC_CLIENT.secret,
+    undefined,
+    {
+      // eslint-disable-next-line @typescript-eslint/no-deprecated -- the provider is on loopback
+      execute: [openid.allowInsecureRequests],
+    },
+  );
   return { issuer: server.url, config, signingKey: privateKey, close: () => server.close() };
 }
 

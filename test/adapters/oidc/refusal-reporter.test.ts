@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { refusalReporter } from "#client/oidc/refusal-reporter.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../kit/manual-clock.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const GARBAGE = { kind: "invalid", cause: "the token is not a signed JWT" } as const;
 const EXPIRED = { kind: "invalid", cause: "the token has expired" } as const;

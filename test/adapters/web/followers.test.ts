@@ -13,7 +13,7 @@ import { Hono } from "hono";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket, WebSocketServer } from "ws";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { serve } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
 import { openSite } from "./site.js";

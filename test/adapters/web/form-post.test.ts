@@ -1,11 +1,11 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { CALLBACKS } from "./frameworks/callbacks.js";
+import { CALLBACK_SERVERS } from "./frameworks/callbacks.js";
 import { serve } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
 import { openSite } from "./site.js";
 
-describe.for(Object.entries(CALLBACKS))("the form_post relay in %s", ([, start]) => {
+describe.for(Object.entries(CALLBACK_SERVERS))("the form_post relay in %s", ([, start]) => {
   it("relays only cross-origin forms of a bounded size, and only once", async () => {
     const { sessions } = await openSite(onNode);
     const { port, close } = await serve(await start(sessions, () => Promise.resolve("handled")));

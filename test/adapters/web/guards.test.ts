@@ -5,7 +5,7 @@ import { coatcheck as forExpress, type Rule } from "@coatcheck/client/express";
 import express, { type Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { warm } from "../../kit/services.js";
+import { warmCache } from "../../kit/clients/sdk.js";
 import { serve } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, FRAMEWORKS, openSite, type Site } from "./site.js";
@@ -24,7 +24,7 @@ describe.for(FRAMEWORKS)("a guarded request on %s", ([name, framework]) => {
   it(`counts ${expected === 1 ? "one validation" : "two validations"}`, async () => {
     const { browser, sessions } = await openSite(framework);
     await browser.logIn();
-    await warm(sessions, browser.token);
+    await warmCache(sessions, browser.token);
     const before = countValidations(sessions);
 
     expect(await browser.get("user")).toMatchObject({ is: "200 ada" });
@@ -37,7 +37,7 @@ async function visit(between: (site: Site & { request: Request }) => unknown, ru
   const site = await openSite(onNode);
   const { sessions, clock } = site;
   await site.browser.logIn();
-  await warm(sessions, site.browser.token);
+  await warmCache(sessions, site.browser.token);
   const auth = forExpress(sessions, { clock });
   const app = express().use(auth, async (request, _response, next) => {
     await between({ ...site, request });

@@ -3,7 +3,7 @@ import { compileFunction } from "node:vm";
 
 import ts from "typescript";
 
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
 
 /** Returns the code block of docs/sdk/frameworks.md whose first line names this file. */
 export function recipe(file: string): string {

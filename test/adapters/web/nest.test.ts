@@ -14,7 +14,7 @@ import * as rxjs from "rxjs";
 import supertest from "supertest";
 import { expect, it, onTestFinished } from "vitest";
 
-import { freePort } from "../../kit/free-port.js";
+import { freePort } from "../../kit/process/free-port.js";
 import { onNode } from "./frameworks/http.js";
 import { recipe, runModule } from "./manual.js";
 import { openSite } from "./site.js";

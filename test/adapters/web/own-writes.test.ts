@@ -5,7 +5,7 @@ import { createGrpcTransport } from "#client/transport/grpc-transport.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
 

@@ -1,8 +1,12 @@
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it, onTestFinished, vi } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { ShiftedClock } from "../../kit/shifted-clock.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, startApplication } from "./site.js";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import type { Framework } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
 import { connect, FRAMEWORKS, openSite, type Site } from "./site.js";

@@ -3,7 +3,7 @@ import { inspect } from "node:util";
 import type { RequestSession } from "@coatcheck/client/http";
 import { describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { connect, FRAMEWORKS, openSite } from "./site.js";
 
 describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {

@@ -11,7 +11,7 @@ import { startTestAuthority } from "@coatcheck/server/testing";
 import { CookieJar } from "tough-cookie";
 import { expect, onTestFinished } from "vitest";
 
-import { ShiftedClock } from "../../kit/shifted-clock.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import {
   type Begun,
   type Framework,

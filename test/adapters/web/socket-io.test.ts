@@ -9,7 +9,7 @@ import { Server } from "socket.io";
 import { io, type ManagerOptions, type Socket } from "socket.io-client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { serve } from "./frameworks/framework.js";
 import { onNode } from "./frameworks/http.js";
 import { recipe, runModule } from "./manual.js";

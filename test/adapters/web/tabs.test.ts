@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { ShiftedClock } from "../../kit/shifted-clock.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, FRAMEWORKS, openSite, startApplication } from "./site.js";
 

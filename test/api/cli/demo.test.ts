@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startChild, type Child } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
+import { startChild, type Child } from "../../kit/process/child.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const running: Child[] = [];
 

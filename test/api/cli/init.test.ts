@@ -12,16 +12,16 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { createProgram } from "#server/cli/operator/program.js";
+import { createProgram } from "#server/cli/program.js";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { manualBlock } from "../../kit/manual-blocks.js";
-import { type OperatorRun, runOperator } from "../../kit/operator.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
+import { startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { type CliResult, runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const folder = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
 
@@ -39,7 +39,7 @@ async function refusalOf(...args: string[]): Promise<string> {
 
 describe("coatcheck init", () => {
   const directory = join(folder, "setup");
-  let run: OperatorRun;
+  let run: CliResult;
 
   function inSetup(program: string, ...args: string[]): string {
     return execFileSync(program, args, { cwd: directory, encoding: "utf8", stdio: "pipe" });
@@ -53,7 +53,7 @@ describe("coatcheck init", () => {
       `--health-ports=${await freePort()}`,
       `--redis-port=${await freePort()}`,
     ];
-    run = await runOperator(["init", directory, "--json", "--days", "7", ...hosts, ...ports]);
+    run = await runCli(["init", directory, "--json", "--days", "7", ...hosts, ...ports]);
     await other.close();
   });
 
@@ -68,7 +68,7 @@ describe("coatcheck init", () => {
   it("writes a setup that the manual's openssl commands extend and renew", () => {
     const copy = join(folder, "renewed");
     const blocks = ["issue()", "issue billing", "issue authority"].map((text) =>
-      manualBlock("certificates.md", text),
+      docsCodeBlock("certificates.md", text),
     );
     inSetup("cp", "-r", ".", copy);
 
@@ -157,8 +157,8 @@ describe("coatcheck --env", () => {
     const closed = `127.0.0.1:${await freePort()}`;
     writeFileSync(path, `\ufeff# A comment\r\n\r\nCOATCHECK_TARGET="${authority.address}"\r\n`);
 
-    const fromFile = await runOperator(["stats", "--env", path], { COATCHECK_TARGET: closed });
-    const fromOption = await runOperator(["--target", closed, "stats", "--env", path]);
+    const fromFile = await runCli(["stats", "--env", path], { COATCHECK_TARGET: closed });
+    const fromOption = await runCli(["--target", closed, "stats", "--env", path]);
 
     expect([fromFile.code, fromOption.code]).toEqual([0, 3]);
   });
@@ -188,7 +188,7 @@ describe("coatcheck --env", () => {
     const lines = [...habits.map(([line]) => line), ...literal];
     writeFileSync(path, [...lines, `export COATCHECK_TARGET=${authority.address}`].join("\r\n"));
 
-    const { code, stderr } = await runOperator(["stats", "--env", path]);
+    const { code, stderr } = await runCli(["stats", "--env", path]);
 
     expect(code, stderr).toBe(0);
     const warnings = stderr.trimEnd().split("\n");
@@ -209,7 +209,7 @@ describe("coatcheck --env", () => {
     });
     const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
 
-    await runOperator(["sessions", "create", "acme", "ada", "--target", address]);
+    await runCli(["sessions", "create", "acme", "ada", "--target", address]);
 
     await eventually(() => readFileSync(auditPath, "utf8").includes("CreateSession"));
     expect(child.stderr).toMatch(/test\.env.*, line 2: .*comment/);
@@ -218,7 +218,7 @@ describe("coatcheck --env", () => {
   it("is refused by serve if the file has only a client's variables", async () => {
     writeFileSync(path, "COATCHECK_TARGET=127.0.0.1:1\nCOATCHECK_CA=ca.pem\n");
 
-    const run = await runOperator(["serve", "--env", path], { COATCHECK_LISTEN: "127.0.0.1:0" });
+    const run = await runCli(["serve", "--env", path], { COATCHECK_LISTEN: "127.0.0.1:0" });
 
     expect(run.code).toBe(2);
     expect(run.stderr).toContain("only the variables of a client");
@@ -231,7 +231,7 @@ describe("coatcheck --env", () => {
   ])("is suggested for %s %s", async (command, option) => {
     writeFileSync(path, "");
 
-    const { code, stderr } = await runOperator([command, option, path], {
+    const { code, stderr } = await runCli([command, option, path], {
       COATCHECK_LISTEN: "127.0.0.1:0",
     });
 
@@ -261,7 +261,7 @@ describe("coatcheck sessions create", () => {
     });
     const flags = "--device d1 --device-name laptop --ip 192.0.2.1 --user-agent curl/8".split(" ");
 
-    const { stdout } = await runOperator(["sessions", "create", "acme", "ada", ...flags], {
+    const { stdout } = await runCli(["sessions", "create", "acme", "ada", ...flags], {
       COATCHECK_TARGET: authority.address,
     });
 

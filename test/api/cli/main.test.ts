@@ -8,11 +8,11 @@ import { SERVER_VERSION } from "#server/base/version.js";
 import { RevocationServiceService } from "@coatcheck/proto";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { hashOfKey, newServiceKey } from "../../kit/callers.js";
-import { TestCa } from "../../kit/certificates.js";
-import { type Child, startChild } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const MAIN = "server/src/main.ts";
 const running: Child[] = [];

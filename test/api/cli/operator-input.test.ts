@@ -6,11 +6,11 @@ import { join } from "node:path";
 import type { Authority } from "#server/authority/create-authority.js";
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { runOperator } from "../../kit/operator.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startChild } from "../../kit/process/child.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 
 const intercept: Intercept = {};
 let authority: Authority;
@@ -34,7 +34,7 @@ afterAll(async () => {
 });
 
 async function coatcheck(args: readonly string[], env: Record<string, string> = {}) {
-  return await runOperator(["--json", ...args], { COATCHECK_TARGET: authority.address, ...env });
+  return await runCli(["--json", ...args], { COATCHECK_TARGET: authority.address, ...env });
 }
 
 function fileWith(name: string, content: string | Buffer): string {

@@ -10,14 +10,18 @@ import { systemClock } from "#server/base/clock.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { type Child, startChild, startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { runOperator } from "../../kit/operator.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { boundStore, storeUnderTest } from "../../kit/wrapped-store.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { type Child, startChild, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 
@@ -73,7 +77,7 @@ describe("coatcheck watch", () => {
       callersSection([{ name: "ops", roles: ["admin"], tenants: "*", key }]),
     );
     const guarded = await createAuthority({ configurationPath: file.path });
-    const run = await runOperator(["--target", guarded.address, "watch"]);
+    const run = await runCli(["--target", guarded.address, "watch"]);
     await guarded.close();
     file.remove();
 
@@ -99,7 +103,7 @@ describe("coatcheck watch", () => {
     await watching.waitForLine(/watching/);
 
     const env = { COATCHECK_TARGET: authority.address };
-    const { stdout } = await runOperator(["--json", "watchers"], env);
+    const { stdout } = await runCli(["--json", "watchers"], env);
     await watching.kill();
 
     expect(JSON.parse(stdout)).toContainEqual(
@@ -130,7 +134,7 @@ describe("coatcheck watch --checkpoint", () => {
     await api.revoke({ target: { $case: "sessionId", value: sessionId } });
 
     const env = { COATCHECK_TARGET: authority.address };
-    const runs = [await runOperator(args, env), await runOperator(args, env)];
+    const runs = [await runCli(args, env), await runCli(args, env)];
 
     expect(runs.map(({ stdout }) => JSON.parse(stdout) as unknown)).toMatchObject([
       {

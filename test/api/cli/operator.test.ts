@@ -4,12 +4,12 @@ import type { Authority } from "#server/authority/create-authority.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
-import { type OperatorRun, runOperator } from "../../kit/operator.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { type CliResult, runCli } from "../../kit/process/run-cli.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 let authority: Authority;
 let store: Store;
@@ -32,8 +32,8 @@ beforeEach(() => {
   tenantId = `tenant-${randomUUID()}`;
 });
 
-async function coatcheck(...args: readonly string[]): Promise<OperatorRun> {
-  return await runOperator(args, { COATCHECK_TARGET: authority.address });
+async function coatcheck(...args: readonly string[]): Promise<CliResult> {
+  return await runCli(args, { COATCHECK_TARGET: authority.address });
 }
 
 async function json(...args: readonly string[]): Promise<unknown> {
@@ -145,8 +145,8 @@ describe("coatcheck sessions find, revoke-listed and revoke-tenant", () => {
   const YES = ["--yes", "--note", "ticket 9"] as const;
 
   /** Runs a command with `answer` on its standard input. */
-  async function answered(answer: string, ...args: readonly string[]): Promise<OperatorRun> {
-    return await runOperator(args, { COATCHECK_TARGET: authority.address }, `${answer}\n`);
+  async function answered(answer: string, ...args: readonly string[]): Promise<CliResult> {
+    return await runCli(args, { COATCHECK_TARGET: authority.address }, `${answer}\n`);
   }
 
   it("finds sessions, and revokes only the listed ones", async () => {
@@ -323,7 +323,7 @@ describe("coatcheck serve", () => {
     });
     await child.waitForLine(/listens on/);
 
-    expect(await runOperator(["stats"], { COATCHECK_TARGET: address })).toMatchObject({ code: 0 });
+    expect(await runCli(["stats"], { COATCHECK_TARGET: address })).toMatchObject({ code: 0 });
     expect(await child.kill("SIGTERM")).toMatchObject({ code: 0 });
   });
 });

@@ -8,20 +8,20 @@ import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
 import { credentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { TestCa } from "../../kit/certificates.js";
-import { type Child, startChild } from "../../kit/child.js";
-import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { declared, scrape, valueOf } from "../../kit/prometheus.js";
-import { SessionApi } from "../../kit/session-api.js";
+} from "../../kit/deployment/callers.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { declaredMetrics, metricValue, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const TENANT = "coatcheck-probe";
 const PROBE: TestCaller = {
@@ -43,7 +43,7 @@ const START_MS = 110_000;
 let ca: TestCa;
 let configuration: ConfigurationOnDisk;
 let authority: Authority;
-let proxy: CutProxy;
+let proxy: TcpProxy;
 let auditor: SessionApi;
 let subject = "";
 const probes: Child[] = [];
@@ -61,7 +61,7 @@ beforeAll(async () => {
     configurationPath: configuration.path,
     tls: { certPath, keyPath },
   });
-  proxy = await startCutProxy({ targetPort: authority.port });
+  proxy = await startTcpProxy({ targetPort: authority.port });
   auditor = new SessionApi(authority.address, {
     security: credentials.createSsl(ca.cert),
     serviceKey: AUDITOR.key ?? "",
@@ -175,15 +175,17 @@ describe("coatcheck probe", () => {
 /** Checks the probe's metrics after at least one round that stayed within the staleness bound. */
 function expectMetrics(text: string): void {
   const table = Object.values(PROBE_INSTRUMENTS).map(({ name, kind }) => [name, kind]);
-  expect([...declared(text)].sort()).toEqual(table.sort());
+  expect([...declaredMetrics(text)].sort()).toEqual(table.sort());
   const staleness = "coatcheck_revocation_staleness_seconds";
-  const measured = valueOf(text, `${staleness}_count`) ?? 0;
+  const measured = metricValue(text, `${staleness}_count`) ?? 0;
   expect(measured).toBeGreaterThanOrEqual(2);
-  expect(valueOf(text, `${staleness}_bucket`, { le: "60" })).toBe(measured);
-  expect(valueOf(text, "coatcheck_probe_rounds_total", { result: "within" })).toBeGreaterThan(0);
-  expect(valueOf(text, "coatcheck_probe_rounds_total", { result: "exceeded" })).toBe(0);
-  expect(valueOf(text, "coatcheck_probe_bound_seconds")).toBe(3);
-  const lastSuccess = valueOf(text, "coatcheck_probe_last_success_timestamp_seconds") ?? 0;
+  expect(metricValue(text, `${staleness}_bucket`, { le: "60" })).toBe(measured);
+  expect(metricValue(text, "coatcheck_probe_rounds_total", { result: "within" })).toBeGreaterThan(
+    0,
+  );
+  expect(metricValue(text, "coatcheck_probe_rounds_total", { result: "exceeded" })).toBe(0);
+  expect(metricValue(text, "coatcheck_probe_bound_seconds")).toBe(3);
+  const lastSuccess = metricValue(text, "coatcheck_probe_last_success_timestamp_seconds") ?? 0;
   expect(Date.now() / 1000 - lastSuccess).toBeLessThan(600);
 }
 

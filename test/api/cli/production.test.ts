@@ -4,10 +4,10 @@ import { SessionServiceService } from "@coatcheck/proto";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { newServiceKey } from "../../kit/callers.js";
-import { type Child, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
+import { newServiceKey } from "../../kit/deployment/callers.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 // Debugging features also help an attacker, so they are off by default (S-30).
 
@@ -108,7 +108,7 @@ describe("an authority process with default settings", () => {
   });
 
   it("differs from a plain Node process, which opens a debugger on SIGUSR1", async () => {
-    const child = startChild("test/kit/idle.ts");
+    const child = startChild("test/api/cli/idle-process.ts");
     closing.push(() => child.kill().then(() => undefined));
     await child.waitForLine(/idle/);
 

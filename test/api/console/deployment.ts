@@ -2,14 +2,14 @@ import type { Authority, AuthorityOptions } from "#server/authority/create-autho
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { type Child, startChild } from "../../kit/child.js";
+} from "../../kit/deployment/callers.js";
+import { type Child, startChild } from "../../kit/process/child.js";
 
 /** The service keys of the console's caller and of the services. */
 export const KEYS = { support: newServiceKey(), shop: newServiceKey() };

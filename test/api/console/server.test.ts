@@ -4,15 +4,15 @@ import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 
 import { systemClock } from "#server/base/clock.js";
-import { connect as connectTo } from "#server/cli/operator/connection.js";
-import { sdkOptions } from "#server/cli/operator/credentials.js";
+import { connect as connectTo } from "#server/cli/common/connection.js";
+import { sdkOptions } from "#server/cli/common/credentials.js";
 import { RevocationFeed } from "#server/console/feed.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startChild } from "../../kit/child.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { runOperator } from "../../kit/operator.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { startChild } from "../../kit/process/child.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { KEYS, type RunningConsole, startConsole, startDeployment } from "./deployment.js";
 
 interface Sent {
@@ -170,8 +170,8 @@ describe("the console's server", () => {
     const command = ["console", "--target", authority.address, "--port"];
 
     const [taken, address] = await Promise.all([
-      runOperator([...command, String(authority.port)]),
-      runOperator([...command, "localhost:8080"]),
+      runCli([...command, String(authority.port)]),
+      runCli([...command, "localhost:8080"]),
     ]);
 
     expect([taken.code, address.code]).toEqual([2, 2]);
@@ -183,7 +183,7 @@ describe("the console's server", () => {
 describe("coatcheck console --demo", () => {
   it("runs from source with sample traffic, ignores the environment, and stops cleanly", async () => {
     const { authority } = await startDeployment();
-    const real = await startCutProxy({ targetPort: authority.port });
+    const real = await startTcpProxy({ targetPort: authority.port });
     onTestFinished(() => real.close());
     const child = startChild("server/src/cli/coatcheck.ts", {
       fromSource: true,

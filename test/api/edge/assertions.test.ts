@@ -11,10 +11,10 @@ import { createAssertionVerifier, type VerifierOptions } from "@coatcheck/client
 import { decodeJwt, decodeProtectedHeader, SignJWT, UnsecuredJWT } from "jose";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { listeningPort } from "../../kit/free-port.js";
-import { runOperator } from "../../kit/operator.js";
-import { BOUND_MS, ISSUER, startWorld, verdict, type World } from "./world.js";
+import { listeningPort } from "../../kit/process/free-port.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { BOUND_MS, ISSUER, startWorld, verdict, type World } from "./deployment.js";
 
 function verifierOf({ url }: Pick<World, "url">, options: Partial<VerifierOptions> = {}) {
   return createAssertionVerifier({
@@ -85,7 +85,7 @@ describe("a signed assertion from the edge (S-63)", () => {
     const token = await logIn();
     expect(await verdict(ask("orders", token))).toBe("200 ada");
 
-    await runOperator([
+    await runCli([
       "--target",
       authority.address,
       "incident",

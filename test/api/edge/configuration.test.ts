@@ -3,10 +3,10 @@ import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { runOperator } from "../../kit/operator.js";
-import { ISSUER, startWorld, verdict } from "./world.js";
+import { startChild } from "../../kit/process/child.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ISSUER, startWorld, verdict } from "./deployment.js";
 
 describe("the edge's configuration file", () => {
   it.for<[object, string]>([
@@ -90,11 +90,11 @@ describe("an edge", () => {
       edge.addresses.http ?? "",
     ];
 
-    expect(await runOperator([...check, "server/edge/edge.yaml"])).toMatchObject({
+    expect(await runCli([...check, "server/edge/edge.yaml"])).toMatchObject({
       code: 0,
       stderr: "",
     });
-    expect(await runOperator([...check, "server/edge/envoy.yaml"])).toMatchObject({ code: 2 });
+    expect(await runCli([...check, "server/edge/envoy.yaml"])).toMatchObject({ code: 2 });
   });
 
   it("starts with the shipped configuration and no authority, survives SIGHUP and exits with 0 on SIGTERM", async () => {

@@ -4,8 +4,8 @@ import { Client, credentials, status } from "@grpc/grpc-js";
 import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
-import { startWorld } from "./world.js";
+import { ROOT } from "../../kit/process/child.js";
+import { startWorld } from "./deployment.js";
 
 interface Checked {
   readonly status: { readonly code: number };

@@ -4,11 +4,16 @@ import { AdminServiceClient, SetIncidentModeRequest } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { bearer, callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { scrape, startWorld, verdict } from "./world.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  bearer,
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { scrape, startWorld, verdict } from "./deployment.js";
 
 const KEY = newServiceKey();
 const ANY = { host: "127.0.0.1", port: 0 };
@@ -26,7 +31,7 @@ async function startKeyed() {
     callersSection([{ name: "edge", roles, tenants: "*", key: KEY }]),
   );
   const authority = await createAuthority({ configurationPath: file.path, maxStalenessMs: 3000 });
-  const line = await startCutProxy({ targetPort: authority.port });
+  const line = await startTcpProxy({ targetPort: authority.port });
   onTestFinished(async () => {
     await Promise.all([line.close(), authority.close()]);
     file.remove();

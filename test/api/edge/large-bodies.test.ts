@@ -3,7 +3,7 @@ import { connect } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
-import { startWorld, verdict } from "./world.js";
+import { startWorld, verdict } from "./deployment.js";
 
 const GIGABYTE = "content-length: 1000000000";
 const CHUNKED = "transfer-encoding: chunked";

@@ -4,7 +4,7 @@ import { get } from "node:http";
 
 import { describe, expect, it } from "vitest";
 
-import { startWorld, verdict } from "./world.js";
+import { startWorld, verdict } from "./deployment.js";
 
 const APP = "https://app.example";
 const CORS = { cors: true, csrf: { trusted_origins: [APP] } };

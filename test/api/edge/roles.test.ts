@@ -2,8 +2,12 @@ import { silentLog } from "#server/base/log.js";
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it, onTestFinished } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { BOUND_MS, startWorld, verdict } from "./world.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { BOUND_MS, startWorld, verdict } from "./deployment.js";
 
 it("responds with 503 to a logout and logs a hint if the edge lacks the revoker role", async () => {
   const serviceKey = newServiceKey();

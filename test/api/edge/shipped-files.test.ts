@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 
 import { expect, it } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
 
 it.each([
   ["nginx.conf", "proxy_request_buffering off;"],

@@ -10,10 +10,10 @@ import { omitIpServerName } from "@coatcheck/proto";
 import { Client, credentials, status } from "@grpc/grpc-js";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { type Certificate, TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
-import { runOperator } from "../../kit/operator.js";
-import { startWorld } from "./world.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
+import { startWorld } from "./deployment.js";
 
 const ANY = { host: "127.0.0.1", port: 0 };
 const listen = { http: ANY, grpc: ANY, metrics: ANY, health: ANY };
@@ -142,12 +142,7 @@ describe("an edge with TLS", () => {
     [[`--tls-client-ca=${ca.path}`], "pass both --tls-cert and --tls-key"],
     [[`--tls-cert=${ca.path}`, `--tls-key=${proxy.keyPath}`], "does not match the certificate"],
   ])("names the mistake in its TLS options (%#)", async (flags, message) => {
-    const { code, stderr } = await runOperator([
-      "edge",
-      "--check",
-      ...flags,
-      "server/edge/edge.yaml",
-    ]);
+    const { code, stderr } = await runCli(["edge", "--check", ...flags, "server/edge/edge.yaml"]);
 
     expect(stderr).toContain(message);
     expect(code).toBe(2);

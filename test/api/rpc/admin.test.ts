@@ -23,11 +23,11 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService, say, warm } from "../../kit/services.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest, wrappedStore } from "../../kit/wrapped-store.js";
+import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const SERVICE = "coatcheck.v1.SessionService/";
 
@@ -286,7 +286,7 @@ describe("ListWatchers", () => {
 
   it("says of a stream whose instance syncs when that was", async () => {
     const instanceId = randomUUID();
-    const service = createService(authority.address, { clientName: instanceId });
+    const service = createTestClient(authority.address, { clientName: instanceId });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
 
     const [watcher] = await eventually(async () => {
@@ -398,19 +398,19 @@ describe("SetIncidentMode", () => {
 
   it("stops caches: an SDK asks for every answer, and hits again after it", async () => {
     const { token } = await api.create({ tenantId });
-    const service = createService(authority.address, { tenantId, clientName: "incident" });
-    await warm(service, token);
+    const service = createTestClient(authority.address, { tenantId, clientName: "incident" });
+    await warmCache(service, token);
 
     // One cache miss would not prove that the SDK knows the mode, because a late Sync causes one too.
     const { effectiveWithin } = await setIncident({ lasts, stopCaching: true });
     await sleep(effectiveWithin ? ceilMillis(effectiveWithin) : 0);
     const { cacheable } = await api.validate(token, { tenantId });
     const asked = await api.validCount();
-    expect(await say(service, token)).toBe("valid");
+    expect(await validationOutcome(service, token)).toBe("valid");
     expect(await api.validCount()).toBe(asked + 1);
 
     await setIncident({ lasts: { seconds: 0n, nanos: 0 } });
-    await warm(service, token);
+    await warmCache(service, token);
     await service.close();
 
     expect(cacheable).toBe(false);

@@ -4,12 +4,12 @@ import { DAY_MS, HOUR_MS } from "#server/store/statistics.js";
 import { type GetStatsResponse, ListAuditEventsRequest, RevocationReason } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { runOperator } from "../../kit/operator.js";
-import { scrape, valueOf } from "../../kit/prometheus.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 let clock: ManualClock;
 let log: CollectedLog;
@@ -46,7 +46,7 @@ async function visit(subjects: readonly string[], forMs: number): Promise<void> 
 }
 
 async function operate(...args: readonly string[]): Promise<unknown> {
-  return JSON.parse((await runOperator(["--target", authority.address, "--json", ...args])).stdout);
+  return JSON.parse((await runCli(["--target", authority.address, "--json", ...args])).stdout);
 }
 
 describe("GetStats with a period", () => {
@@ -134,9 +134,9 @@ describe("an operator", () => {
 
     const peaks = [...text.matchAll(/^coatcheck_sessions_active_peak\S+ (\d+)/gm)];
     expect(peaks.reduce((sum, [, peak]) => sum + Number(peak), 0)).toBe(2);
-    expect(valueOf(text, "coatcheck_session_duration_seconds_sum")).toBe(120);
+    expect(metricValue(text, "coatcheck_session_duration_seconds_sum")).toBe(120);
     expect(
-      ["60", "300"].map((bound) => valueOf(text, "coatcheck_sessions_idle", { up_to: bound })),
+      ["60", "300"].map((bound) => metricValue(text, "coatcheck_sessions_idle", { up_to: bound })),
     ).toEqual([0, 1]);
   });
 

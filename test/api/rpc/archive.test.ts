@@ -4,9 +4,9 @@ import { join } from "node:path";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { startKeyedAuthority } from "../../kit/keyed-authority.js";
-import { runOperator } from "../../kit/operator.js";
+import { startKeyedAuthority } from "../../kit/deployment/keyed-authority.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 it("keeps attributes encrypted in the archive, and decrypts them only with their key (S-58)", async () => {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
@@ -24,11 +24,11 @@ it("keeps attributes encrypted in the archive, and decrypts them only with their
   });
   const decrypt = ["archive", "decrypt", authority.configurationPath];
 
-  const opened = await runOperator(decrypt, {}, line);
-  const resaved = await runOperator(decrypt, {}, `\ufeff${line.trim()}\r\n\r\n`);
-  const endless = await runOperator(decrypt, {}, `${line}${"[".repeat(1024 * 1024 + 1)}`);
+  const opened = await runCli(decrypt, {}, line);
+  const resaved = await runCli(decrypt, {}, `\ufeff${line.trim()}\r\n\r\n`);
+  const endless = await runCli(decrypt, {}, `${line}${"[".repeat(1024 * 1024 + 1)}`);
   authority.useKeys({ ids: ["two"] });
-  const closed = await runOperator(decrypt, {}, line);
+  const closed = await runCli(decrypt, {}, line);
 
   const { encrypted } = JSON.parse(line) as { readonly encrypted: string };
   expect(line + Buffer.from(encrypted, "base64").toString()).not.toMatch(/diagnosis|hay fever/);

@@ -8,10 +8,10 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { ConfigurationOnDisk } from "../../kit/callers.js";
-import { importOne } from "../../kit/migration.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { importOne } from "../../kit/clients/migration.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
 
 const DAY_SECONDS = 86_400n;
 const LARGEST = { max_attributes: 256, max_attribute_bytes: 24_576, max_sessions_per_subject: 0 };

@@ -8,11 +8,11 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { ROOT } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { ROOT } from "../../kit/process/child.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const PAGE = readFileSync(`${ROOT}docs/operations/audit.md`, "utf8");
 const MARKED = /<!-- test: audit line -->\n\n```json\n([\s\S]*?)```/;

@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 
 import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
-import type { MethodName } from "#server/rpc/auth/methods.js";
+import type { MethodName } from "#server/rpc/auth/method-table.js";
 import {
   AdminServiceService,
   type AuditEvent,
@@ -18,19 +18,19 @@ import {
 } from "@coatcheck/proto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
+import { erase } from "../../kit/clients/privacy-calls.js";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { exchange, importOne, logOut } from "../../kit/migration.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
-import { erase } from "./privacy-calls.js";
-import { claims, revokeProvider } from "./provider-calls.js";
+} from "../../kit/deployment/callers.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const METHODS = {
   ...SessionServiceService,

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Authority } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { ROLES } from "#server/configuration/callers/caller.js";
-import { RPC_METHODS, methodAt, type MethodName } from "#server/rpc/auth/methods.js";
+import { methodByPath, type MethodName, RPC_METHODS } from "#server/rpc/auth/method-table.js";
 import {
   AdminServiceService,
   BatchRevokeSessionsRequest,
@@ -48,17 +48,17 @@ import {
 import { Client, credentials, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { claims } from "../../kit/clients/provider-calls.js";
+import { readFailure } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   bearer,
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { readFailure } from "../../kit/session-api.js";
-import { claims } from "./provider-calls.js";
+} from "../../kit/deployment/callers.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 // S-27 and S-28: every method × (seven roles and no caller) × (own tenant, foreign tenant), each
 // cell as a call on a real connection, all of them expected from the one table.
@@ -132,7 +132,7 @@ describe("the table of methods and roles", () => {
   it("has a row for every method of the contract and no other", () => {
     expect(Object.keys(RPC_METHODS).sort()).toEqual([...NAMES].sort());
     for (const name of NAMES) {
-      expect(methodAt(METHODS[name].path)).toBe(RPC_METHODS[name]);
+      expect(methodByPath(METHODS[name].path)).toBe(RPC_METHODS[name]);
     }
   });
 

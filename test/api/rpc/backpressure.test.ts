@@ -14,10 +14,10 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { wrappedStore } from "../../kit/wrapped-store.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const { validateSession, revokeSubjectSessions, streamValidations } = SessionServiceService;
 

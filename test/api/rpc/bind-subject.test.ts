@@ -13,10 +13,10 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 let authority: Authority;
 let api: SessionApi;

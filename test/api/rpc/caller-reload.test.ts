@@ -2,17 +2,17 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { RevocationReason, WatchRevocationsRequest } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService } from "../../kit/services.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+} from "../../kit/deployment/callers.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { TestWatch } from "./watch-client.js";
 
 // Shows that a caller may do what the configuration says now, on open streams too (S-27, S-28).
@@ -156,7 +156,7 @@ describe("an open stream of a caller whose rights a reload changes", () => {
 
   it("goes on where only others' rights change, and an SDK stays fresh", async () => {
     const stream = await watch(reader);
-    const service = createService(authority.address, { serviceKey: String(reader.key) });
+    const service = createTestClient(authority.address, { serviceKey: String(reader.key) });
     closing.push(() => service.close());
     await service.ready();
     await eventually(() => service.status().isStreaming);

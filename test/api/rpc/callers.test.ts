@@ -12,19 +12,19 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { type Child, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { createService } from "../../kit/services.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+} from "../../kit/deployment/callers.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const ALL = ["issuer", "validator", "revoker", "auditor"] as const;
 const ACME: TestCaller = { name: "acme", roles: ALL, tenants: ["acme"], key: newServiceKey() };
@@ -235,7 +235,7 @@ describe("a watcher restricted to one tenant", () => {
       createStore: (options) => (store = createMemoryStore(options)),
     });
     closing.push(() => authority.close());
-    const service = createService(authority.address, { serviceKey: String(ACME.key) });
+    const service = createTestClient(authority.address, { serviceKey: String(ACME.key) });
     closing.push(() => service.close());
     const told: string[] = [];
     service.onRevoked(({ tenantId }) => void told.push(tenantId));

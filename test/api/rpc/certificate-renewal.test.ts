@@ -1,19 +1,23 @@
 import { writeFileSync } from "node:fs";
 
 import { silentLog } from "#server/base/log.js";
-import { call, connect } from "#server/cli/operator/connection.js";
+import { call, connect } from "#server/cli/common/connection.js";
 import { startEdge } from "#server/edge/edge.js";
 import { createSessionClient } from "@coatcheck/client";
 import { ListSessionsRequest } from "@coatcheck/proto";
 import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { RenewedFiles, TestCa } from "../../kit/certificates.js";
-import { ROOT } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { runOperator } from "../../kit/operator.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { ROOT } from "../../kit/process/child.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { RenewedFiles, TestCa } from "../../kit/tls/certificates.js";
 
 const EXPIRED = "this client's certificate has expired";
 
@@ -45,7 +49,7 @@ function command(options: Parameters<typeof connect>[0]): () => Promise<unknown>
 describe("an expired client certificate", () => {
   it("is named by the SDK, which recovers once the files are renewed", async () => {
     const { target, files } = await start();
-    await using client = createService(target, { credentials: files.credentials });
+    await using client = createTestClient(target, { credentials: files.credentials });
 
     await expect(client.ready()).rejects.toThrow(EXPIRED);
     expect(client.status().lastFailure?.cause).toBe("client-certificate-refused");
@@ -63,7 +67,7 @@ describe("an expired client certificate", () => {
         certificateChain: expired.cert,
         privateKey: expired.key,
       };
-      await using client = createService(target, { credentials });
+      await using client = createTestClient(target, { credentials });
 
       const outcome = await client.create({ subject: "ada" }).then(() => "created", String);
 
@@ -86,7 +90,7 @@ describe("an expired client certificate", () => {
     async (args) => {
       const { target, files } = await start();
 
-      const { code, stdout, stderr } = await runOperator([
+      const { code, stdout, stderr } = await runCli([
         `--target=${target}`,
         ...files.flags,
         ...args,
@@ -102,7 +106,7 @@ it("logs an edge's expired client certificate as the cause of a 503, and the rec
   const { target, files } = await start();
   const { cert: certificateChain, key: privateKey } = ca.issue({ names: "DNS:login" });
   const credentials = { rootCertificates: ca.cert, certificateChain, privateKey };
-  await using login = createService(target, { credentials });
+  await using login = createTestClient(target, { credentials });
   const { token } = await login.create({ subject: "ada" });
   const lines: Record<string, unknown>[] = [];
   const edge = await startEdge({
@@ -128,7 +132,7 @@ it("logs an edge's expired client certificate as the cause of a 503, and the rec
 it.each(["stats", "watch"])("%s says that it used no TLS if the authority does", async (name) => {
   const { target } = await start();
 
-  const { stderr } = await runOperator([`--target=${target}`, name]);
+  const { stderr } = await runCli([`--target=${target}`, name]);
 
   expect(stderr).toMatch(/used no TLS.*--env.*--ca/);
 });

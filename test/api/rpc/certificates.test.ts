@@ -8,19 +8,19 @@ import { WatchRevocationsRequest } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { type Certificate, TestCa } from "../../kit/certificates.js";
-import { type Child, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { rawNames } from "../../kit/x509.js";
+} from "../../kit/deployment/callers.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
+import { rawNames } from "../../kit/tls/x509.js";
 import { TestWatch } from "./watch-client.js";
 
 const LOGIN = "spiffe://example.org/login";

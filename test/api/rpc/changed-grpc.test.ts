@@ -1,8 +1,8 @@
 import { afterAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../../kit/certificates.js";
-import { type Child, ROOT, startChild, startProcess } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
+import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const MESSAGE = "Cannot use TLS with this version of @grpc/grpc-js";
 const PRELOAD = `--import=${ROOT}test/api/rpc/changed-grpc.mjs`;

@@ -1,7 +1,7 @@
 import type { Revision } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
 import { startWatchAuthority, type TestWatch, type WatchAuthority } from "./watch-client.js";
 

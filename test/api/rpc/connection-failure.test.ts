@@ -14,17 +14,17 @@ import {
 } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { type Certificate, TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort, listeningPort } from "../../kit/free-port.js";
-import { createService } from "../../kit/services.js";
+} from "../../kit/deployment/callers.js";
+import { freePort, listeningPort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
 
 const FAILING =
   "cannot receive revocations from the authority; retrying. Cached sessions are " +
@@ -109,7 +109,7 @@ function connect(target: string, options: Partial<SessionClientOptions> = {}): L
   function note(message: string, fields: object = {}): void {
     if (message.includes("revocations from the authority")) lines.push([message, fields]);
   }
-  const client = createService(target, { ...options, logger: { info: note, warn: note } });
+  const client = createTestClient(target, { ...options, logger: { info: note, warn: note } });
   closing.push(() => client.close());
   return { client, lines };
 }

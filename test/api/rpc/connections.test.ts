@@ -8,11 +8,15 @@ import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const closers: (() => Promise<void> | void)[] = [];
 const key = newServiceKey();

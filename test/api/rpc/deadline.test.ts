@@ -23,11 +23,11 @@ import {
 } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callEnvironment } from "../../kit/call-environment.js";
-import { eventually } from "../../kit/eventually.js";
-import { readFailure, SessionApi } from "../../kit/session-api.js";
-import { wrappedStore } from "../../kit/wrapped-store.js";
+import { readFailure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { createCallContext } from "./call-context.js";
 
 const UNARY = [
   ...Object.values(SessionServiceService),
@@ -52,7 +52,7 @@ describe("a call whose deadline passed while it waited for its turn", () => {
 
   beforeEach(async () => {
     reached = [];
-    const calls = callEnvironment({
+    const calls = createCallContext({
       // Of the handlers alone: grpc-js, which cuts calls off as well, thinks it is in time.
       clock: { ...systemClock, wallMs: () => systemClock.wallMs() + 60_000 },
     });

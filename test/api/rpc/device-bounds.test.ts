@@ -3,10 +3,10 @@ import type { SessionClient } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { createService, warm } from "../../kit/services.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 /*
  * The device as a browser tells it: a user agent of any length, an address however it is
@@ -37,7 +37,7 @@ afterAll(async () => {
 });
 
 beforeEach(() => {
-  service = createService(authority.address);
+  service = createTestClient(authority.address);
 });
 
 afterEach(async () => {
@@ -49,7 +49,7 @@ describe("a user agent of any length", () => {
     const userAgent = `${"Mozilla/5.0 ".repeat(60)}tail`;
     const device = { userAgent };
     const { token, session } = await service.create({ subject: "ua", policy: "agent", device });
-    await warm(service, token.reveal());
+    await warmCache(service, token.reveal());
 
     expect(session.device.userAgent).toBe(userAgent.slice(0, 512));
     for (const [presented, kind] of [
@@ -140,7 +140,7 @@ describe("an address, however it is written", () => {
       const [policy, made, presented, isSame] = row;
       const device = { ipAddress: made };
       const { token } = await service.create({ subject: `ip-${policy}`, policy, device });
-      await warm(service, token.reveal());
+      await warmCache(service, token.reveal());
 
       const here = await service.validate(token, { binding: { ipAddress: presented } });
       const binding = { ipAddress: presented, userAgent: "", deviceId: "" };

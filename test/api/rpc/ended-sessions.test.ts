@@ -1,9 +1,9 @@
 import { systemClock } from "#server/base/clock.js";
 import { expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService, warm } from "../../kit/services.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const IDLE_MS = 600_000;
 
@@ -17,8 +17,8 @@ it("onEnded tells an expiry, and none of a session that was used elsewhere or ca
       lenient: { idleTimeoutMs: IDLE_MS, recoveryWindowMs: 3_600_000 },
     },
   });
-  const other = createService(authority.address, { deadlineMs: 60_000 });
-  const service = createService(authority.address, {
+  const other = createTestClient(authority.address, { deadlineMs: 60_000 });
+  const service = createTestClient(authority.address, {
     clock: {
       ...systemClock,
       // The timers of sessions are run by the test: nobody waits for one to idle out.
@@ -43,7 +43,7 @@ it("onEnded tells an expiry, and none of a session that was used elsewhere or ca
     );
   }
   aheadMs = IDLE_MS / 2;
-  await warm(other, busy.token.reveal());
+  await warmCache(other, busy.token.reveal());
   aheadMs = IDLE_MS;
 
   for (const run of deadlines.splice(0)) run();

@@ -3,11 +3,11 @@ import { createServer, type Server } from "node:net";
 import type { Authority } from "#server/authority/create-authority.js";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
-import { runOperator } from "../../kit/operator.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { runCli } from "../../kit/process/run-cli.js";
 
 // The environment that a process finds itself in, and that nobody wrote for it.
 
@@ -44,7 +44,7 @@ describe("a proxy of the environment", () => {
 
   it("gets no call of the SDK, and so no token", async () => {
     for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-    const service = createService(authority.address);
+    const service = createTestClient(authority.address);
 
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const { token } = await service.create({ subject: "alice" });
@@ -55,7 +55,7 @@ describe("a proxy of the environment", () => {
   });
 
   it("gets no call of the operator's command, and so no service key", async () => {
-    const told = await runOperator(["--target", authority.address, "stats"], {
+    const told = await runCli(["--target", authority.address, "stats"], {
       ...env,
       COATCHECK_SERVICE_KEY: "a key that is at least forty-three characters",
     });

@@ -14,12 +14,12 @@ import {
 import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
-import { scrape } from "../../kit/prometheus.js";
-import { invoke, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { scrape } from "../../kit/telemetry/prometheus.js";
 
 const CANARY = "canary-10.0.0.7:6379";
 
@@ -39,7 +39,7 @@ async function start(): Promise<{ break: (layer: Layer, thrown: unknown) => void
         const value: unknown = Reflect.get(object, name, object);
         if (typeof value !== "function") return value;
         // Life-cycle and subscriptions go on: a test has to end.
-        if (name === "close" || name === "onNudge") return value.bind(object) as unknown;
+        if (name === "close" || name === "onNotification") return value.bind(object) as unknown;
         return (...parts: unknown[]): unknown => {
           if (broken?.layer === layer) throw broken.thrown;
           return Reflect.apply(value, object, parts);

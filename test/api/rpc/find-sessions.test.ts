@@ -15,9 +15,9 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { withAuthority } from "./with-authority.js";
 
 let api: SessionApi;

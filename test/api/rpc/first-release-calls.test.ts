@@ -4,8 +4,8 @@ import type { Authority } from "#server/authority/create-authority.js";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { createService, say } from "../../kit/services.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 
 let authority: Authority;
 let client: SessionClient;
@@ -22,7 +22,7 @@ afterAll(async () => {
 beforeEach(() => {
   warnings = [];
   const logger = { info: () => undefined, warn: (message: string) => warnings.push(message) };
-  client = createService(authority.address, { logger, deadlineMs: 30_000 });
+  client = createTestClient(authority.address, { logger, deadlineMs: 30_000 });
 });
 
 afterEach(async () => {
@@ -37,7 +37,7 @@ describe("create", () => {
 
       expect(session.subject).toBe("");
       expect(Object.fromEntries(session.attributes)).toEqual(options?.attributes ?? {});
-      expect(await say(client, token.reveal())).toBe("valid");
+      expect(await validationOutcome(client, token.reveal())).toBe("valid");
     },
   );
 });
@@ -55,12 +55,12 @@ describe("revoke", () => {
     }
 
     for (const ended of [first, second, third]) {
-      expect(await say(client, ended.token.reveal())).toBe("revoked");
+      expect(await validationOutcome(client, ended.token.reveal())).toBe("revoked");
     }
   });
 
   it("does not find the session of another tenant", async () => {
-    await using other = createService(authority.address, {
+    await using other = createTestClient(authority.address, {
       tenantId: "globex",
       deadlineMs: 30_000,
     });
@@ -97,11 +97,11 @@ describe("an option that is explicitly undefined", () => {
     const laptop = await client.create({ subject: "bob", device: { id: "laptop" } });
 
     await client.revokeSubject("bob", { exceptSessionId: undefined, deviceId: "phone" });
-    expect(await say(client, phone.token.reveal())).toBe("revoked");
-    expect(await say(client, laptop.token.reveal())).toBe("valid");
+    expect(await validationOutcome(client, phone.token.reveal())).toBe("revoked");
+    expect(await validationOutcome(client, laptop.token.reveal())).toBe("valid");
     await client.revokeSubject("bob", { exceptSessionId: undefined });
 
-    expect(await say(client, laptop.token.reveal())).toBe("revoked");
+    expect(await validationOutcome(client, laptop.token.reveal())).toBe("revoked");
     expect(warnings).toEqual([expect.stringMatching(/^exceptSessionId is undefined/)]);
   });
 });
@@ -121,6 +121,6 @@ describe("an empty requestId", () => {
     );
     expect((await client.revoke(first, none)).found).toBe(true);
     await client.revokeSubject("cy", none);
-    expect(await say(client, second.token.reveal())).toBe("revoked");
+    expect(await validationOutcome(client, second.token.reveal())).toBe("revoked");
   });
 });

@@ -13,12 +13,16 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { heapBytes } from "../../kit/heap-bytes.js";
-import { invoke, SessionApi } from "../../kit/session-api.js";
-import { wrappedStore } from "../../kit/wrapped-store.js";
+import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { heapBytes } from "../../kit/process/heap-bytes.js";
+import { wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
 const WATCH = "/coatcheck.v1.RevocationService/WatchRevocations";

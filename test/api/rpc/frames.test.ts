@@ -8,10 +8,8 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { ValidateSessionRequest, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
 import {
-  callHead,
+  callHeaders,
   FLAGS,
   frame,
   grpcMessage,
@@ -20,8 +18,10 @@ import {
   settings,
   WINDOW_MAX,
   windowUpdate,
-} from "../../kit/http2-frames.js";
-import { SessionApi } from "../../kit/session-api.js";
+} from "../../kit/clients/http2-frames.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
 
@@ -72,7 +72,7 @@ describe("a flood of frames", () => {
   const { END_HEADERS } = FLAGS;
 
   it("of CONTINUATION ends its connection before the headers are 64 kB (CVE-2024-27983)", async () => {
-    socket.write(frame("HEADERS", { stream: 1, payload: callHead(VALIDATE) }));
+    socket.write(frame("HEADERS", { stream: 1, payload: callHeaders(VALIDATE) }));
     const payload = headerBlock({ "x-large": "x".repeat(4000) });
 
     await sendUntilEnd(frame("CONTINUATION", { stream: 1, payload }), 10_000);
@@ -82,7 +82,7 @@ describe("a flood of frames", () => {
   });
 
   it("of empty CONTINUATION ends its connection, too", async () => {
-    socket.write(frame("HEADERS", { stream: 1, payload: callHead(VALIDATE) }));
+    socket.write(frame("HEADERS", { stream: 1, payload: callHeaders(VALIDATE) }));
 
     await sendUntilEnd(frame("CONTINUATION", { stream: 1 }), 10_000);
 
@@ -154,7 +154,7 @@ describe("a flood of frames", () => {
     const received: Buffer[] = [];
     line.on("data", (bytes: Buffer) => received.push(bytes)).on("error", () => undefined);
     line.write(Buffer.concat([PREFACE, settings([])]));
-    line.write(frame("HEADERS", { stream: 1, flags: END_HEADERS, payload: callHead(VALIDATE) }));
+    line.write(frame("HEADERS", { stream: 1, flags: END_HEADERS, payload: callHeaders(VALIDATE) }));
     const empty = frame("DATA", { stream: 1 });
     // RST_STREAM of stream 1 with ENHANCE_YOUR_CALM.
     const reset = frame("RST_STREAM", { stream: 1, payload: Buffer.from([0, 0, 0, 11]) });

@@ -5,9 +5,9 @@ import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { heapBytes } from "../../kit/heap-bytes.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { heapBytes } from "../../kit/process/heap-bytes.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const SERVING = "0801";
 const SERVICE_UNKNOWN = "0803";

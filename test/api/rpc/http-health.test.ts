@@ -4,13 +4,13 @@ import { connect, type Socket } from "node:net";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { TestCa } from "../../kit/certificates.js";
-import { type Child, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { boundStore } from "../../kit/wrapped-store.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { boundStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const ANY_PORT = { host: "127.0.0.1", port: 0 };
 
@@ -65,7 +65,7 @@ describe("the HTTP health endpoints", () => {
 
   it("are not ready while Redis does not respond", async () => {
     const redis = await startRedisServer();
-    onTestFinished(() => redis.stop());
+    onTestFinished(() => redis.close());
     const address = `127.0.0.1:${await freePort()}`;
     const env = {
       COATCHECK_LISTEN: "127.0.0.1:0",

@@ -4,9 +4,9 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 let authority: Authority;
 let api: SessionApi;

@@ -13,11 +13,11 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService, warm } from "../../kit/services.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { boundStore, storeUnderTest } from "../../kit/wrapped-store.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 
@@ -64,7 +64,7 @@ const createStore: CreateStore = (options) => {
   return {
     ...boundStore(first),
     log: {
-      onNudge: () => () => undefined,
+      onNotification: () => () => undefined,
       pull: async (...question) => {
         if (isDeaf) throw new StoreUnavailableError("Cannot pull: the test cut it", "no");
         return await first.log.pull(...question);
@@ -133,7 +133,7 @@ describe("a lower bound", () => {
 
   it("is known to an SDK with its next Sync, and so is its end", async () => {
     const { api, authority } = await replica();
-    const service = createService(authority.address);
+    const service = createTestClient(authority.address);
     await service.ready({ signal: AbortSignal.timeout(60_000) });
 
     await setIncident(api, { maxStaleness: SECOND });
@@ -185,24 +185,24 @@ describe("stopped caching", () => {
     const { api, authority } = await replica();
     const { token } = await api.create();
     await setIncident(api, { stopCaching: true });
-    const service = createService(authority.address);
+    const service = createTestClient(authority.address);
 
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const answers = [await service.validate(token), await service.validate(token)];
 
     expect(answers).toMatchObject([{ source: "authority" }, { source: "authority" }]);
     await setIncident(api, { lasts: NOTHING });
-    await warm(service, token);
+    await warmCache(service, token);
     await service.close();
   });
 
   it("ends by itself, and caches answer again", async () => {
     const { api, authority } = await replica();
     const { token } = await api.create();
-    const service = createService(authority.address);
+    const service = createTestClient(authority.address);
     await setIncident(api, { stopCaching: true, lasts: { seconds: 0n, nanos: 300_000_000 } });
 
-    await warm(service, token);
+    await warmCache(service, token);
     await service.close();
   });
 });

@@ -22,12 +22,18 @@ import {
 import { type ClientOptions, credentials, InterceptingCall, status as Status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { heapBytes } from "../../kit/heap-bytes.js";
-import { createService } from "../../kit/services.js";
-import { type Failure, failure, invoke, readDetails, SessionApi } from "../../kit/session-api.js";
-import { wrappedStore } from "../../kit/wrapped-store.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import {
+  type Failure,
+  failure,
+  invoke,
+  readDetails,
+  SessionApi,
+} from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { heapBytes } from "../../kit/process/heap-bytes.js";
+import { wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { TestWatch } from "./watch-client.js";
 
 // So long that no test sees its end.
@@ -589,7 +595,7 @@ describe("a replica whose store is slow", () => {
 
   it("tells an SDK when to come back, and the SDK its caller", async () => {
     const { api, address } = await startSlow();
-    const service = createService(address);
+    const service = createTestClient(address);
     closers.push(() => service.close());
     await fill(api, 14);
 

@@ -1,7 +1,7 @@
 import { type ProviderLogin, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { failure, type SessionApi } from "../../kit/session-api.js";
+import { failure, type SessionApi } from "../../kit/clients/session-api.js";
 import { withAuthority } from "./with-authority.js";
 
 let api: SessionApi;

@@ -3,12 +3,16 @@ import { createSessionClient, type SessionClient, type Tenants } from "@coatchec
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { msUntilDropped, say, warm } from "../../kit/services.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 // Shows one service of many tenants at a real authority (P-103, P-108, P-109).
 
@@ -82,9 +86,9 @@ describe("one service with 50 tenants", () => {
         const stranger = service.tenant(id === "tenant-0" ? "tenant-1" : "tenant-0");
         tokens.set(id, token);
         service.tenant(id).onEnded(({ session }) => told.push(`${id} ${session.tenantId}`));
-        expect(await say(stranger, token)).toBe("not-found");
-        await warm(service.tenant(id), token);
-        expect(await say(stranger, token)).toBe("not-found");
+        expect(await validationOutcome(stranger, token)).toBe("not-found");
+        await warmCache(service.tenant(id), token);
+        expect(await validationOutcome(stranger, token)).toBe("not-found");
       }
 
       const lateMs = await Promise.all(
@@ -115,7 +119,7 @@ describe("a service of all that it may see", () => {
     const { authority, writer, grant } = await start(["acme"]);
     const service = connect(authority, "*", CUT);
     const [lost, gained] = [await logIn(writer, "acme"), await logIn(writer, "globex")];
-    await warm(service.tenant("acme"), lost);
+    await warmCache(service.tenant("acme"), lost);
     expect(service.status().coveredTenants).toBe(1);
 
     grant(["globex"]);
@@ -124,8 +128,8 @@ describe("a service of all that it may see", () => {
     expect(await msUntilDropped(service.tenant("acme"), lost, performance.now())).toBeLessThan(
       L_MS,
     );
-    await warm(service.tenant("globex"), gained);
-    expect(await say(service.tenant("acme"), lost)).toBe("unavailable");
+    await warmCache(service.tenant("globex"), gained);
+    expect(await validationOutcome(service.tenant("acme"), lost)).toBe("unavailable");
   });
 
   it("tells a tenant nothing of what it has revoked for another", async () => {
@@ -136,8 +140,8 @@ describe("a service of all that it may see", () => {
     for (const id of ["acme", "globex"]) writer.tenant(id).onRevoked(() => heard.push(id));
     await writer.tenant("acme").revokeSubject("ada");
 
-    expect(await say(writer.tenant("globex"), token)).toBe("not-found");
-    expect(await say(writer.tenant("acme"), token)).toBe("revoked");
+    expect(await validationOutcome(writer.tenant("globex"), token)).toBe("not-found");
+    expect(await validationOutcome(writer.tenant("acme"), token)).toBe("revoked");
     expect(heard).toEqual(["acme"]);
   });
 });

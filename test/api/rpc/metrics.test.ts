@@ -8,7 +8,7 @@ import { connect } from "node:net";
 
 import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
-import { INSTRUMENTS, MEASURED, prometheusName } from "#server/telemetry/instruments.js";
+import { HISTOGRAMS, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.js";
 import {
   GetSessionRequest,
   Propagation,
@@ -19,21 +19,26 @@ import {
 import { Metadata } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { TestCa, type Certificate } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
-import { readMetricTable, type MetricRow } from "../../kit/metric-table.js";
-import { declared, parseSeries, scrape, valueOf } from "../../kit/prometheus.js";
-import { createService } from "../../kit/services.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { wrappedStore } from "../../kit/wrapped-store.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { readMetricTable, type MetricRow } from "../../kit/docs/metric-table.js";
+import { wrappedStore } from "../../kit/store/wrapped-store.js";
+import {
+  declaredMetrics,
+  metricValue,
+  parseSeries,
+  scrape,
+} from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa, type Certificate } from "../../kit/tls/certificates.js";
 import { TestWatch } from "./watch-client.js";
 
 const METRICS_LISTEN = { host: "127.0.0.1", port: 0 };
 
 /** The metrics that have values only with the Redis store. */
 const REDIS_ONLY: readonly string[] = [
-  MEASURED.scripts.name,
+  HISTOGRAMS.scripts.name,
   "coatcheck_store_memory_used_bytes",
   "coatcheck_store_memory_limit_bytes",
 ];
@@ -84,7 +89,7 @@ describe("the authority's metrics", () => {
     const text = await read();
 
     const table = INSTRUMENTS.map(({ name, kind }) => [prometheusName(name), kind] as const);
-    expect([...declared(text)]).toEqual(table);
+    expect([...declaredMetrics(text)]).toEqual(table);
     // After these calls, every metric has a value, except those that need Redis or TLS.
     const shown = new Set(parseSeries(text).map(({ name }) => name.replace(/_count$/, "")));
     const silent = table.map(([name]) => name).filter((name) => !shown.has(name));
@@ -124,7 +129,7 @@ describe("the authority's metrics", () => {
     const { token, session } = await api.create({ tenantId: "acme", subject: "alice" });
     await api.validate(token);
     await failure(api.get("00".padEnd(24, "x")));
-    await using service = createService(authority.address, { clientName: "orders" });
+    await using service = createTestClient(authority.address, { clientName: "orders" });
     await service.validate(token);
 
     const text = await read();
@@ -147,10 +152,12 @@ describe("the authority's metrics", () => {
       await api.revoke({ target: { $case: "token", value: token }, propagation });
     }
 
-    expect(valueOf(before, "coatcheck_sessions_ended_total", { reason: "token-reuse" })).toBe(0);
-    expect(valueOf(before, waits, { result: "short" })).toBe(0);
-    expect(valueOf(await read(), waits, { result: "short" })).toBe(1);
-    expect(valueOf(await read(), waits, { result: "reached" })).toBe(0);
+    expect(metricValue(before, "coatcheck_sessions_ended_total", { reason: "token-reuse" })).toBe(
+      0,
+    );
+    expect(metricValue(before, waits, { result: "short" })).toBe(0);
+    expect(metricValue(await read(), waits, { result: "short" })).toBe(1);
+    expect(metricValue(await read(), waits, { result: "reached" })).toBe(0);
   });
 
   it("report the earliest expiry in the server's current certificate chain", async () => {
@@ -158,7 +165,7 @@ describe("the authority's metrics", () => {
     const { certPath, keyPath, cert } = ca.issue({ names: "IP:127.0.0.1", days: 30 });
     async function expectEndOf(pem: Buffer): Promise<void> {
       const endsAt = Date.parse(new X509Certificate(pem).validTo) / 1000;
-      expect(valueOf(await read(), CERTIFICATE_EXPIRY, { certificate: "server" })).toBe(endsAt);
+      expect(metricValue(await read(), CERTIFICATE_EXPIRY, { certificate: "server" })).toBe(endsAt);
     }
     await start({ tls: { certPath, keyPath } });
     await expectEndOf(cert);
@@ -246,11 +253,11 @@ describe("the authority's metrics", () => {
 
     const text = await read();
 
-    expect(valueOf(text, "coatcheck_limit_refusals_total", { limit: "streams_per_peer_max" })).toBe(
-      1,
-    );
+    expect(
+      metricValue(text, "coatcheck_limit_refusals_total", { limit: "streams_per_peer_max" }),
+    ).toBe(1);
     const rpc_method = "coatcheck.v1.SessionService/ListSessions";
-    expect(valueOf(text, "coatcheck_calls_shed_total", { rpc_method })).toBeGreaterThan(0);
+    expect(metricValue(text, "coatcheck_calls_shed_total", { rpc_method })).toBeGreaterThan(0);
     for (const { call } of watches) call.cancel();
   });
 
@@ -265,16 +272,18 @@ describe("the authority's metrics", () => {
 
     const method = "coatcheck.v1.SessionService/ValidateSession";
     const labels = { rpc_method: method, rpc_response_status_code: "OK" };
-    expect(valueOf(text, "rpc_server_call_duration_count", labels)).toBe(2);
-    expect(valueOf(text, "rpc_server_call_duration_bucket", { ...labels, le: "+Inf" })).toBe(2);
+    expect(metricValue(text, "rpc_server_call_duration_count", labels)).toBe(2);
+    expect(metricValue(text, "rpc_server_call_duration_bucket", { ...labels, le: "+Inf" })).toBe(2);
     expect(
-      valueOf(text, "rpc_server_call_duration_count", {
+      metricValue(text, "rpc_server_call_duration_count", {
         rpc_method: "coatcheck.v1.SessionService/CreateSession",
         rpc_response_status_code: "INVALID_ARGUMENT",
       }),
     ).toBe(1);
-    expect(valueOf(text, "coatcheck_call_failures_total", { reason: "UNKNOWN_POLICY" })).toBe(1);
-    expect(valueOf(text, "coatcheck_validations_total", { outcome: "valid" })).toBe(2);
+    expect(metricValue(text, "coatcheck_call_failures_total", { reason: "UNKNOWN_POLICY" })).toBe(
+      1,
+    );
+    expect(metricValue(text, "coatcheck_validations_total", { outcome: "valid" })).toBe(2);
   });
 
   it("count sessions created, ended, rejected and active", async () => {
@@ -295,16 +304,18 @@ describe("the authority's metrics", () => {
 
     const text = await read();
 
-    expect(valueOf(text, "coatcheck_sessions_created_total")).toBe(5);
-    expect(valueOf(text, "coatcheck_sessions_ended_total", { reason: "user-logout" })).toBe(1);
-    expect(valueOf(text, "coatcheck_sessions_ended_total", { reason: "limit-exceeded" })).toBe(1);
+    expect(metricValue(text, "coatcheck_sessions_created_total")).toBe(5);
+    expect(metricValue(text, "coatcheck_sessions_ended_total", { reason: "user-logout" })).toBe(1);
+    expect(metricValue(text, "coatcheck_sessions_ended_total", { reason: "limit-exceeded" })).toBe(
+      1,
+    );
     expect(
-      valueOf(text, "coatcheck_sessions_rejected_total", { reason: "SESSION_LIMIT_REACHED" }),
+      metricValue(text, "coatcheck_sessions_rejected_total", { reason: "SESSION_LIMIT_REACHED" }),
     ).toBe(1);
     expect(sum(text, "coatcheck_sessions_active")).toBe(3);
     expect(sum(text, "coatcheck_sessions_kept")).toBe(5);
     expect(sum(text, "coatcheck_log_window_events")).toBe(2);
-    expect(valueOf(text, "coatcheck_log_events_total")).toBe(2);
+    expect(metricValue(text, "coatcheck_log_events_total")).toBe(2);
   });
 
   it("count a retried create only once, and do not count a reused request id as a rejected session", async () => {
@@ -316,25 +327,25 @@ describe("the authority's metrics", () => {
 
     const text = await read();
 
-    expect(valueOf(text, "coatcheck_sessions_created_total")).toBe(1);
-    expect(valueOf(text, "coatcheck_sessions_rejected_total")).toBeUndefined();
+    expect(metricValue(text, "coatcheck_sessions_created_total")).toBe(1);
+    expect(metricValue(text, "coatcheck_sessions_rejected_total")).toBeUndefined();
   });
 
   it("report watchers by state, Syncs, and the head and age of the revocation log", async () => {
     await start();
     const { token } = await api.create();
-    await using service = createService(authority.address);
+    await using service = createTestClient(authority.address);
     await service.validate(token);
     await service.ready();
 
     const text = await read();
 
-    expect(valueOf(text, "coatcheck_watchers", { state: "live" })).toBe(1);
-    expect(valueOf(text, "coatcheck_watchers", { state: "lagging" })).toBe(0);
-    expect(valueOf(text, "coatcheck_watchers_opened_total")).toBe(1);
-    expect(valueOf(text, "coatcheck_syncs_total")).toBeGreaterThan(0);
-    expect(valueOf(text, "coatcheck_log_head_sequence", { partition: "0" })).toBe(0);
-    expect(valueOf(text, "coatcheck_feed_age_seconds", { partition: "15" })).toBeLessThan(1);
+    expect(metricValue(text, "coatcheck_watchers", { state: "live" })).toBe(1);
+    expect(metricValue(text, "coatcheck_watchers", { state: "lagging" })).toBe(0);
+    expect(metricValue(text, "coatcheck_watchers_opened_total")).toBe(1);
+    expect(metricValue(text, "coatcheck_syncs_total")).toBeGreaterThan(0);
+    expect(metricValue(text, "coatcheck_log_head_sequence", { partition: "0" })).toBe(0);
+    expect(metricValue(text, "coatcheck_feed_age_seconds", { partition: "15" })).toBeLessThan(1);
   });
 
   it("report a store outage, and can still be scraped during it", async () => {
@@ -344,7 +355,7 @@ describe("the authority's metrics", () => {
         const store = wrappedStore({})(options);
         return {
           ...store,
-          condition: () => ({ ...store.condition(), isConnected: !isAway }),
+          health: () => ({ ...store.health(), isConnected: !isAway }),
           measure: async () => {
             if (isAway) throw new StoreUnavailableError("away", "no");
             return await store.measure();
@@ -359,14 +370,14 @@ describe("the authority's metrics", () => {
         };
       },
     });
-    expect(valueOf(await read(), "coatcheck_ready")).toBe(1);
+    expect(metricValue(await read(), "coatcheck_ready")).toBe(1);
 
     isAway = true;
-    await eventually(async () => valueOf(await read(), "coatcheck_ready") === 0);
+    await eventually(async () => metricValue(await read(), "coatcheck_ready") === 0);
 
     const text = await read();
-    expect(valueOf(text, "coatcheck_store_connected", { store: "memory" })).toBe(0);
-    expect(valueOf(text, "coatcheck_pulls_total", { result: "failed" })).toBeGreaterThan(0);
+    expect(metricValue(text, "coatcheck_store_connected", { store: "memory" })).toBe(0);
+    expect(metricValue(text, "coatcheck_pulls_total", { result: "failed" })).toBeGreaterThan(0);
     expect(parseSeries(text).some(({ name }) => name === "coatcheck_sessions_active")).toBe(false);
   });
 });
@@ -397,7 +408,7 @@ describe("the metrics listener", () => {
         const store = wrappedStore({})(options);
         return {
           ...store,
-          condition: () => {
+          health: () => {
             throw new Error("canary-10.0.0.7:6379");
           },
         };

@@ -16,10 +16,10 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { exchange, importOne, logOut } from "../../kit/migration.js";
-import { invoke, SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
+import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 
 const MINUTE_MS = 60_000;
 const GRACE_MS = 2 * MINUTE_MS;

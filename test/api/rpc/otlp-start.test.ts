@@ -2,10 +2,10 @@
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { type Child, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { startOtlpReceiver } from "../../kit/otlp-receiver.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /** Starts an authority, and creates a session there. */
 async function serve(env: Readonly<Record<string, string>>): Promise<Child> {

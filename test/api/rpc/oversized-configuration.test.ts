@@ -4,10 +4,10 @@ import { join } from "node:path";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const OVERSIZED = [
   [`policies: ${"[".repeat(2_000_000)}`, "limit of 32 levels"],
@@ -37,7 +37,7 @@ it("an authority with a 512 MB heap keeps its configuration through oversized re
     expect(child.hasEnded).toBe(false);
   }
 
-  await using service = createService(address, { deadlineMs: 30_000 });
+  await using service = createTestClient(address, { deadlineMs: 30_000 });
   const { session } = await service.create({ subject: "ada", policy: "own" });
   expect(session.policy).toBe("own");
 });

@@ -1,11 +1,11 @@
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it } from "vitest";
 
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
 
 it("reports a request above the authority's size limit as invalid, not as overload", async () => {
   await using authority = await startTestAuthority();
-  await using service = createService(authority.address);
+  await using service = createTestClient(authority.address);
   await service.ready();
 
   const created = service.create({ subject: "ada", attributes: { cart: "x".repeat(300_000) } });

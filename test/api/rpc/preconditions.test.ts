@@ -4,7 +4,7 @@ import { deriveSecret, formatToken, mintSessionId } from "#server/session/token.
 import { ListAuditEventsRequest, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, invoke, type SessionApi } from "../../kit/session-api.js";
+import { failure, invoke, type SessionApi } from "../../kit/clients/session-api.js";
 import { withAuthority } from "./with-authority.js";
 
 /*

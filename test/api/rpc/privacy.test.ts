@@ -4,21 +4,21 @@ import { dirname, join } from "node:path";
 
 import { systemClock } from "#server/base/clock.js";
 import { floorMillis } from "#server/session/codec/convert.js";
-import { AGEING_MARGIN_MS } from "#server/store/reaping.js";
+import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { createSessionClient } from "@coatcheck/client";
 import { Device, ImportOutcome, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { ConfigurationOnDisk } from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { exchange, importOne } from "../../kit/migration.js";
-import { runOperator } from "../../kit/operator.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
-import { erase, exportAll, exportPage } from "./privacy-calls.js";
-import { claims, revokeProvider } from "./provider-calls.js";
+import { exchange, importOne } from "../../kit/clients/migration.js";
+import { erase, exportAll, exportPage } from "../../kit/clients/privacy-calls.js";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const DAY_MS = 86_400_000;
 const device = Device.create({ ipAddress: "192.0.2.77", userAgent: "Canary/1.0" });
@@ -65,7 +65,7 @@ async function start() {
     return [...new Set(replies.map(({ outcome }) => outcome))];
   }
   function run(args: string[], input?: string) {
-    return runOperator(["--target", authority.address, "subjects", ...args], {}, input);
+    return runCli(["--target", authority.address, "subjects", ...args], {}, input);
   }
   return { authority, api, intercept, subject, create, logIn, useKey, outcomes, run };
 }

@@ -13,12 +13,16 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { importOne } from "../../kit/migration.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { importOne } from "../../kit/clients/migration.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const SECRET = "canary-8xLOxBtZp8";
 const privateAttributes = new Map([["refresh_token", SECRET]]);
@@ -59,8 +63,8 @@ async function start(sections: object = {}) {
     return (await api.get(sessionId, { includePrivate: true })).privateAttributes?.entries;
   }
   async function stored(sessionId: string) {
-    const record = await store?.sessions.read(sessionId, undefined, { privateFacts: true });
-    return record?.privateFacts?.toString("latin1");
+    const record = await store?.sessions.read(sessionId, undefined, { privateData: true });
+    return record?.privateData?.toString("latin1");
   }
   const subject = randomUUID();
   return { api, address: authority.address, archivePath, subject, useKeys, create, read, stored };

@@ -5,11 +5,11 @@ import type { Store } from "#server/store/store.js";
 import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService } from "../../kit/services.js";
-import { invoke, SessionApi } from "../../kit/session-api.js";
-import { boundStore, storeUnderTest } from "../../kit/wrapped-store.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -65,8 +65,11 @@ describe("EVERYWHERE", () => {
   });
 
   it("is reached by the SDK, also while a primary that was replaced may answer for seconds", async () => {
-    const { authority } = await start({ replacedForMs: () => 2_500 }, { maxStalenessMs: 1_000 });
-    await using service = createService(authority.address);
+    const { authority } = await start(
+      { stalePrimaryWindowMs: () => 2_500 },
+      { maxStalenessMs: 1_000 },
+    );
+    await using service = createTestClient(authority.address);
     await service.ready();
     const { token } = await service.create({ subject: "ada" });
 
@@ -104,7 +107,10 @@ describe("EVERYWHERE", () => {
   });
 
   it("is never said while a primary that was replaced may answer without an end", async () => {
-    const { api } = await start({ replacedForMs: () => Infinity }, { maxStalenessMs: 1_000 });
+    const { api } = await start(
+      { stalePrimaryWindowMs: () => Infinity },
+      { maxStalenessMs: 1_000 },
+    );
 
     expect(await revoke(api, Propagation.EVERYWHERE)).toMatchObject({
       achieved: Propagation.COMMITTED,
@@ -119,7 +125,7 @@ describe("EVERYWHERE", () => {
       return Promise.resolve("alone");
     }
     const { api } = await start(
-      { replacedForMs: () => replacedForMs, replicate },
+      { stalePrimaryWindowMs: () => replacedForMs, replicate },
       { maxStalenessMs: 1_000 },
     );
 

@@ -16,11 +16,11 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
-import { claims, revokeProvider } from "./provider-calls.js";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const LOGGED_OUT = { code: "FAILED_PRECONDITION", reason: "PROVIDER_LOGGED_OUT" };
 const { VALID, REVOKED } = ValidationOutcome;

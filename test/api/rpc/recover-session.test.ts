@@ -13,9 +13,9 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { boundStore } from "../../kit/wrapped-store.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { boundStore } from "../../kit/store/wrapped-store.js";
 
 const POLICY = { idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
 

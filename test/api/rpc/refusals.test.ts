@@ -13,17 +13,17 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { parseSeries, scrape } from "../../kit/prometheus.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+} from "../../kit/deployment/callers.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const HOME = { id: "laptop", name: "", ipAddress: "192.0.2.1", userAgent: "Firefox" };
 const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");

@@ -12,13 +12,13 @@ import { omitIpServerName } from "@coatcheck/proto";
 import { Client, credentials } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { type Certificate, TestCa } from "../../kit/certificates.js";
-import { startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { listeningPort } from "../../kit/free-port.js";
-import { startOtlpReceiver } from "../../kit/otlp-receiver.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startChild } from "../../kit/process/child.js";
+import { listeningPort } from "../../kit/process/free-port.js";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
 
 const HAS_IPV6 = Object.values(networkInterfaces())
   .flat()
@@ -72,7 +72,7 @@ async function startFront(
 }
 
 async function createSessionAt(target: string): Promise<unknown> {
-  await using service = createService(target, {
+  await using service = createTestClient(target, {
     credentials: { rootCertificates: ca.cert },
     deadlineMs: 30_000,
   });
@@ -153,7 +153,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
       await child.kill();
     });
     const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
-    await using service = createService(address, { deadlineMs: 30_000 });
+    await using service = createTestClient(address, { deadlineMs: 30_000 });
 
     await service.create({ subject: "ada" });
 

@@ -12,10 +12,10 @@ import {
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { boundStore, wrappedStore } from "../../kit/wrapped-store.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const open: Authority[] = [];
 const READINESS = ["", "coatcheck.v1.SessionService", "coatcheck.v1.RevocationService"];
@@ -48,7 +48,7 @@ describe("the gRPC health service", () => {
         return {
           ...boundStore(store),
           log: {
-            onNudge: (listener) => log.onNudge(listener),
+            onNotification: (listener) => log.onNotification(listener),
             pull: (...where) =>
               isAway ? Promise.reject(new StoreUnavailableError("away", "no")) : log.pull(...where),
             pullHistory: (...where) => log.pullHistory(...where),

@@ -17,10 +17,10 @@ import {
 } from "@coatcheck/proto";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { createService } from "../../kit/services.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -274,7 +274,7 @@ describe("an attribute whose name suggests a secret (S-13)", () => {
 });
 
 it("lets the SDK set a policy and lifetime at creation and at login, and a device at login", async () => {
-  const service = createService(authority.address);
+  const service = createTestClient(authority.address);
   const visitor = await service.create({
     anonymous: true,
     policy: "anonymous",

@@ -7,11 +7,11 @@ import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { createService, warm } from "../../kit/services.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const MINUTE_MS = 60_000;
 const TEN_O_CLOCK = Date.UTC(2020, 0, 1, 10);
@@ -49,7 +49,7 @@ it("is no fixed window: logged in at 10:00 and active at 10:29 is logged in at 1
 
 it("lives for four idle timeouts by answers from a cache, and ends in time once they stop", async () => {
   // The service's own time goes on, and jumps whenever the store's does.
-  const service = createService(authority.address, {
+  const service = createTestClient(authority.address, {
     touchFlushMs: 100,
     clock: {
       ...systemClock,
@@ -61,7 +61,7 @@ it("lives for four idle timeouts by answers from a cache, and ends in time once 
 
   for (let round = 0; round < 3; round += 1) {
     // The authority is asked every 40 minutes, which alone would be too seldom.
-    await warm(service, token);
+    await warmCache(service, token);
     clock.advance(20 * MINUTE_MS);
     await eventually(() => service.peek(token)?.kind === "valid");
     await eventually(async () => {

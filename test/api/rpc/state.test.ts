@@ -13,9 +13,9 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startKeyedAuthority } from "../../kit/keyed-authority.js";
-import { exchange, importOne } from "../../kit/migration.js";
-import { failure, invoke } from "../../kit/session-api.js";
+import { exchange, importOne } from "../../kit/clients/migration.js";
+import { failure, invoke } from "../../kit/clients/session-api.js";
+import { startKeyedAuthority } from "../../kit/deployment/keyed-authority.js";
 
 const STATE = {
   "ui_state/theme": "midnight",
@@ -54,7 +54,7 @@ async function start() {
     ...{ ...authority, client, token, recoveryToken },
     sessionId: session?.sessionId ?? "",
     idleOut: () => (aheadMs += 1_800_000),
-    stored: async (id: string) => (await store?.sessions.read(id))?.facts.toString("latin1"),
+    stored: async (id: string) => (await store?.sessions.read(id))?.data.toString("latin1"),
   };
 }
 

@@ -2,10 +2,10 @@
 
 import { connect, constants } from "node:http2";
 
+import { type AuthorityContext, createAuthorityContext } from "#server/authority/context.js";
 import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { createGrpcServer } from "#server/authority/grpc-server.js";
-import { type AuthorityParts, buildParts } from "#server/authority/parts.js";
-import { ItemStreams } from "#server/rpc/pipeline/item-streams.js";
+import { ValidationStreamRegistry } from "#server/rpc/pipeline/validation-stream-registry.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { bind } from "#server/transport/bind.js";
 import {
@@ -20,21 +20,21 @@ import { ServerCredentials } from "@grpc/grpc-js";
 import { trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { grpcMessage } from "../../kit/clients/http2-frames.js";
+import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { TestValidationStream } from "../../kit/clients/validation-stream.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { grpcMessage } from "../../kit/http2-frames.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { scrape, valueOf } from "../../kit/prometheus.js";
-import { traceService } from "../../kit/service-traces.js";
-import { invoke, SessionApi } from "../../kit/session-api.js";
-import { TestValidations } from "../../kit/validation-stream.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+} from "../../kit/deployment/callers.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
+import { traceService } from "../../kit/telemetry/service-traces.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const ITEM_METHOD = SessionServiceService.validateSession.path.slice(1);
 const STREAM_PATH = SessionServiceService.streamValidations.path;
@@ -79,7 +79,7 @@ async function start(options: AuthorityOptions = {}, serviceKey?: string) {
 }
 
 /** Serves the handlers alone, with parts that the test has built. */
-async function serve(parts: AuthorityParts): Promise<SessionApi> {
+async function serve(parts: AuthorityContext): Promise<SessionApi> {
   const server = createGrpcServer(parts, {});
   const listen = { host: "127.0.0.1", port: 0 };
   const { address } = await bind(server, listen, ServerCredentials.createInsecure());
@@ -94,7 +94,7 @@ async function metric(
   name: string,
   labels: Record<string, string> = {},
 ): Promise<number | undefined> {
-  return valueOf((await scrape(authority.metricsAddress ?? "")).text, name, labels);
+  return metricValue((await scrape(authority.metricsAddress ?? "")).text, name, labels);
 }
 
 async function callCount(authority: Authority, method: string, code: string) {
@@ -123,7 +123,7 @@ describe("the items of a validation stream", () => {
         followed: { sessionId: session?.sessionId ?? "", tokenFamily },
       },
     ];
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
 
     stream.send(requests);
     stream.call.end();
@@ -137,7 +137,7 @@ describe("the items of a validation stream", () => {
 
   it("fail individually", async () => {
     const { api, token, intercept } = await start();
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
 
     expect(await stream.validate({ token, tenantId: "" })).toBe("INVALID_FIELD");
     expect(await stream.validate({}, { request: undefined })).toBe("INVALID_FIELD");
@@ -151,7 +151,7 @@ describe("the items of a validation stream", () => {
 
   it("see a revocation that was confirmed before they were sent (R1)", async () => {
     const { api, token } = await start();
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
     expect(await stream.validate({ token })).toBe("VALID");
 
     await api.revoke({ target: { $case: "token", value: token }, reason: RevocationReason.ADMIN });
@@ -162,7 +162,7 @@ describe("the items of a validation stream", () => {
   it("share responses, which are limited in size", async () => {
     const { api } = await start();
     const { token } = await api.create({ attributes: LARGE });
-    const stream = await new TestValidations(api).untilGreeted();
+    const stream = await new TestValidationStream(api).untilGreeted();
 
     stream.send(copies(256, { token }));
     stream.call.end();
@@ -178,7 +178,7 @@ describe("the items of a validation stream", () => {
 
   it("count towards the caller's limit, and stop counting even after a cancellation", async () => {
     const { authority, api, token, hold } = await start({ limits: { callsPerCallerMax: 2 } });
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
     const held = hold();
 
     expect(await stream.outcomeOf(stream.send(copies(3, { token })))).toBe("RATE_LIMITED");
@@ -192,9 +192,9 @@ describe("the items of a validation stream", () => {
   it("are shed under overload, while a stream can still be opened", async () => {
     const { api, token, hold } = await start({ limits: { callsInFlightMax: 100 } });
     const held = hold();
-    new TestValidations(api).send(copies(100, { token }));
+    new TestValidationStream(api).send(copies(100, { token }));
     await eventually(() => held.count > 0);
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
 
     expect(await stream.validate({ token })).toBe("OVERLOADED");
     held.release();
@@ -202,12 +202,12 @@ describe("the items of a validation stream", () => {
   });
 
   it("are not sent to the store after their deadline", async () => {
-    const parts = buildParts({});
+    const parts = createAuthorityContext({});
     let nowMs = 0;
     const clock = { ...parts.calls.clock, monotonicMs: () => (nowMs += 5) };
     const api = await serve({ ...parts, calls: { ...parts.calls, clock } });
     const { token } = await api.create();
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
 
     expect(await stream.validate({ token }, { timeoutMs: 5 })).toBe("NOT_STARTED");
     expect(await api.validCount()).toBe(0);
@@ -216,7 +216,7 @@ describe("the items of a validation stream", () => {
 
   it("are measured as ValidateSession calls, and the stream only until it opens", async () => {
     const { authority, api, token } = await start();
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
 
     await stream.outcomeOf(stream.send(copies(3, { token })));
     await stream.validate({ token, tenantId: "" });
@@ -233,7 +233,7 @@ describe("the items of a validation stream", () => {
       trace.disable();
     });
     const otlp = { hasTraces: true, metrics: undefined, hasOwnDetectors: false };
-    const stream = new TestValidations(await serve(buildParts({ otlp })));
+    const stream = new TestValidationStream(await serve(createAuthorityContext({ otlp })));
     const [traceId, spanId] = ["ab".repeat(16), "cd".repeat(8)];
 
     await stream.validate({ token: "x" }, { traceparent: `00-${traceId}-${spanId}-00` });
@@ -251,11 +251,11 @@ describe("the items of a validation stream", () => {
 
 describe("a validation stream", () => {
   it("sends the current credit at once and with every result", async () => {
-    const parts = buildParts({});
+    const parts = createAuthorityContext({});
     let credit = 7;
-    const validationStreams = new ItemStreams({ ...parts, credit: () => credit });
+    const validationStreams = new ValidationStreamRegistry({ ...parts, credit: () => credit });
     const api = await serve({ ...parts, validationStreams });
-    const stream = await new TestValidations(api).untilGreeted();
+    const stream = await new TestValidationStream(api).untilGreeted();
 
     credit = 256;
     await stream.validate({ token: "x" });
@@ -267,7 +267,7 @@ describe("a validation stream", () => {
   });
 
   it.each([0, 1, 2])("fails on the id %i after the id 2", async (id) => {
-    const stream = new TestValidations((await start()).api);
+    const stream = new TestValidationStream((await start()).api);
 
     stream.send(copies(2, { token: "x" }));
     stream.send([{ token: "x" }], { id });
@@ -278,7 +278,7 @@ describe("a validation stream", () => {
 
   it("fails above 256 outstanding items, after the results of those", async () => {
     const { api, token, hold } = await start();
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
     const held = hold();
 
     stream.send(copies(255, { token }));
@@ -297,23 +297,23 @@ describe("a validation stream", () => {
 
   it("is refused above twice the caller's connection limit, until another one ends", async () => {
     const { api } = await start({ limits: { connectionsPerCallerMax: 1 } });
-    const first = await new TestValidations(api).untilGreeted();
-    await new TestValidations(api).untilGreeted();
+    const first = await new TestValidationStream(api).untilGreeted();
+    await new TestValidationStream(api).untilGreeted();
 
-    expect(await new TestValidations(api).ended).toMatchObject({
+    expect(await new TestValidationStream(api).ended).toMatchObject({
       reason: "RATE_LIMITED",
       metadata: { limit: "connections_per_caller_max", bound: "2" },
     });
     first.call.end();
     await first.ended;
-    expect(await new TestValidations(api).validate({ token: "x" })).toBe("MALFORMED");
+    expect(await new TestValidationStream(api).validate({ token: "x" })).toBe("MALFORMED");
   });
 
   it("retires after 30 s without an item, and ends a second later", async () => {
-    const parts = buildParts({});
+    const parts = createAuthorityContext({});
     const clock = new ManualClock();
-    const validationStreams = new ItemStreams({ ...parts, clock, credit: () => 1 });
-    const stream = new TestValidations(await serve({ ...parts, validationStreams }));
+    const validationStreams = new ValidationStreamRegistry({ ...parts, clock, credit: () => 1 });
+    const stream = new TestValidationStream(await serve({ ...parts, validationStreams }));
     for (let round = 0; round < 3; round += 1) {
       await stream.validate({ token: "x" });
       clock.advance(29_000);
@@ -330,7 +330,7 @@ describe("a validation stream", () => {
 
   it("retires when its connection reaches its maximum age", async () => {
     const { api } = await start({ connections: { ageMs: 500, ageGraceMs: 600_000 } });
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
 
     await stream.untilRetiring();
 
@@ -339,7 +339,7 @@ describe("a validation stream", () => {
 
   it("gets its outstanding results during a drain, whether or not it half-closes", async () => {
     const { authority, api, token, hold } = await start();
-    const [polite, deaf] = [new TestValidations(api), new TestValidations(api)];
+    const [polite, deaf] = [new TestValidationStream(api), new TestValidationStream(api)];
     const held = hold();
     for (const stream of [polite, deaf]) stream.send([{ token }]);
     await eventually(() => held.count === 2);
@@ -381,7 +381,7 @@ describe("the caller of a validation stream", () => {
     const { authority, api } = started;
     return {
       ...started,
-      stream: await new TestValidations(apiAt(authority.address, web.key)).untilGreeted(),
+      stream: await new TestValidationStream(apiAt(authority.address, web.key)).untilGreeted(),
       configure: (...callers: TestCaller[]) => {
         file.write(callersSection([root, ...callers]));
         authority.reload();
@@ -398,7 +398,7 @@ describe("the caller of a validation stream", () => {
 
   it("needs the validator role to open it", async () => {
     const { api, denials } = await startWithCallers();
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
     stream.call.end();
 
     expect(await stream.ended).toMatchObject({ reason: "CALLER_NOT_ALLOWED" });

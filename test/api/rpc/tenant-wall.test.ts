@@ -2,9 +2,9 @@ import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { createService } from "../../kit/services.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 /*
  * Tests isolation through the SDK. Whatever id or token a client is given, it cannot access another
@@ -24,8 +24,8 @@ afterAll(async () => {
 });
 
 beforeEach(() => {
-  acme = createService(authority.address);
-  globex = createService(authority.address, { tenantId: "globex" });
+  acme = createTestClient(authority.address);
+  globex = createTestClient(authority.address, { tenantId: "globex" });
 });
 
 afterEach(async () => {

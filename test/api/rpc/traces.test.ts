@@ -1,19 +1,23 @@
 // The spans of an SDK and of an authority in one process. `store/redis/otlp.redis.test.ts` has the export.
 
+import { createAuthorityContext } from "#server/authority/context.js";
 import { createGrpcServer } from "#server/authority/grpc-server.js";
-import { buildParts } from "#server/authority/parts.js";
 import { bind } from "#server/transport/bind.js";
 import { startTestAuthority } from "@coatcheck/server/testing";
 import { ServerCredentials } from "@grpc/grpc-js";
 import { context, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { traceService } from "../../kit/service-traces.js";
-import { createService, warm } from "../../kit/services.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
-import { tokenIn } from "../../unit/client/support/batching-bench.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { traceService } from "../../kit/telemetry/service-traces.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { tokenInPartition } from "../../unit/client/support/batching-transport.js";
 
 const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags: 0 };
 
@@ -32,13 +36,13 @@ describe("the traces of a client", () => {
     const options = { tracerProvider: traces.tracerProvider, serviceKey, deadlineMs: 30_000 };
 
     await using service = await traces.request("start", async () => {
-      const started = createService(authority.address, options);
+      const started = createTestClient(authority.address, options);
       await started.ready();
       await eventually(() => started.status().isStreaming);
       return started;
     });
     const { token } = await service.create({ subject: "alice" });
-    await warm(service, token.reveal());
+    await warmCache(service, token.reveal());
     await traces.request("hit", () => service.validate(token));
     await traces.request("list", () => service.list("alice"));
     await traces.request("close", () => service.close());
@@ -60,14 +64,14 @@ describe("the span of a streamed validation", () => {
     const authority = await startTestAuthority({ maxStalenessMs: 30_000 });
     const traces = traceService();
     const { tracerProvider } = traces;
-    const service = createService(authority.address, { tracerProvider, deadlineMs: 30_000 });
+    const service = createTestClient(authority.address, { tracerProvider, deadlineMs: 30_000 });
     onTestFinished(async () => {
       await service.close();
       await authority.close();
       traces[Symbol.dispose]();
     });
     let next = 0;
-    return { traces, ask: () => service.validate(tokenIn(0, next++)) };
+    return { traces, ask: () => service.validate(tokenInPartition(0, next++)) };
   }
 
   it("is a child of its own miss, for each sampled caller and no other", async () => {
@@ -116,7 +120,10 @@ describe("the traces of an authority", () => {
     );
     const otlp = { hasTraces: true, metrics: undefined, hasOwnDetectors: false };
     // The server alone: a start would set up the SDK for this whole process.
-    const server = createGrpcServer(buildParts({ otlp, configurationPath: file.path }), {});
+    const server = createGrpcServer(
+      createAuthorityContext({ otlp, configurationPath: file.path }),
+      {},
+    );
     const listen = { host: "127.0.0.1", port: 0 };
     const { address } = await bind(server, listen, ServerCredentials.createInsecure());
     const [stranger, known] = [
@@ -129,7 +136,7 @@ describe("the traces of an authority", () => {
       server.forceShutdown();
       file.remove();
     });
-    await using service = createService(address, {
+    await using service = createTestClient(address, {
       tracerProvider,
       serviceKey: key,
       deadlineMs: 30_000,

@@ -20,11 +20,8 @@ import {
 import { credentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
 import {
-  callHead,
+  callHeaders,
   FLAGS,
   frame,
   grpcMessage,
@@ -32,10 +29,13 @@ import {
   settings,
   WINDOW_MAX,
   windowUpdate,
-} from "../../kit/http2-frames.js";
-import { parseSeries, scrape } from "../../kit/prometheus.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest, wrappedStore } from "../../kit/wrapped-store.js";
+} from "../../kit/clients/http2-frames.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const MIB = 1024 * 1024;
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
@@ -194,7 +194,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       for (let call = 0; call < 8; call += 1) {
         const stream = 2 * call + 1;
         const { END_HEADERS, END_STREAM } = FLAGS;
-        socket.write(frame("HEADERS", { stream, flags: END_HEADERS, payload: callHead(BATCH) }));
+        socket.write(frame("HEADERS", { stream, flags: END_HEADERS, payload: callHeaders(BATCH) }));
         const message = batch();
         for (let from = 0; from < message.length; from += 16_384) {
           const payload = message.subarray(from, from + 16_384);

@@ -22,12 +22,12 @@ import {
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { SEED } from "../../kit/seed.js";
-import { drawBytes, seededRandom } from "../../kit/seeded-random.js";
-import { failure, readDetails, readFailure, SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { failure, readDetails, readFailure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { SEED } from "../../kit/random/seed.js";
+import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const CANARY = "canary-10.0.0.7:6379";
 
@@ -322,11 +322,11 @@ describe("a change that was decided on an expected version", () => {
       if (method !== "read" || isOvertaken) return;
       isOvertaken = true;
       const record = await sessions.read(sessionId);
-      const facts = Session.decode(record?.facts ?? Buffer.alloc(0));
+      const facts = Session.decode(record?.data ?? Buffer.alloc(0));
       facts.attributes.set("theirs", "1");
       await sessions.update({
         sessionId,
-        facts: Buffer.from(Session.encode(facts).finish()),
+        data: Buffer.from(Session.encode(facts).finish()),
         expectedVersion: 1,
         invalidateCaches: false,
         request: undefined,

@@ -3,7 +3,7 @@ import { constants } from "node:http2";
 import { status as GrpcCode } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
 

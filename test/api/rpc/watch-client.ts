@@ -19,8 +19,8 @@ import {
   status as GrpcCode,
 } from "@grpc/grpc-js";
 
-import { createAuthority } from "../../kit/authority.js";
-import { StuckWatch } from "../../kit/stuck-watch.js";
+import { StuckWatch } from "../../kit/clients/stuck-watch.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 
 /** The status of a failed call, with its details. */
 interface Refusal {

@@ -1,11 +1,11 @@
-import { AGEING_MARGIN_MS } from "#server/store/reaping.js";
+import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
 import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { SEED } from "../../kit/seed.js";
-import { pick, seededRandom } from "../../kit/seeded-random.js";
-import { ShiftedClock } from "../../kit/shifted-clock.js";
+import { SEED } from "../../kit/random/seed.js";
+import { pick, seededRandom } from "../../kit/random/seeded-random.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
 

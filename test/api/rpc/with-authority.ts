@@ -3,9 +3,9 @@ import { randomUUID } from "node:crypto";
 import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { afterAll, beforeAll, beforeEach } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 /** The calls of the authority, and a subject that no other test uses. */
 interface Given {

@@ -4,16 +4,16 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   hashOfKey,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { TestCa } from "../../kit/certificates.js";
-import { createService, say } from "../../kit/services.js";
+} from "../../kit/deployment/callers.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 // Tests how the SDK authenticates: with a service key (S-49) or a client certificate (S-26).
 
@@ -42,7 +42,7 @@ afterEach(async () => {
 });
 
 function clientWith(serviceKey: string | (() => string)): SessionClient {
-  const client = createService(authority.address, { serviceKey });
+  const client = createTestClient(authority.address, { serviceKey });
   closing.push(() => client.close());
   return client;
 }
@@ -70,7 +70,7 @@ describe("the SDK's service key", () => {
     expect((await client.list("alice")).sessions).toHaveLength(1);
 
     await client.ready();
-    expect(await say(client, token.reveal())).toBe("valid");
+    expect(await validationOutcome(client, token.reveal())).toBe("valid");
   });
 
   it.each([
@@ -90,7 +90,7 @@ describe("the SDK's service key", () => {
   ])("that %s makes validation return unavailable, not invalid", async (_, key) => {
     const { token } = await clientWith(String(service.key)).create({ subject: "alice" });
 
-    expect(await say(clientWith(key), token.reveal())).toBe("unavailable");
+    expect(await validationOutcome(clientWith(key), token.reveal())).toBe("unavailable");
   });
 
   it.each(["", "short", `${"k".repeat(43)}\nk`, "k".repeat(129), `${"k".repeat(42)}é`])(
@@ -98,7 +98,7 @@ describe("the SDK's service key", () => {
     (serviceKey) => {
       let message = "";
       try {
-        createService(authority.address, { serviceKey });
+        createTestClient(authority.address, { serviceKey });
       } catch (error) {
         message = error instanceof TypeError ? error.message : "another error";
       }
@@ -144,7 +144,7 @@ describe("the SDK's service key", () => {
       function log(...line: unknown[]): void {
         logged.push(line);
       }
-      await using client = createService(authority.address, {
+      await using client = createTestClient(authority.address, {
         serviceKey: () => read(key),
         deadlineMs: 30_000,
         logger: { info: log, warn: log },

@@ -6,11 +6,11 @@ import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporte
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { readMetricTable } from "../../kit/metric-table.js";
-import { declared, parseSeries, valueOf } from "../../kit/prometheus.js";
-import { createService, warm } from "../../kit/services.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { readMetricTable } from "../../kit/docs/metric-table.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { declaredMetrics, metricValue, parseSeries } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 let authority: TestAuthority;
 
@@ -39,7 +39,7 @@ function createMeters(): { provider: MeterProvider; read: () => Promise<string> 
 describe("a client's metrics", () => {
   it("are the same in the code, in the manual and when collected", async () => {
     const { provider, read } = createMeters();
-    await using service = createService(authority.address, { meterProvider: provider });
+    await using service = createTestClient(authority.address, { meterProvider: provider });
     await service.create({ anonymous: true });
 
     const text = await read();
@@ -54,7 +54,7 @@ describe("a client's metrics", () => {
     expect(readMetricTable("SDK")).toEqual(table);
     // Only what has happened has a reason.
     const byReason = /_(fills_refused|answers_discarded|resets)_total$/;
-    expect([...declared(text)].filter(([name]) => !byReason.test(name))).toEqual(
+    expect([...declaredMetrics(text)].filter(([name]) => !byReason.test(name))).toEqual(
       table.filter(({ name }) => !byReason.test(name)).map(({ name, kind }) => [name, kind]),
     );
     for (const { name, labels } of parseSeries(text)) {
@@ -67,32 +67,34 @@ describe("a client's metrics", () => {
 
   it("count hits and misses, and say how old the feed is", async () => {
     const { provider, read } = createMeters();
-    await using service = createService(authority.address, { meterProvider: provider });
+    await using service = createTestClient(authority.address, { meterProvider: provider });
     const { token } = await service.create({ anonymous: true });
     await service.ready();
-    await warm(service, token.reveal());
-    const before = valueOf(await read(), "coatcheck_client_validations_total", { answer: "hit" });
+    await warmCache(service, token.reveal());
+    const before = metricValue(await read(), "coatcheck_client_validations_total", {
+      answer: "hit",
+    });
 
     await service.validate(token);
 
     const text = await read();
     function answers(answer: string): number | undefined {
-      return valueOf(text, "coatcheck_client_validations_total", { answer });
+      return metricValue(text, "coatcheck_client_validations_total", { answer });
     }
     expect(answers("hit")).toBe(Number(before) + 1);
     expect(answers("miss")).toBeGreaterThan(0);
-    expect(valueOf(text, "coatcheck_client_state", { state: "fresh" })).toBe(1);
-    expect(valueOf(text, "coatcheck_client_fresh_partitions")).toBe(16);
-    expect(valueOf(text, "coatcheck_client_feed_age_seconds")).toBeLessThan(3);
-    expect(valueOf(text, "coatcheck_client_lease_age_seconds")).toBeLessThan(3);
-    expect(valueOf(text, "coatcheck_client_staleness_bound_seconds")).toBe(3);
-    expect(valueOf(text, "coatcheck_client_entries")).toBe(1);
-    expect(valueOf(text, "coatcheck_client_streams")).toBe(1);
+    expect(metricValue(text, "coatcheck_client_state", { state: "fresh" })).toBe(1);
+    expect(metricValue(text, "coatcheck_client_fresh_partitions")).toBe(16);
+    expect(metricValue(text, "coatcheck_client_feed_age_seconds")).toBeLessThan(3);
+    expect(metricValue(text, "coatcheck_client_lease_age_seconds")).toBeLessThan(3);
+    expect(metricValue(text, "coatcheck_client_staleness_bound_seconds")).toBe(3);
+    expect(metricValue(text, "coatcheck_client_entries")).toBe(1);
+    expect(metricValue(text, "coatcheck_client_streams")).toBe(1);
   });
 
   it("have no session, token, subject, tenant or client in a label (S-46)", async () => {
     const { provider, read } = createMeters();
-    await using service = createService(authority.address, {
+    await using service = createTestClient(authority.address, {
       meterProvider: provider,
       clientName: "canary-client",
     });
@@ -109,8 +111,8 @@ describe("a client's metrics", () => {
   it("add up over the clients of a process, and take the greatest of ages", async () => {
     const { provider, read } = createMeters();
     const away = `127.0.0.1:${await freePort()}`;
-    await using first = createService(authority.address, { meterProvider: provider });
-    await using second = createService(away, { tenantId: "other", meterProvider: provider });
+    await using first = createTestClient(authority.address, { meterProvider: provider });
+    await using second = createTestClient(away, { tenantId: "other", meterProvider: provider });
     const { token } = await first.create({ anonymous: true });
     await first.ready();
     await first.validate(token);
@@ -118,24 +120,24 @@ describe("a client's metrics", () => {
 
     const text = await read();
 
-    expect(valueOf(text, "coatcheck_client_state", { state: "fresh" })).toBe(1);
-    expect(valueOf(text, "coatcheck_client_state", { state: "cold" })).toBe(1);
-    expect(valueOf(text, "coatcheck_client_validations_total", { answer: "miss" })).toBe(2);
-    expect(valueOf(text, "coatcheck_client_lease_age_seconds")).toBe(Infinity);
+    expect(metricValue(text, "coatcheck_client_state", { state: "fresh" })).toBe(1);
+    expect(metricValue(text, "coatcheck_client_state", { state: "cold" })).toBe(1);
+    expect(metricValue(text, "coatcheck_client_validations_total", { answer: "miss" })).toBe(2);
+    expect(metricValue(text, "coatcheck_client_lease_age_seconds")).toBe(Infinity);
   });
 
   it("end with the client: a provider that outlives it does not hold it", async () => {
     const { provider, read } = createMeters();
-    const first = createService(authority.address, { meterProvider: provider });
-    await using second = createService(authority.address, { meterProvider: provider });
+    const first = createTestClient(authority.address, { meterProvider: provider });
+    await using second = createTestClient(authority.address, { meterProvider: provider });
     await first.ready();
     await second.ready();
-    expect(valueOf(await read(), "coatcheck_client_state", { state: "fresh" })).toBe(2);
+    expect(metricValue(await read(), "coatcheck_client_state", { state: "fresh" })).toBe(2);
 
     await first.close();
 
     await eventually(
-      async () => valueOf(await read(), "coatcheck_client_state", { state: "fresh" }) === 1,
+      async () => metricValue(await read(), "coatcheck_client_state", { state: "fresh" }) === 1,
     );
   });
 });

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
 
 /*
  * The client is ESM only, and CommonJS services `require` it: Node can since

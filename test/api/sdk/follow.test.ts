@@ -14,16 +14,16 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
+import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
-} from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { failure, invoke, SessionApi } from "../../kit/session-api.js";
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+} from "../../kit/deployment/callers.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");
 const EDGE = caller("edge", ["validator"], ["acme"]);

@@ -7,8 +7,8 @@ import { createRequire } from "node:module";
 import { context, createContextKey } from "@opentelemetry/api";
 import { GrpcInstrumentation } from "@opentelemetry/instrumentation-grpc";
 
-import { eventually } from "../../kit/eventually.js";
-import { traceService } from "../../kit/service-traces.js";
+import { traceService } from "../../kit/telemetry/service-traces.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /** What the service observed. */
 export interface ContextReport {
@@ -70,7 +70,10 @@ async function serve<Result>(name: string, work: () => Result): Promise<Awaited<
   );
 }
 
-const { createService, warm } = await serve("load", () => import("../../kit/services.js"));
+const { createTestClient: createService, warmCache: warm } = await serve(
+  "load",
+  () => import("../../kit/clients/sdk.js"),
+);
 // Node's module cache keeps the request that loaded a module.
 requests.length = 0;
 storages.push(new AsyncLocalStorage());

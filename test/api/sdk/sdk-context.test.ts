@@ -1,10 +1,10 @@
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { wrappedStore } from "../../kit/wrapped-store.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { startChild } from "../../kit/process/child.js";
+import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import type { ContextReport } from "./sdk-context-process.js";
 
 const CALL = "grpc.coatcheck.v1.SessionService";
@@ -19,7 +19,7 @@ beforeAll(async () => {
       },
     }),
   });
-  const proxy = await startCutProxy({ targetPort: authority.port });
+  const proxy = await startTcpProxy({ targetPort: authority.port });
   const child = startChild("test/api/sdk/sdk-context-process.ts", {
     // A host name, so that the client also looks it up.
     args: [`localhost:${proxy.port}`],

@@ -11,10 +11,10 @@ import type {
 } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService, warm } from "../../kit/services.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -36,8 +36,8 @@ async function start(intercept: Intercept = {}) {
     drainReconnectMs: 100,
     policies: { default: policy, lenient: { ...policy, recoveryWindowMs: HOUR_MS } },
   });
-  const sessions = createService(authority.address, { clock, deadlineMs: 30_000 });
-  const other = createService(authority.address, { clock, deadlineMs: 30_000 });
+  const sessions = createTestClient(authority.address, { clock, deadlineMs: 30_000 });
+  const other = createTestClient(authority.address, { clock, deadlineMs: 30_000 });
   onTestFinished(async () => {
     await Promise.all([sessions.close(), other.close()]);
     await authority.close();
@@ -135,7 +135,7 @@ describe("the idle timeout", () => {
       idleTimeoutMs: 20_000,
       maxIdleTimeoutMs: HOUR_MS,
     });
-    await warm(other, token.reveal());
+    await warmCache(other, token.reveal());
 
     await sessions.update(session.sessionId, { idleTimeoutMs: HOUR_MS });
     advance(25_000);
@@ -147,7 +147,7 @@ describe("the idle timeout", () => {
     const { sessions, address, advance } = await start();
     const { token, session } = await sessions.create();
     const delays: number[] = [];
-    const other = createService(address, {
+    const other = createTestClient(address, {
       clock: {
         ...systemClock,
         setTimer: (delayMs, run) => {
@@ -159,7 +159,7 @@ describe("the idle timeout", () => {
     onTestFinished(() => other.close());
     other.onEnded(() => undefined);
     const { signal } = other.follow(token);
-    await warm(other, token.reveal());
+    await warmCache(other, token.reveal());
 
     await sessions.update(session.sessionId, { idleTimeoutMs: 20 * MINUTE_MS });
 

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 
 import { systemClock } from "#client/base/clock.js";
 import { directChannel, toChannelCredentials } from "#client/transport/channel-options.js";
-import { survey } from "#client/transport/store-probe.js";
+import { probeInstances } from "#client/transport/store-probe.js";
 import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { silentLog } from "#server/base/log.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
@@ -13,14 +13,18 @@ import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { Client, credentials } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { TestCa } from "../../kit/certificates.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { HealthClient } from "../../kit/health.js";
-import { createService } from "../../kit/services.js";
-import { boundStore, wrappedStore } from "../../kit/wrapped-store.js";
+import { HealthClient } from "../../kit/clients/health.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const cleanUps: (() => unknown)[] = [];
 
@@ -38,7 +42,7 @@ async function start(options: AuthorityOptions = {}): Promise<Authority> {
 }
 
 function open(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
-  return closing(createService(target, { deadlineMs: 60_000, ...options }));
+  return closing(createTestClient(target, { deadlineMs: 60_000, ...options }));
 }
 
 describe("the SDK keeps its connections (P-118)", () => {
@@ -54,7 +58,7 @@ describe("the SDK keeps its connections (P-118)", () => {
           ...boundStore(store),
           sessions: wrappedStore({ before: () => Promise.reject(error) })(options).sessions,
           log: {
-            onNudge: (listener) => log.onNudge(listener),
+            onNotification: (listener) => log.onNotification(listener),
             pull: (partition, ...rest) =>
               partition === 5 ? Promise.reject(error) : log.pull(partition, ...rest),
             pullHistory: (...where) => log.pullHistory(...where),
@@ -63,7 +67,7 @@ describe("the SDK keeps its connections (P-118)", () => {
       },
     });
     const health = closing(new HealthClient(authority.address, credentials.createInsecure()));
-    const proxy = closing(await startCutProxy({ targetPort: authority.port }));
+    const proxy = closing(await startTcpProxy({ targetPort: authority.port }));
     const service = open(proxy.address);
 
     for (const untilMs = performance.now() + 1_000; performance.now() < untilMs;) {
@@ -117,8 +121,8 @@ describe("a direct connection to one address of a target (P-118)", () => {
     const client = closing(new Client(`dns:///127.0.0.1:${port}`, trust, directChannel(target)));
 
     if (isAccepted)
-      await eventually(async () => (await survey(client, systemClock)).healthy.length > 0);
-    else expect((await survey(client, systemClock)).healthy).toEqual([]);
+      await eventually(async () => (await probeInstances(client, systemClock)).healthy.length > 0);
+    else expect((await probeInstances(client, systemClock)).healthy).toEqual([]);
   });
 });
 
@@ -139,7 +143,7 @@ describe("the SDK's revocations (P-119)", () => {
         },
       }),
     });
-    const proxy = closing(await startCutProxy({ targetPort: authority.port }));
+    const proxy = closing(await startTcpProxy({ targetPort: authority.port }));
     const service = open(proxy.address, isSeparate ? { watchTarget: authority.address } : {});
     await service.ready();
     const { session } = await service.create({ subject: "ada" });

@@ -5,8 +5,8 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { onNode } from "../../adapters/web/frameworks/http.js";
 import { Browser, connect, startApplication } from "../../adapters/web/site.js";
-import { createAuthority } from "../../kit/authority.js";
-import { createService, say } from "../../kit/services.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 import { FakeTransport } from "../../unit/client/support/fake-transport.js";
 
 const CART = new Map([
@@ -102,7 +102,11 @@ describe("a login with session data", () => {
     });
 
     expect(failure).toMatchObject({ reason: "invalid-field", applied: "no" });
-    expect([cookies, browser.token, await say(sessions, token)]).toEqual([[], token, "valid"]);
+    expect([cookies, browser.token, await validationOutcome(sessions, token)]).toEqual([
+      [],
+      token,
+      "valid",
+    ]);
     const stored = await sessions.get(sessionId);
     expect(stored).toMatchObject({ state: "active", subject: "", version });
     expect([new Map(stored.attributes), stored.provider]).toEqual([CART, undefined]);
@@ -118,7 +122,7 @@ describe("a login with session data", () => {
       const rotation = sessions.rotate(token, { trigger: "login", [option]: value });
 
       await expect(rotation).rejects.toMatchObject({ name: "InvalidArgumentError", option });
-      expect(await say(sessions, token.reveal())).toBe("valid");
+      expect(await validationOutcome(sessions, token.reveal())).toBe("valid");
     },
   );
 });
@@ -168,7 +172,7 @@ describe("importSession", () => {
     const { session, token } = exchange;
     expect(session.subject).toBe("ada");
     expect(new Map(session.attributes)).toEqual(CART);
-    expect(await say(sessions, token.reveal())).toBe("valid");
+    expect(await validationOutcome(sessions, token.reveal())).toBe("valid");
     await sessions.revoke({ token });
     expect(await sessions.importSession(first, options)).toBe("ended");
   });
@@ -198,7 +202,7 @@ describe("importSession", () => {
 });
 
 it("rejects the methods that a custom transport lacks with not-implemented", async () => {
-  const sessions = createService("", { transport: new FakeTransport() });
+  const sessions = createTestClient("", { transport: new FakeTransport() });
   onTestFinished(() => sessions.close());
   const { issuer, clientId } = provider;
 

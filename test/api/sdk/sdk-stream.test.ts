@@ -5,15 +5,19 @@ import type { ValidateCommand } from "#server/store/commands/validate-session.js
 import { createSessionClient, type Validation } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { createService } from "../../kit/services.js";
-import { wrappedStore, type Intercept } from "../../kit/wrapped-store.js";
-import { tokenIn } from "../../unit/client/support/batching-bench.js";
-import { pending } from "../../unit/client/support/fake-transport.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { wrappedStore, type Intercept } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
+import { tokenInPartition } from "../../unit/client/support/batching-transport.js";
+import { deferred } from "../../unit/client/support/fake-transport.js";
 
 const PARTITIONS = Array.from({ length: 16 }, (_, partition) => partition);
 
@@ -25,7 +29,7 @@ async function start(limits: object = {}) {
     metricsListen: { host: "127.0.0.1", port: 0 },
     limits: { missesPerCallerMax: 0, ...limits },
   });
-  const proxy = await startCutProxy({ targetPort: Number(authority.address.split(":").at(-1)) });
+  const proxy = await startTcpProxy({ targetPort: Number(authority.address.split(":").at(-1)) });
   const clock = new ManualClock(Date.now() + 600_000);
   const client = createSessionClient({
     target: proxy.address,
@@ -42,7 +46,7 @@ async function start(limits: object = {}) {
   /** Validates tokens that nobody made. Returns the different answers. */
   async function ask(partitions: readonly number[], each: number): Promise<string[]> {
     const tokens = partitions.flatMap((partition) =>
-      Array.from({ length: each }, (_, index) => tokenIn(partition, index)),
+      Array.from({ length: each }, (_, index) => tokenInPartition(partition, index)),
     );
     const answers = await Promise.all(tokens.map((token) => client.tenant("acme").validate(token)));
     return [...new Set(answers.map(wordOf))];
@@ -73,7 +77,7 @@ describe("streamed validations of the SDK", () => {
 
   it("leave fifteen partitions unaffected while one is frozen", async () => {
     const { intercept, ask } = await start();
-    const thaw = pending<undefined>();
+    const thaw = deferred<undefined>();
     intercept.before = async (_method, command) => {
       if (partitionOf((command as ValidateCommand).sessionId) === 0) await thaw.promise;
     };
@@ -119,7 +123,7 @@ describe("a rotated service key (P-115)", () => {
       configurationPath: file.path,
       maxStalenessMs: 60_000,
     });
-    const client = createService(authority.address, {
+    const client = createTestClient(authority.address, {
       serviceKey: () => key,
       deadlineMs: 30_000,
     });
@@ -129,11 +133,11 @@ describe("a rotated service key (P-115)", () => {
       file.remove();
     });
     await client.ready();
-    expect(wordOf(await client.validate(tokenIn(0, 0)))).toBe("not-found");
+    expect(wordOf(await client.validate(tokenInPartition(0, 0)))).toBe("not-found");
 
     key = newServiceKey();
     file.write(callers());
-    const inFlight = client.validate(tokenIn(0, 1));
+    const inFlight = client.validate(tokenInPartition(0, 1));
     authority.reload();
 
     expect(wordOf(await inFlight)).toBe("not-found");

@@ -13,11 +13,15 @@ import {
 } from "@coatcheck/client";
 import { expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, ConfigurationOnDisk, newServiceKey } from "../../kit/callers.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { warm } from "../../kit/services.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import {
+  callersSection,
+  ConfigurationOnDisk,
+  newServiceKey,
+} from "../../kit/deployment/callers.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 type Watch = AsyncIterableIterator<WatchEvent>;
 
@@ -120,7 +124,7 @@ it("loses nothing for a stalled consumer, and does not hold up the cache", async
   const authority = await start();
   const [client, issuer] = [connect(authority.address), connect(authority.address)];
   const { token } = await issuer.create({ subject: "alice" });
-  await warm(client, token.reveal());
+  await warmCache(client, token.reveal());
   const watch = client.watch();
   await next(watch);
 
@@ -138,7 +142,7 @@ it("loses nothing for a stalled consumer, and does not hold up the cache", async
 
 it("reports an outage, and then delivers the events that happened during it", async () => {
   const { address, port } = await start();
-  const network = await startCutProxy({ targetPort: port });
+  const network = await startTcpProxy({ targetPort: port });
   onTestFinished(() => network.close());
   const watch = connect(network.address).watch();
   await next(watch);
@@ -153,7 +157,7 @@ it("reports an outage, and then delivers the events that happened during it", as
 
 it("leaves a dead connection together with the cache's stream", async () => {
   const { address, port } = await start({ maxStalenessMs: 1_000 });
-  const network = await startCutProxy({ targetPort: port });
+  const network = await startTcpProxy({ targetPort: port });
   onTestFinished(() => network.close());
   const client = connect(network.address);
   await client.ready();
@@ -162,7 +166,7 @@ it("leaves a dead connection together with the cache's stream", async () => {
   await next(watch);
   const { streamsOpened } = client.status().counters;
 
-  network.abandon();
+  network.blackholeExisting();
   await connect(address).revokeSubject("alice");
 
   // Keepalive alone would take 30 s.
@@ -214,7 +218,7 @@ it("says which validated sessions a subject's revocation and a rotation have end
     await client.create({ subject: "alice" }),
     await client.create({ subject: "alice" }),
   ];
-  await warm(client, earlier.token.reveal());
+  await warmCache(client, earlier.token.reveal());
   const before = await validated(client, earlier.token);
   const watch = client.watch();
   await next(watch);

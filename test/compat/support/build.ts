@@ -4,9 +4,9 @@ import type * as Sdk from "@coatcheck/client";
 import type * as Proto from "@coatcheck/proto";
 import { inject } from "vitest";
 
-import { ROOT, startProcess, type Child } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
-import type { Replica } from "../../kit/replica.js";
+import type { AuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { ROOT, startProcess, type Child } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -46,7 +46,7 @@ export class Build {
   }
 
   /** Starts `coatcheck serve`, on the memory store unless `env` names a Redis. */
-  async serve(env: Environment = {}): Promise<Replica> {
+  async serve(env: Environment = {}): Promise<AuthorityProcess> {
     const port = await freePort();
     const address = `127.0.0.1:${port}`;
     const patient = this.name === "12c9e9ef" ? "test/compat/support" : "test/kit";

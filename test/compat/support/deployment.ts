@@ -7,13 +7,13 @@ import { credentials } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 import { parseDocument } from "yaml";
 
-import { bearer, hashOfKey, newServiceKey } from "../../kit/callers.js";
-import { TestCa } from "../../kit/certificates.js";
-import type { Child } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { HealthClient } from "../../kit/health.js";
-import { startRedisServer } from "../../kit/redis-server.js";
+import { HealthClient } from "../../kit/clients/health.js";
+import { bearer, hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
+import type { Child } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 import { CURRENT, outputOf, type Build } from "./build.js";
 import type { Fixture } from "./fixture.js";
 import { fixtureFolder } from "./releases.js";
@@ -132,7 +132,7 @@ export async function deploy(release: Build, fixture: Fixture) {
 
   async function remove(): Promise<void> {
     redis.disconnect();
-    await server.stop();
+    await server.close();
     ca.remove();
   }
 

@@ -7,9 +7,9 @@ import { join } from "node:path";
 import type { TestProject } from "vitest/node";
 
 import { runTool } from "../../../scripts/run-tool.js";
-import { ROOT } from "../../kit/child.js";
-import { createRoot, createTemporaryFolder, WORKSPACES } from "../../kit/compile.js";
-import { compileRelease } from "../../kit/release.js";
+import { ROOT } from "../../kit/process/child.js";
+import { createRoot, createTemporaryFolder, WORKSPACES } from "../../kit/process/compile.js";
+import { compileRelease } from "../../kit/process/release.js";
 import { RELEASES } from "./releases.js";
 
 declare module "vitest" {

@@ -1,6 +1,6 @@
 import ts from "typescript";
 
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
 import { CURRENT, type Build } from "./build.js";
 
 /**

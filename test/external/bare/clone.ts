@@ -14,7 +14,7 @@ import { basename, delimiter, join } from "node:path";
 
 import { onTestFinished } from "vitest";
 
-import { type Child, ROOT, startProcess } from "../../kit/child.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 

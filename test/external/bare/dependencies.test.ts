@@ -2,9 +2,9 @@ import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from 
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { ROOT } from "../../kit/process/child.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { Clone } from "./clone.js";
 
 const INSTALL_MS = 900_000;

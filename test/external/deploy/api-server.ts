@@ -6,10 +6,10 @@ import { request } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
-import { TestCa } from "../../kit/certificates.js";
-import { type Child, startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
+import { type Child, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 import { etcd, kubeApiserver } from "./programs.js";
 
 /** A real kube-apiserver and its etcd on loopback, without controllers or nodes. */

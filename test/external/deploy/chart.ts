@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 
 import { parse, parseAllDocuments, stringify } from "yaml";
 
-import { ROOT, startProcess } from "../../kit/child.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
 import { outputOf } from "./output.js";
 import { helm } from "./programs.js";
 

@@ -6,11 +6,11 @@ import { createSessionClient } from "@coatcheck/client";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 
-import { type Child, ROOT, startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { REDIS_PROGRAM } from "../../kit/redis-program.js";
-import { startRedisServer } from "../../kit/redis-server.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { REDIS_PROGRAM } from "../../kit/redis/program.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { type ImageConfig, LocalImage } from "./local-image.js";
 import { outputOf } from "./output.js";
 
@@ -56,7 +56,7 @@ it("serves with Compose's settings, and passes both health checks", async () => 
   >;
   const { environment, healthcheck } = compose["x-authority"] as ComposeService;
   const redis = await startRedisServer();
-  onTestFinished(() => redis.stop());
+  onTestFinished(() => redis.close());
   const target = `127.0.0.1:${await freePort()}`;
   const flags = environmentFlags({
     ...environment,

@@ -10,8 +10,8 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 
-import { TestCa } from "../../kit/certificates.js";
-import { type Child, startChild } from "../../kit/child.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 import { type Container, find, type PodSpec, type Resource, type Volume } from "./chart.js";
 
 type Files = Readonly<Record<string, string | Buffer>>;

@@ -3,7 +3,7 @@ import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } f
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
-import { type Child, startProcess } from "../../kit/child.js";
+import { type Child, startProcess } from "../../kit/process/child.js";
 import { outputOf } from "./output.js";
 import { buildah, nodePrefix } from "./programs.js";
 

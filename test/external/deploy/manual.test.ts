@@ -5,9 +5,9 @@ import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { parseAllDocuments, stringify } from "yaml";
 
-import { ROOT, startProcess } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
-import { manualBlock } from "../../kit/manual-blocks.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
 import { manualValues, type Resource } from "./chart.js";
 import { outputOf } from "./output.js";
 import { helm } from "./programs.js";
@@ -24,7 +24,7 @@ async function checkRendered(edit: (values: string) => string): Promise<string> 
   const script = [
     `cd "${folder}"; PATH="${dirname(helm())}:$PATH"`,
     `coatcheck() { ${node} "${ROOT}server/src/cli/coatcheck.ts" "$@"; }`,
-    manualBlock("kubernetes.md", "config check"),
+    docsCodeBlock("kubernetes.md", "config check"),
   ];
   const env = { KUBECONFIG: "/dev/null", COATCHECK_TARGET: `127.0.0.1:${await freePort()}` };
   return await outputOf(startProcess("bash", ["-ec", script.join("\n")], { env }));
@@ -51,7 +51,7 @@ it("names the namespace in every kubectl and helm command", () => {
 });
 
 it("shows the Issuer and a caller's certificate that the manual's values name", () => {
-  const documents = parseAllDocuments(manualBlock("kubernetes.md", "kind: Issuer"));
+  const documents = parseAllDocuments(docsCodeBlock("kubernetes.md", "kind: Issuer"));
   const [, , issuer, caller] = documents.map((document) => document.toJS() as Resource);
 
   expect(manualValues()).toMatchObject({

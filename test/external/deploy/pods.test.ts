@@ -11,11 +11,11 @@ import {
 } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
-import { backUp } from "../../kit/redis-backup.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/sample-redis.js";
+import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
+import { backUp } from "../../kit/redis/snapshots.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 import { find, render } from "./chart.js";
 import { LocalCluster, type LocalPod } from "./local-cluster.js";
 import { outputOf } from "./output.js";
@@ -50,7 +50,7 @@ describe("the manual's values", () => {
       expect(await (await fetch(`http://${pod.ip}:9464/metrics`)).text()).toContain("coatcheck_");
     }
 
-    await redis.server.stop();
+    await redis.server.close();
     await eventually(async () => (await authority.probe("readinessProbe")) === 503);
     for (const pod of pods) expect(await pod.probe("livenessProbe")).toBe(200);
     expect(await edge.process.kill("SIGTERM")).toEqual({ code: 0, signal: null });
@@ -110,7 +110,7 @@ it("repeats a lost revocation in a restore pod, from the journal of a removed in
   const cluster = new LocalCluster();
   onTestFinished(async () => {
     await cluster.stop();
-    await redis.stop();
+    await redis.close();
   });
   const values = { "redis.url": redis.url, "redis.passwordSecret.name": "" };
   cluster.apply(await render(values));

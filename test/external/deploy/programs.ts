@@ -1,4 +1,4 @@
-import { installOnce, onPath, run } from "../../kit/proxies/programs.js";
+import { installOnce, onPath, run } from "../../kit/reverse-proxies/programs.js";
 
 /* Finds the real programs, or installs them once. Each function returns the path of one. */
 

@@ -5,9 +5,9 @@ import { execFileSync } from "node:child_process";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { ROOT, startProcess } from "../../kit/child.js";
-import { createTemporaryFolder } from "../../kit/compile.js";
-import { eventually } from "../../kit/eventually.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
+import { createTemporaryFolder } from "../../kit/process/compile.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { ApiServer } from "./api-server.js";
 import { CHART, manualValues, type PodSpec, runHelm, setFlags } from "./chart.js";
 import { CONTROLLER_VERSIONS, kubeControllerManager } from "./programs.js";

@@ -5,8 +5,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { DRAIN_MS_MAX } from "#server/authority/fixed-limits.js";
 import { expect, it } from "vitest";
 
-import { ROOT, startProcess } from "../../kit/child.js";
-import { createTemporaryFolder } from "../../kit/compile.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
+import { createTemporaryFolder } from "../../kit/process/compile.js";
 import { outputOf } from "./output.js";
 import { systemdAnalyze } from "./programs.js";
 

@@ -3,12 +3,12 @@ import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { KEYS, startConsole, startDeployment, SUPPORT_URI } from "../../api/console/deployment.js";
-import { TestCa } from "../../kit/certificates.js";
-import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { type Intercept, wrappedStore } from "../../kit/wrapped-store.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 import { ConsoleTab } from "./console-tab.js";
 
 const PHONE = {
@@ -38,8 +38,8 @@ async function openConsole(...targets: { address: string }[]): Promise<ConsoleTa
   return await ConsoleTab.open(browser, link);
 }
 
-async function proxyTo({ port }: { port: number }): Promise<CutProxy> {
-  const proxy = await startCutProxy({ targetPort: port });
+async function proxyTo({ port }: { port: number }): Promise<TcpProxy> {
+  const proxy = await startTcpProxy({ targetPort: port });
   onTestFinished(() => proxy.close());
   return proxy;
 }
@@ -48,7 +48,7 @@ async function startOnRedis(): Promise<
   Awaited<ReturnType<typeof startDeployment>> & { redis: RedisServer }
 > {
   const redis = await startRedisServer();
-  onTestFinished(() => redis.stop());
+  onTestFinished(() => redis.close());
   const deployment = await startDeployment({
     createStore: (options) =>
       createRedisStore({ ...options, url: redis.url, dangerousRedis: true }),

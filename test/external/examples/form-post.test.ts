@@ -4,7 +4,7 @@ import express from "express";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { CALLBACKS } from "../../adapters/web/frameworks/callbacks.js";
+import { CALLBACK_SERVERS } from "../../adapters/web/frameworks/callbacks.js";
 import { serve as listen } from "../../adapters/web/frameworks/framework.js";
 import { onNode } from "../../adapters/web/frameworks/http.js";
 import { openSite } from "../../adapters/web/site.js";
@@ -34,7 +34,7 @@ async function startProvider(callback: string): Promise<string> {
   return `http://127.0.0.1:${port}`;
 }
 
-describe.for(Object.entries(CALLBACKS))("a form_post callback in %s", ([, start]) => {
+describe.for(Object.entries(CALLBACK_SERVERS))("a form_post callback in %s", ([, start]) => {
   it("keeps the visitor's cart and ends the earlier session", async () => {
     const { sessions } = await openSite(onNode);
     const server = await start(sessions, async (coatcheck, { code = "", state }) => {

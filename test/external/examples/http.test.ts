@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { Users } from "../../../examples/shop/users.js";
-import { startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
+import { startProcess } from "../../kit/process/child.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { PASSWORD, Shopper } from "./shopper.js";
 import { startTwoShops } from "./two-shops.js";
 

@@ -8,21 +8,24 @@ import type { AddressInfo } from "node:net";
 import { chromium } from "playwright-core";
 import { expect, it, onTestFinished } from "vitest";
 
-import { openBoth } from "../../adapters/express-session/shop.js";
-import { TestCa } from "../../kit/certificates.js";
+import { openMigration } from "../../adapters/express-session/shop.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 import { serve } from "./two-shops.js";
 
 it("keeps a moved session through plain-HTTP visits and a cross-site POST", async () => {
-  const { clock, sessions, old, current } = await openBoth({ saveUninitialized: true }, (app) => {
-    app.all("/who", (request, response) => {
-      const names = [...(request.headers.cookie ?? "").matchAll(/([^ ;=]+)=/g)].map(
-        ([, name]) => name,
-      );
-      response
-        .type("text")
-        .send(`${JSON.stringify(request.user ?? null)} with ${names.sort().join()}`);
-    });
-  });
+  const { clock, sessions, old, current } = await openMigration(
+    { saveUninitialized: true },
+    (app) => {
+      app.all("/who", (request, response) => {
+        const names = [...(request.headers.cookie ?? "").matchAll(/([^ ;=]+)=/g)].map(
+          ([, name]) => name,
+        );
+        response
+          .type("text")
+          .send(`${JSON.stringify(request.user ?? null)} with ${names.sort().join()}`);
+      });
+    },
+  );
   let running = old;
   const route: RequestListener = (request, response) => {
     // A navigation can cancel the request for the icon, whose response could carry the new token.

@@ -10,7 +10,7 @@ import { onTestFinished } from "vitest";
 
 import { createShop } from "../../../examples/shop/app.js";
 import { Users } from "../../../examples/shop/users.js";
-import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { PASSWORD } from "./shopper.js";
 
 interface TwoShops {
@@ -19,7 +19,7 @@ interface TwoShops {
   readonly two: string;
   readonly authenticator: TOTP;
   /** The way from both instances to the authority. */
-  readonly network: CutProxy;
+  readonly network: TcpProxy;
   /** A client beside the shops, which no outage reaches. */
   readonly sessions: SessionClient;
 }
@@ -28,7 +28,7 @@ interface TwoShops {
 export async function startTwoShops(users = new Users()): Promise<TwoShops> {
   const authority = await startTestAuthority();
   onTestFinished(() => authority.close());
-  const network = await startCutProxy({ targetPort: authority.port });
+  const network = await startTcpProxy({ targetPort: authority.port });
   onTestFinished(() => network.close());
   const secret = randomBytes(32).toString("hex");
 

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startChild, startProcess, type Child } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
+import { startChild, startProcess, type Child } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
 
 /*
  * The call that `npm start` prints, as a newcomer runs it: copied whole into a

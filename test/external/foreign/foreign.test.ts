@@ -3,9 +3,9 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 
-import { ROOT, startChild, type Child } from "../../kit/child.js";
-import { freePort } from "../../kit/free-port.js";
-import { pythonWith } from "../../kit/proxies/programs.js";
+import { ROOT, startChild, type Child } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { pythonWith } from "../../kit/reverse-proxies/programs.js";
 
 /*
  * Clients that have nothing of ours but the .proto files: Python's grpcio and

@@ -18,13 +18,13 @@ import { promisify } from "node:util";
 import { RotationTrigger, SetIncidentModeRequest } from "@coatcheck/proto";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, newServiceKey } from "../../kit/callers.js";
-import { ROOT, startProcess } from "../../kit/child.js";
-import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService } from "../../kit/services.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /* Builds examples/go as its README says, and runs it against an authority behind TCP proxies. */
 
@@ -106,7 +106,7 @@ it("the Go example sends a service key from a file or a variable", async () => {
   writeFileSync(keyFile, `${key}\n`);
   const authority = await createAuthority({ configurationPath });
   onTestFinished(() => authority.close());
-  const issuer = createService(authority.address, { serviceKey: issuerKey, deadlineMs: 30_000 });
+  const issuer = createTestClient(authority.address, { serviceKey: issuerKey, deadlineMs: 30_000 });
   onTestFinished(() => issuer.close());
   const input = `acme ${(await issuer.create({ subject: "alice" })).token.reveal()}\n`;
   async function outputWith(env: Record<string, string>): Promise<string> {
@@ -271,8 +271,8 @@ describe("the Go example with a watch stream", () => {
 interface Scene {
   readonly api: SessionApi;
   /** Carries the program's validations. */
-  readonly proxy: CutProxy;
-  readonly watchProxy: CutProxy;
+  readonly proxy: TcpProxy;
+  readonly watchProxy: TcpProxy;
   readonly token: string;
   /** Sends a line to the program, by default for the one session, and returns its result. */
   readonly validate: (line?: string) => Promise<string>;
@@ -289,8 +289,8 @@ async function start({
   });
   const targetPort = Number(authority.address.split(":")[1]);
   const api = new SessionApi(authority.address);
-  const proxy = await startCutProxy({ targetPort });
-  const watchProxy = await startCutProxy({ targetPort });
+  const proxy = await startTcpProxy({ targetPort });
+  const watchProxy = await startTcpProxy({ targetPort });
   const watchFlags = watch ? [`-watch=${watchProxy.address}`] : [];
   const args = [`-address=${proxy.address}`, "-timeout=30s", ...watchFlags, ...flags];
   const program = spawn(join(folder, "client"), args, { stdio: ["pipe", "pipe", "inherit"] });

@@ -8,10 +8,10 @@ import { promisify } from "node:util";
 import { SessionServiceService, ValidateSessionRequest } from "@coatcheck/proto";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { type Child, ROOT, startProcess } from "../../kit/child.js";
-import { compiledEntry, compileTree, createTemporaryFolder } from "../../kit/compile.js";
-import { freePort } from "../../kit/free-port.js";
-import { installOnce, run } from "../../kit/proxies/programs.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
+import { compiledEntry, compileTree, createTemporaryFolder } from "../../kit/process/compile.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { installOnce, run } from "../../kit/reverse-proxies/programs.js";
 
 /** Enough to download and compile gRPC on a slow machine. */
 const BUILD_MS = 600_000;

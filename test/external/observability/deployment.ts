@@ -5,13 +5,13 @@ import { PrometheusExporter } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { Redis } from "ioredis";
 
-import { ConfigurationOnDisk } from "../../kit/callers.js";
-import { TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 /** A Redis, an authority whose certificate expires soon, and services that generate load. */
 export interface Deployment extends AsyncDisposable {
@@ -40,7 +40,7 @@ export async function startDeployment(): Promise<Deployment> {
     limits: { event_loop_delay_max: "0s" },
   });
   const coatcheck = `127.0.0.1:${await freePort()}`;
-  const replica = await startReplica({
+  const replica = await startAuthorityProcess({
     redisUrl: redis.url,
     namespace: freshNamespace(),
     env: {
@@ -56,7 +56,7 @@ export async function startDeployment(): Promise<Deployment> {
   });
   function connect(): SessionClient {
     const credentials = { rootCertificates: ca.cert };
-    return createService(`localhost:${replica.port}`, { credentials, meterProvider });
+    return createTestClient(`localhost:${replica.port}`, { credentials, meterProvider });
   }
   const issuer = connect();
   await issuer.ready();
@@ -87,7 +87,7 @@ export async function startDeployment(): Promise<Deployment> {
       stop.abort();
       await load;
       await Promise.all([issuer, ...validators].map((client) => client.close()));
-      await Promise.all([meterProvider.shutdown(), replica.child.kill(), redis.stop()]);
+      await Promise.all([meterProvider.shutdown(), replica.child.kill(), redis.close()]);
       ca.remove();
       file.remove();
     },

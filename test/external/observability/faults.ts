@@ -1,4 +1,4 @@
-import { eventually } from "../../kit/eventually.js";
+import { eventually } from "../../kit/time/eventually.js";
 import type { Deployment } from "./deployment.js";
 
 /** A fault to inject. It lasts until the conditions of its alerts have been met. */

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
+import { startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /** One series of a query result: its labels, and its values by Unix time in seconds. */
 export interface Line {

@@ -13,12 +13,12 @@ import { parse } from "yaml";
 
 import { type Panel, ROWS } from "../../../scripts/dashboard-panels.js";
 import { DASHBOARD_PATH, renderDashboard } from "../../../scripts/dashboard.js";
-import { ROOT } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { print } from "../../kit/print.js";
+import { ROOT } from "../../kit/process/child.js";
+import { print } from "../../kit/process/print.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { type Deployment, startDeployment } from "./deployment.js";
+import { drawPanels, type Episode, type Point } from "./draw-panels.js";
 import { listFaults } from "./faults.js";
-import { drawPanels, type Episode, type Point } from "./picture.js";
 import { type Line, nowSeconds, type Prometheus, startPrometheus } from "./prometheus-server.js";
 
 interface Rule {

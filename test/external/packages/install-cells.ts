@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { readManifest, WORKSPACES } from "../../../scripts/release/manifests.js";
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
 import type { Cell } from "./cell.js";
 import { documentedLines } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";

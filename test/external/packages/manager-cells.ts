@@ -1,4 +1,4 @@
-import { startProcess } from "../../kit/child.js";
+import { startProcess } from "../../kit/process/child.js";
 import type { Cell } from "./cell.js";
 import { documentedLines } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram } from "./program.js";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 
 import { readManifest, type Workspace, WORKSPACES } from "../../../scripts/release/manifests.js";
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
 import { shell } from "./sandbox.js";
 
 const LAST_WORDS = "created, cached, revoked";

@@ -3,9 +3,9 @@ import { spawn } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { Child } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
+import { Child } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
 import type { Cell } from "./cell.js";
 import { documentedLines, documentedProgram } from "./documents.js";
 import { type Sandbox, shell } from "./sandbox.js";

@@ -4,10 +4,10 @@ import { join } from "node:path";
 
 import { Redis } from "ioredis";
 
-import { ROOT, startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { startRedisServer } from "../../kit/redis-server.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { Shopper } from "../examples/shopper.js";
 import type { Cell } from "./cell.js";
 import { documentedLines, documentedProgram } from "./documents.js";
@@ -37,7 +37,7 @@ async function snippetOnRedis(sandbox: Sandbox): Promise<void> {
     assert((await redis.dbsize()) > 0, "The authority wrote nothing to Redis");
   } finally {
     redis.disconnect();
-    await server.stop();
+    await server.close();
   }
 }
 

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { pack } from "../../../scripts/release/pack.js";
-import { print } from "../../kit/print.js";
+import { print } from "../../kit/process/print.js";
 import { verdictOf } from "./cell.js";
 import { INSTALL_CELLS } from "./install-cells.js";
 import { useLockedRegistry } from "./locked-registry.js";

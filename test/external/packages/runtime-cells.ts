@@ -1,5 +1,5 @@
-import { TestCa } from "../../kit/certificates.js";
-import { startProcess } from "../../kit/child.js";
+import { startProcess } from "../../kit/process/child.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 import type { Cell } from "./cell.js";
 import { documentedLines } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram, SDK_ENTRIES } from "./program.js";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { run } from "../../../scripts/release/command.js";
 import { readManifest } from "../../../scripts/release/manifests.js";
-import { ROOT, startProcess } from "../../kit/child.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
 import { RuntimeMissing } from "./cell.js";
 import { documentedLines } from "./documents.js";
 

@@ -10,14 +10,14 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { parseSeries, scrape } from "../../kit/prometheus.js";
-import { launch } from "../../kit/proxies/start-proxy.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { launch } from "../../kit/reverse-proxies/start-proxy.js";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const HOST = "127.0.0.1";
 const CONCURRENCY = 32;
@@ -130,10 +130,10 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
   /** Starts two instances behind the proxy, and an SDK that validates without pause. */
   async function startLoad() {
     const redis = await startRedisServer();
-    onTestFinished(() => redis.stop());
+    onTestFinished(() => redis.close());
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
     const options = { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 };
-    const service = createService(await startProxy(name, instances), options);
+    const service = createTestClient(await startProxy(name, instances), options);
     onTestFinished(() => service.close());
     const sessions = await Promise.all(
       Array.from({ length: CONCURRENCY }, (_, user) => service.create({ subject: `user-${user}` })),
@@ -189,8 +189,8 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
 describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
   it("is served while one of two instances has lost Redis (P-118)", async () => {
     const redis = await startRedisServer();
-    onTestFinished(() => redis.stop());
-    const path = await startCutProxy({ targetPort: redis.port });
+    onTestFinished(() => redis.close());
+    const path = await startTcpProxy({ targetPort: redis.port });
     onTestFinished(() => path.close());
     const sick = await startInstance(`redis://${HOST}:${path.port}`);
     const address = await startProxy(name, [sick, await startInstance(redis.url)]);
@@ -199,7 +199,7 @@ describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
 
     // Each client opens its own stream, so some of them start on the instance without Redis.
     for (let client = 0; client < 4; client += 1) {
-      const service = createService(address, { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 });
+      const service = createTestClient(address, { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 });
       onTestFinished(() => service.close());
       for (let user = 0; user < 10; user += 1) {
         const { token } = await service.create({ subject: `user-${client}-${user}` });

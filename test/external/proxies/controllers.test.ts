@@ -6,9 +6,9 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
+import { send } from "./backend.js";
 import { deploy, type Deployment } from "./deployment.js";
-import { send } from "./site.js";
 
 const MANUAL = readFileSync(`${ROOT}docs/operations/edge-infrastructure.md`, "utf8");
 const OPTIONS = { strip_token: true, login: { url: "/login" } };

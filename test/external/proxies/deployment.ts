@@ -4,10 +4,10 @@ import type { RequestListener } from "node:http";
 import type { TlsFiles } from "#server/transport/certificate-files.js";
 import { onTestFinished } from "vitest";
 
-import { startWorld, type World } from "../../api/edge/world.js";
-import { ROOT } from "../../kit/child.js";
-import { type ProxyName, startProxy } from "../../kit/proxies/start-proxy.js";
-import { ownServer } from "./site.js";
+import { startWorld, type World } from "../../api/edge/deployment.js";
+import { ROOT } from "../../kit/process/child.js";
+import { type ProxyName, startProxy } from "../../kit/reverse-proxies/start-proxy.js";
+import { ownServer } from "./backend.js";
 
 export const RULES = {
   public: { session: "optional" },

@@ -10,9 +10,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 
 import { releasesSince } from "../../compat/support/releases.js";
-import { PROXIES } from "../../kit/proxies/start-proxy.js";
+import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
+import { ALL, send, type Sent } from "./backend.js";
 import { deploy, type Deployment, releasedSample, RULES } from "./deployment.js";
-import { ALL, send, type Sent } from "./site.js";
 
 const HAS_IPV6 = Object.values(networkInterfaces())
   .flat()

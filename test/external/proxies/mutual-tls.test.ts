@@ -2,11 +2,11 @@ import { copyFileSync } from "node:fs";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { TestCa } from "../../kit/certificates.js";
-import { manualBlock } from "../../kit/manual-blocks.js";
-import { PROXIES } from "../../kit/proxies/start-proxy.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
+import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
+import { TestCa } from "../../kit/tls/certificates.js";
+import { send } from "./backend.js";
 import { deploy, type Deployment } from "./deployment.js";
-import { send } from "./site.js";
 
 type Name = (typeof PROXIES)[number];
 
@@ -15,11 +15,11 @@ function withTls(name: Name, sample: string): string {
   const page = "edge-production.md";
   switch (name) {
     case "nginx":
-      return sample.replace("proxy_pass http://edge/;", manualBlock(page, "proxy_ssl_verify"));
+      return sample.replace("proxy_pass http://edge/;", docsCodeBlock(page, "proxy_ssl_verify"));
     case "Caddy":
-      return sample.replace("transport http {\n", `$&${manualBlock(page, "tls_client_auth")}`);
+      return sample.replace("transport http {\n", `$&${docsCodeBlock(page, "tls_client_auth")}`);
     case "Envoy": {
-      const settings = manualBlock(page, "transport_socket").replaceAll(/^(?=.)/gm, "    ");
+      const settings = docsCodeBlock(page, "transport_socket").replaceAll(/^(?=.)/gm, "    ");
       return sample.replaceAll(/^ {2}- name: edge_(?:http|grpc)\n/gm, `$&${settings}`);
     }
   }

@@ -7,11 +7,16 @@ import { identityHeaders } from "#server/edge/identity.js";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { listeningPort } from "../../kit/free-port.js";
-import { print } from "../../kit/print.js";
-import { type Ports, PROXIES, type ProxyName, startProxy } from "../../kit/proxies/start-proxy.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { listeningPort } from "../../kit/process/free-port.js";
+import { print } from "../../kit/process/print.js";
+import {
+  type Ports,
+  PROXIES,
+  type ProxyName,
+  startProxy,
+} from "../../kit/reverse-proxies/start-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
 import {
   ALL,
   type Answer,
@@ -23,7 +28,7 @@ import {
   type Site,
   startEdgeProcess,
   startSite,
-} from "./site.js";
+} from "./backend.js";
 
 const IDENTITY = Object.keys(identityHeaders());
 const ROUTES = ["/", "/public/", "/payment", "/login"];
@@ -341,7 +346,7 @@ describe.each(ALL)("%s", (name) => {
 
   it("keeps its connection to the edge, through refusals too", async () => {
     const protocol = name === "Envoy" ? "grpc" : "http";
-    const counted = await startCutProxy({ targetPort: site.ports[protocol] });
+    const counted = await startTcpProxy({ targetPort: site.ports[protocol] });
     onTestFinished(() => counted.close());
     const own = await ownProxy(name, { [protocol]: counted.port });
 

@@ -2,10 +2,10 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { startWorld } from "../../api/edge/world.js";
-import { ROOT, startProcess } from "../../kit/child.js";
-import { python } from "../../kit/proxies/programs.js";
-import { PYTHON_ENV } from "./site.js";
+import { startWorld } from "../../api/edge/deployment.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
+import { python } from "../../kit/reverse-proxies/programs.js";
+import { PYTHON_ENV } from "./backend.js";
 
 const ANY = { host: "127.0.0.1", port: 0 };
 

@@ -11,8 +11,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { ROOT } from "../../kit/child.js";
-import { productOf } from "../../kit/redis-program.js";
+import { ROOT } from "../../kit/process/child.js";
+import { productOfProgram } from "../../kit/redis/program.js";
 import { installServer, SERVERS } from "./binaries.js";
 
 /** The counts of Vitest's report. A file that does not load is in none of them. */
@@ -50,7 +50,7 @@ function testAll(words: readonly string[]): number {
 /** Runs the tests on one server. A server that cannot be installed fails the run. */
 function testOn(name: string, files: readonly string[]): { isGreen: boolean; cells: string[] } {
   const server = installed(name);
-  const product = server === undefined ? undefined : productOf(server);
+  const product = server === undefined ? undefined : productOfProgram(server);
   if (server === undefined || product === undefined) {
     return { isGreen: false, cells: [name, "could not be installed"] };
   }

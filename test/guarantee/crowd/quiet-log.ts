@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Finding } from "../../kit/scenario.js";
-import { formatSeconds } from "../../kit/service-fleet.js";
-import type { Play, Stage } from "./stage.js";
-import { findLosses } from "./wholeness.js";
+import { formatSeconds } from "../../kit/services/service-fleet.js";
+import type { Play, Stage } from "./deployment.js";
+import { findLosses } from "./losses.js";
 
 /*
  * F-16: for minutes nobody ends a session. Services go on trusting their memory all the while, and then

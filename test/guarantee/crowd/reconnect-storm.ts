@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Finding } from "../../kit/scenario.js";
-import { formatSeconds, sharedMs } from "../../kit/service-fleet.js";
+import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
+import type { Play, Stage } from "./deployment.js";
+import { findLosses, total } from "./losses.js";
 import { RedisLoad } from "./redis-load.js";
-import type { Play, Stage } from "./stage.js";
-import { findLosses, total } from "./wholeness.js";
 
 /*
  * B-12, J-29: of two replicas one is killed, and every service that had its stream or its Syncs
@@ -59,7 +59,7 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
   await replicas[0]?.child.kill("SIGKILL");
   // A process that has yet to notice calls itself steady.
   await sleep(AFTER_MS);
-  await Promise.all(all.map(async (services) => await services.steady()));
+  await Promise.all(all.map(async (services) => await services.untilSteady()));
   load.close();
   const steadyAtMs = Math.max(...all.map((services) => services.unsteadyUntilMs(killedAtMs)));
   const steadyAfterMs = steadyAtMs - killedAtMs;

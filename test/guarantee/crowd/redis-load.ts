@@ -1,8 +1,8 @@
 import { Redis } from "ioredis";
 
-import type { RedisServer } from "../../kit/redis-server.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import type { Finding } from "../../kit/scenario.js";
-import { sharedMs } from "../../kit/service-fleet.js";
+import { sharedMs } from "../../kit/services/service-fleet.js";
 
 const WINDOW_MS = 1_000;
 /** The most that the load on Redis may grow by after a fault, as a factor: B-12. */

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Replica } from "../../kit/replica.js";
+import type { AuthorityProcess } from "../../kit/deployment/authority-process.js";
 import type { Finding } from "../../kit/scenario.js";
-import { formatSeconds, sharedMs } from "../../kit/service-fleet.js";
-import type { Play, Stage } from "./stage.js";
-import { findLosses, total } from "./wholeness.js";
+import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
+import type { Play, Stage } from "./deployment.js";
+import { findLosses, total } from "./losses.js";
 
 /*
  * R10, F-25, B-14: every replica in turn gets a SIGTERM, drains and ends, and a new process takes
@@ -25,7 +25,7 @@ export const ROLLING_RESTART: Play = {
 };
 
 async function play(stage: Stage): Promise<readonly Finding[]> {
-  const replicas: Replica[] = [];
+  const replicas: AuthorityProcess[] = [];
   while (replicas.length < REPLICAS) replicas.push(await stage.startReplica());
   const crowd = await stage.startServices(replicas, {
     // Those of the callers below are measured: here a thousand SDKs share one event loop.
@@ -52,7 +52,7 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
     }
   }
   const losses = await findLosses([crowd, callers]);
-  await Promise.all([crowd.steady(), callers.steady()]);
+  await Promise.all([crowd.untilSteady(), callers.untilSteady()]);
   return [
     {
       name: "restarts",

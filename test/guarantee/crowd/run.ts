@@ -13,12 +13,12 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { chooseScenarios, type Finding, formatFindings } from "../../kit/scenario.js";
-import { formatSeconds } from "../../kit/service-fleet.js";
-import { AUTHORITY_AWAY } from "./authority-away.js";
+import { formatSeconds } from "../../kit/services/service-fleet.js";
+import { AUTHORITY_AWAY } from "./authority-outage.js";
+import { type Play, Stage } from "./deployment.js";
 import { QUIET_LOG } from "./quiet-log.js";
 import { RECONNECT_STORM } from "./reconnect-storm.js";
 import { ROLLING_RESTART } from "./rolling-restart.js";
-import { type Play, Stage } from "./stage.js";
 import { STALLED_WATCHERS } from "./stalled-watchers.js";
 
 const PLAYS: readonly Play[] = [

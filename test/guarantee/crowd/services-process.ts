@@ -6,8 +6,8 @@
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import type { SessionClient, Token } from "@coatcheck/client";
 
-import { type ServicesOrders, type ServicesReport, sharedMs } from "../../kit/service-fleet.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { type FleetOptions, type FleetReport, sharedMs } from "../../kit/services/service-fleet.js";
 
 const TICK_MS = 20;
 const REPORT_MS = 1_000;
@@ -24,7 +24,7 @@ interface Service {
   heard: number;
 }
 
-const orders = JSON.parse(process.argv[2] ?? "") as ServicesOrders;
+const orders = JSON.parse(process.argv[2] ?? "") as FleetOptions;
 const counts = { valid: 0, invalid: 0, unavailable: 0, lastValidAtMs: 0, revoked: 0 };
 const failures: Record<string, number> = {};
 const revokedAtMs = new Map<string, number>();
@@ -51,7 +51,7 @@ repeat(orders.loginsPerSecond, logInAndOut);
 setInterval(report, REPORT_MS);
 
 async function addService(): Promise<SessionClient> {
-  const sdk = createService(orders.target, { deadlineMs: DEADLINE_MS });
+  const sdk = createTestClient(orders.target, { deadlineMs: DEADLINE_MS });
   await sdk.ready();
   const service = { sdk, heard: 0 };
   sdk.onRevoked(({ target }) => {
@@ -127,7 +127,7 @@ async function expectKind(sdk: SessionClient, token: Token, kind: string): Promi
 function report(): void {
   const all = services.map(({ sdk }) => sdk.status());
   const heard = services.map((service) => service.heard);
-  const line: ServicesReport = {
+  const line: FleetReport = {
     atMs: sharedMs(),
     isIdle: !isLoaded && underWay === 0,
     services: services.length,
@@ -137,9 +137,9 @@ function report(): void {
     resets: sum(all.map(({ counters }) => resetsOf(counters.resets))),
     ...counts,
     hits: sum(all.map(({ counters }) => counters.hits)),
-    heardLeast: Math.min(...heard),
-    heardMost: Math.max(...heard),
-    heardAfterMs: heardAfterMs.toSorted((a, b) => a - b)[heardAfterMs.length >> 1] ?? null,
+    receivedMin: Math.min(...heard),
+    receivedMax: Math.max(...heard),
+    receivedAfterMs: heardAfterMs.toSorted((a, b) => a - b)[heardAfterMs.length >> 1] ?? null,
     failures,
   };
   heardAfterMs = [];

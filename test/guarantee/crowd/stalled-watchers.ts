@@ -2,17 +2,22 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import type { Child } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { scrape, valueOf } from "../../kit/prometheus.js";
-import type { Replica } from "../../kit/replica.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import type { AuthorityProcess } from "../../kit/deployment/authority-process.js";
+import type { Child } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
 import type { Finding } from "../../kit/scenario.js";
-import { formatSeconds, lastLine, type Services, sharedMs } from "../../kit/service-fleet.js";
-import { SessionApi } from "../../kit/session-api.js";
-import { BOUND_MS, type Play, type Stage } from "./stage.js";
+import {
+  formatSeconds,
+  lastJsonLine,
+  type ServiceFleet,
+  sharedMs,
+} from "../../kit/services/service-fleet.js";
+import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { BOUND_MS, type Play, type Stage } from "./deployment.js";
+import { findLosses } from "./losses.js";
 import type { StuckOrders, StuckReport } from "./stuck-process.js";
-import { findLosses } from "./wholeness.js";
 
 /*
  * B-11, F-11, J-16: watchers that do not read, in four ways: not even their first message, only
@@ -49,7 +54,7 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
   const metrics = `127.0.0.1:${String(await freePort())}`;
   const replica = await stage.startReplica({
     env: { COATCHECK_METRICS_LISTEN: metrics },
-    nodeArgs: ["--import=tsx", "--import=./test/kit/memory-on-signal.ts"],
+    nodeArgs: ["--import=tsx", "--import=./test/guarantee/crowd/memory-on-signal.ts"],
   });
   const request = await prepareBacklog(replica);
   const sleepers = {
@@ -82,7 +87,7 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
     state: "lagging",
   });
   const stalledBytes = await memoryOf(replica.child, 2);
-  const cut = await untilAtLeast(watchers + stopped.orders.services, {
+  const cut = await untilAtLeast(watchers + stopped.options.services, {
     address: metrics,
     name: "coatcheck_watchers_closed_total",
     cause: "too-slow",
@@ -92,10 +97,10 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
   process.kill(stuck.pid, "SIGTERM");
   stopped.child.resume();
   const { cutAfterMs, otherwise } = await eventually(() => {
-    const report = lastLine(stuck) as StuckReport;
+    const report = lastJsonLine(stuck) as StuckReport;
     return report.open === 0 && report;
   });
-  await Promise.all([stopped.steady(), blocked.steady()]);
+  await Promise.all([stopped.untilSteady(), blocked.untilSteady()]);
   const healedAtMs = sharedMs();
   await sleep(PHASE_MS);
   const growthKib = (stalledBytes - usualBytes) / lagging / KIB;
@@ -120,7 +125,7 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
 }
 
 /** Appends events to one partition, and returns the request of a watcher that has missed them. */
-async function prepareBacklog({ address }: Replica): Promise<string> {
+async function prepareBacklog({ address }: AuthorityProcess): Promise<string> {
   const api = new SessionApi(address);
   try {
     const { heads: position, deploymentId } = await api.sync();
@@ -139,12 +144,12 @@ async function prepareBacklog({ address }: Replica): Promise<string> {
 
 /** Compares how late the healthy hear of a revocation beside the stalled with before and after. */
 function compareLateness(
-  { reports }: Services,
+  { reports }: ServiceFleet,
   moments: { readonly stalledAtMs: number; readonly cutAtMs: number; readonly healedAtMs: number },
 ): Finding {
   const { stalledAtMs, cutAtMs, healedAtMs } = moments;
   function median(isMeant: (atMs: number) => boolean): number {
-    const meant = reports.filter(({ atMs }) => isMeant(atMs)).map((each) => each.heardAfterMs);
+    const meant = reports.filter(({ atMs }) => isMeant(atMs)).map((each) => each.receivedAfterMs);
     const sorted = meant.filter((each) => each !== null).toSorted((a, b) => a - b);
     return sorted[sorted.length >> 1] ?? NaN;
   }
@@ -170,7 +175,7 @@ async function untilAtLeast(
 ): Promise<number> {
   return await eventually(
     async () => {
-      const value = valueOf((await scrape(address)).text, name, labels) ?? 0;
+      const value = metricValue((await scrape(address)).text, name, labels) ?? 0;
       return value >= least && value;
     },
     { timeoutMs: PATIENCE_MS, intervalMs: 100 },

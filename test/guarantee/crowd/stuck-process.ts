@@ -5,8 +5,8 @@
 
 import { constants } from "node:http2";
 
-import { sharedMs } from "../../kit/service-fleet.js";
-import { StuckWatch } from "../../kit/stuck-watch.js";
+import { StuckWatch } from "../../kit/clients/stuck-watch.js";
+import { sharedMs } from "../../kit/services/service-fleet.js";
 
 const REPORT_MS = 250;
 /** The watchers that connect in one turn: all at once would be another storm. */
@@ -54,7 +54,7 @@ function open(readsFirst: boolean): void {
   const windowBytes = readsFirst ? FIRST_MESSAGE_BYTES : 0;
   const watch = new StuckWatch(orders.address, { windowBytes, request });
   // Until then it waits for its turn among a thousand that connect, and has nothing to read.
-  watch.onAnswer(() => {
+  watch.onResponse(() => {
     sinceMs = sharedMs();
   });
   counts.open += 1;

@@ -3,16 +3,16 @@
 
 import assert from "node:assert/strict";
 
-import { eventually } from "../../kit/eventually.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const STEP_SECONDS = 2;
 
 const [target = ""] = process.argv.slice(2);
 // grpc-js compares deadlines with the real time, which must not overtake this clock.
 const clock = new ManualClock(Date.now() + 3_600_000);
-const service = createService(target, { clock, deadlineMs: 60_000, cacheEntriesMax: 0 });
+const service = createTestClient(target, { clock, deadlineMs: 60_000, cacheEntriesMax: 0 });
 
 async function work(seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second += STEP_SECONDS) {

@@ -3,11 +3,11 @@ import { once } from "node:events";
 
 import { afterEach, beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { type Child, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { parseSeries, scrape } from "../../kit/prometheus.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const [FIRST, SECOND] = ["127.0.0.1", "127.0.0.2"];
 
@@ -50,7 +50,12 @@ beforeEach(async () => {
         COATCHECK_METRICS_LISTEN: `${host}:${metricsPort}`,
         COATCHECK_MAX_STALENESS: "20s",
       };
-      const { child } = await startReplica({ redisUrl: inject("redisUrl"), namespace, port, env });
+      const { child } = await startAuthorityProcess({
+        redisUrl: inject("redisUrl"),
+        namespace,
+        port,
+        env,
+      });
       onTestFinished(async () => {
         await child.kill();
       });

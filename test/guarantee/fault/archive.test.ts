@@ -5,9 +5,13 @@ import { join } from "node:path";
 import { RevocationReason } from "@coatcheck/proto";
 import { expect, inject, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { freshNamespace, type Replica, startReplica } from "../../kit/replica.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 it("loses no ended session if the instance that writes the archive is killed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
@@ -16,8 +20,11 @@ it("loses no ended session if the instance that writes the archive is killed", a
   onTestFinished(() => {
     rmSync(folder, { recursive: true });
   });
-  async function start(file: string): Promise<Replica> {
-    const replica = await startReplica({ ...deployment, env: { COATCHECK_ARCHIVE_FILE: file } });
+  async function start(file: string): Promise<AuthorityProcess> {
+    const replica = await startAuthorityProcess({
+      ...deployment,
+      env: { COATCHECK_ARCHIVE_FILE: file },
+    });
     onTestFinished(async () => {
       await replica.child.kill();
     });

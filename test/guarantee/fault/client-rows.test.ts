@@ -2,12 +2,17 @@ import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient, Token, Validation } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { startCutProxy, type CutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { createService, msUntilDropped, say, warm } from "../../kit/services.js";
+import {
+  createTestClient,
+  msUntilDropped,
+  validationOutcome,
+  warmCache,
+} from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * The client's rows of docs/internals/faults.md between healthy processes: replies that an event
@@ -19,17 +24,17 @@ const L_MS = 2_000;
 const SLACK_MS = 60;
 
 let authority: Authority;
-let calls: CutProxy;
-let streams: CutProxy;
+let calls: TcpProxy;
+let streams: TcpProxy;
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
   authority = await createAuthority({ maxStalenessMs: L_MS });
-  calls = await startCutProxy({ targetPort: authority.port });
-  streams = await startCutProxy({ targetPort: authority.port });
-  issuer = createService(authority.address);
-  service = createService(calls.address, { watchTarget: streams.address });
+  calls = await startTcpProxy({ targetPort: authority.port });
+  streams = await startTcpProxy({ targetPort: authority.port });
+  issuer = createTestClient(authority.address);
+  service = createTestClient(calls.address, { watchTarget: streams.address });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
   await eventually(() => service.status().isStreaming);
 });
@@ -88,7 +93,7 @@ describe("a reply that is held on its way", () => {
     await eventually(() => service.status().state === "fresh");
 
     expect(service.peek(token)?.kind).not.toBe("valid");
-    expect(await say(service, token.reveal())).toBe("revoked");
+    expect(await validationOutcome(service, token.reveal())).toBe("revoked");
   });
 
   it("is denied where its subject was logged out, a subject never heard of (F-09)", async () => {
@@ -117,15 +122,15 @@ describe("a reply that is held on its way", () => {
 describe("a login right after the subject was logged out everywhere", () => {
   it("lives, in memory too, while the sessions before it are dead (F-10, I11)", async () => {
     const before = await issuer.create({ subject: "ada" });
-    await warm(service, before.token.reveal());
+    await warmCache(service, before.token.reveal());
     for (let logins = 0; logins < 20; logins += 1) {
       const heard = nextRevocation();
       await issuer.revokeSubject("ada");
       const after = await issuer.create({ subject: "ada" });
-      expect(await say(service, after.token.reveal())).toBe("valid");
+      expect(await validationOutcome(service, after.token.reveal())).toBe("valid");
       await heard;
-      await warm(service, after.token.reveal());
-      expect(await say(service, before.token.reveal())).toBe("revoked");
+      await warmCache(service, after.token.reveal());
+      expect(await validationOutcome(service, before.token.reveal())).toBe("revoked");
     }
   });
 });
@@ -134,8 +139,8 @@ describe("without the stream", () => {
   it("Sync alone keeps the cache fresh and drops what was revoked within L (F-06)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     const other = await issuer.create({ subject: "bob" });
-    await warm(service, token.reveal());
-    await warm(service, other.token.reveal());
+    await warmCache(service, token.reveal());
+    await warmCache(service, other.token.reveal());
     streams.cut();
     await eventually(() => !service.status().isStreaming);
 
@@ -151,7 +156,7 @@ describe("without the stream", () => {
 describe("a system in which nothing happens", () => {
   it("keeps every partition fresh, and the first revocation after it is heard of (F-16)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
-    await warm(service, token.reveal());
+    await warmCache(service, token.reveal());
     const { resets, syncFailures } = service.status().counters;
     const states = new Set<string>();
     const quietSinceMs = performance.now();
@@ -174,14 +179,16 @@ describe("an authority that cannot be reached for a while", () => {
     for (let index = 0; index < 50; index += 1) {
       tokens.push((await issuer.create({ subject: `user-${index}` })).token.reveal());
     }
-    for (const token of tokens) await warm(service, token);
+    for (const token of tokens) await warmCache(service, token);
     const follows = tokens.map((token) => service.follow(token));
     calls.cut();
     streams.cut();
     // An entry may outlive its partition's lease by its own question's.
     await eventually(() => tokens.every((token) => service.peek(token) === undefined));
 
-    const away = await Promise.all(tokens.map(async (token) => await say(service, token)));
+    const away = await Promise.all(
+      tokens.map(async (token) => await validationOutcome(service, token)),
+    );
     expect(new Set(away)).toEqual(new Set(["unavailable"]));
     calls.heal();
     streams.heal();
@@ -197,10 +204,10 @@ describe("an authority that cannot be reached for a while", () => {
 describe("a connection that is followed", () => {
   it("is ended where nobody can say any more that its session lives", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
-    const cutOff = createService(calls.address, { followUnprovenMaxMs: 1_000 });
+    const cutOff = createTestClient(calls.address, { followUnprovenMaxMs: 1_000 });
     await cutOff.ready({ signal: AbortSignal.timeout(60_000) });
     const { signal } = cutOff.follow(token);
-    await warm(cutOff, token.reveal());
+    await warmCache(cutOff, token.reveal());
 
     calls.blackhole();
     await issuer.revoke({ sessionId: session.sessionId });
@@ -223,11 +230,11 @@ describe("an event loop that stands still for 5 s", () => {
       },
     });
     await remote.waitForLine(/listens on/);
-    await using blocked = createService(address);
+    await using blocked = createTestClient(address);
     await blocked.ready({ signal: AbortSignal.timeout(60_000) });
     const { token, session } = await blocked.create({ subject: "ada" });
-    await warm(blocked, token.reveal());
-    const revoker = startChild("test/kit/revoke-later.ts", {
+    await warmCache(blocked, token.reveal());
+    const revoker = startChild("test/guarantee/fault/revoke-later.ts", {
       args: [address, session.sessionId, "200"],
     });
     await revoker.waitForLine(/ready/);
@@ -237,8 +244,8 @@ describe("an event loop that stands still for 5 s", () => {
     // The event is in a socket buffer that nobody has read yet.
     expect(blocked.status().tombstones).toBe(0);
     expect(blocked.peek(token)).toBeUndefined();
-    expect(await say(blocked, token.reveal())).not.toBe("valid");
-    await eventually(async () => (await say(blocked, token.reveal())) === "revoked");
+    expect(await validationOutcome(blocked, token.reveal())).not.toBe("valid");
+    await eventually(async () => (await validationOutcome(blocked, token.reveal())) === "revoked");
     await revoker.waitForLine(/revoked/);
     await remote.kill();
   });
@@ -246,7 +253,7 @@ describe("an event loop that stands still for 5 s", () => {
 
 describe("a service's memory", () => {
   it("holds no token after 10,000 validations, and nothing holds the process (S-20, B-17)", async () => {
-    const probe = startChild("test/kit/heap-probe.ts", {
+    const probe = startChild("test/guarantee/fault/heap-probe.ts", {
       args: [authority.address, "1000"],
       nodeArgs: ["--expose-gc"],
     });

@@ -5,11 +5,16 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
-import { freshNamespace } from "../../kit/replica.js";
-import { createService, msUntilDropped, say, warm } from "../../kit/services.js";
+import {
+  createTestClient,
+  msUntilDropped,
+  validationOutcome,
+  warmCache,
+} from "../../kit/clients/sdk.js";
+import { freshNamespace } from "../../kit/deployment/authority-process.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * F-17, F-20: services of two authorities that share a cluster of Redis, while one of its primaries
@@ -53,7 +58,9 @@ beforeEach(async () => {
     });
   }
   authorities = await Promise.all([start(), start()]);
-  services = authorities.map(({ address }) => createService(address, { deadlineMs: PATIENCE_MS }));
+  services = authorities.map(({ address }) =>
+    createTestClient(address, { deadlineMs: PATIENCE_MS }),
+  );
   [issuer, listener] = services as [SessionClient, SessionClient];
   await Promise.all(
     services.map(async (service) => {
@@ -74,7 +81,7 @@ describe("services on a cluster", () => {
     const sessions = await Promise.all(
       Array.from({ length: SUBJECTS }, async (_none, index) => {
         const { session, token } = await issuer.create({ subject: `user-${String(index)}` });
-        await warm(listener, token.reveal());
+        await warmCache(listener, token.reveal());
         return { sessionId: session.sessionId, token: token.reveal() };
       }),
     );
@@ -88,14 +95,16 @@ describe("services on a cluster", () => {
     cluster.servers[0]?.pause();
     // At one and the same moment: the leases of the others have been renewed meanwhile.
     await eventually(() => !kindsOf(frozen).has("valid") && isOnly(kindsOf(others), "valid"));
-    expect(await say(listener, frozen[0]?.token ?? "")).toBe("unavailable");
+    expect(await validationOutcome(listener, frozen[0]?.token ?? "")).toBe("unavailable");
     await issuer.revoke({ sessionId: ended?.sessionId ?? "" });
     await eventually(() => listener.peek(ended?.token)?.kind !== "valid");
-    expect(await say(listener, ended?.token ?? "")).toBe("revoked");
+    expect(await validationOutcome(listener, ended?.token ?? "")).toBe("revoked");
 
     cluster.servers[0]?.resume();
     await eventually(async () => {
-      const said = [...frozen, ...living].map(async ({ token }) => await say(listener, token));
+      const said = [...frozen, ...living].map(
+        async ({ token }) => await validationOutcome(listener, token),
+      );
       return isOnly(new Set(await Promise.all(said)), "valid");
     });
   });
@@ -120,7 +129,9 @@ describe("services on a cluster", () => {
     await rounds.end();
 
     expect(Math.max(...rounds.acceptedMs)).toBeLessThanOrEqual(L_MS * 1.05);
-    const said = rounds.ended.flatMap((token) => services.map((service) => say(service, token)));
+    const said = rounds.ended.flatMap((token) =>
+      services.map((service) => validationOutcome(service, token)),
+    );
     expect(await Promise.all(said)).not.toContain("valid");
   });
 });

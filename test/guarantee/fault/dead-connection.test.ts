@@ -2,10 +2,10 @@ import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startCutProxy, type CutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService, say, warm } from "../../kit/services.js";
+import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * F-05, J-10 and J-11: a connection whose
@@ -20,15 +20,15 @@ const RECOVERY_MS = 2_000;
 const BLACKHOLE_MS = 5_000;
 
 let authority: Authority;
-let proxy: CutProxy;
+let proxy: TcpProxy;
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
   authority = await createAuthority({ maxStalenessMs: L_MS });
-  proxy = await startCutProxy({ targetPort: authority.port });
-  issuer = createService(authority.address);
-  service = createService(proxy.address);
+  proxy = await startTcpProxy({ targetPort: authority.port });
+  issuer = createTestClient(authority.address);
+  service = createTestClient(proxy.address);
   // Started without `ready`, so that the connection for calls is the last to be opened.
   service.peek(undefined);
   await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
@@ -45,15 +45,17 @@ describe("a connection whose peer is gone without a word", () => {
   it("is given up by Sync, by calls and by the stream, long before keepalive notices", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     const other = await issuer.create({ subject: "bob" });
-    await warm(service, token.reveal());
+    await warmCache(service, token.reveal());
 
-    proxy.abandon();
+    proxy.blackholeExisting();
     await issuer.revoke({ sessionId: session.sessionId });
     await eventually(() => service.status().counters.streamsOpened === 2);
     await eventually(() => service.status().state === "fresh");
 
-    expect(await say(service, token.reveal())).toBe("revoked");
-    await eventually(async () => (await say(service, other.token.reveal())) === "valid");
+    expect(await validationOutcome(service, token.reveal())).toBe("revoked");
+    await eventually(
+      async () => (await validationOutcome(service, other.token.reveal())) === "valid",
+    );
     expect(service.status().counters.resets).toEqual({ first: 16 });
   });
 
@@ -73,7 +75,7 @@ describe("a connection whose peer is gone without a word", () => {
 describe("a network that heals and resets nothing", () => {
   it("is used again within two seconds, by calls and by Sync", async () => {
     const { token } = await issuer.create({ subject: "ada" });
-    await warm(service, token.reveal());
+    await warmCache(service, token.reveal());
 
     expect(await recoverFromBlackhole(token.reveal())).toBeLessThan(RECOVERY_MS);
   });
@@ -93,7 +95,7 @@ describe("a dead connection of calls that are few", () => {
   it("is replaced when Sync finds its own dead, so that no call has to run out on it", async () => {
     proxy.blackhole();
     await eventually(() => service.status().counters.syncFailures >= 4);
-    proxy.healSilently();
+    proxy.healWithoutReset();
     await eventually(() => service.status().state === "fresh");
     await nextSyncs();
 
@@ -101,7 +103,7 @@ describe("a dead connection of calls that are few", () => {
   });
 
   it("is replaced after one of them ran out, where the same peer answers Sync", async () => {
-    proxy.abandonNewest();
+    proxy.blackholeNewest();
     const lost = service.update(sessionId, { deadlineMs: 200 });
     await expect(lost).rejects.toMatchObject({ reason: "timeout" });
     await nextSyncs();
@@ -120,12 +122,12 @@ async function nextSyncs(): Promise<void> {
 async function recoverFromBlackhole(token: string): Promise<number> {
   const endsAtMs = performance.now() + BLACKHOLE_MS;
   proxy.blackhole();
-  while (performance.now() < endsAtMs) await say(service, token);
-  expect(await say(service, token)).toBe("unavailable");
+  while (performance.now() < endsAtMs) await validationOutcome(service, token);
+  expect(await validationOutcome(service, token)).toBe("unavailable");
 
-  proxy.healSilently();
+  proxy.healWithoutReset();
   const healedAtMs = performance.now();
-  await eventually(async () => (await say(service, token)) === "valid");
+  await eventually(async () => (await validationOutcome(service, token)) === "valid");
   await eventually(() => service.status().state === "fresh");
   return performance.now() - healedAtMs;
 }

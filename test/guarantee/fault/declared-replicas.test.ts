@@ -3,11 +3,15 @@
 import type { SessionClient } from "@coatcheck/client";
 import { expect, it, onTestFinished } from "vitest";
 
-import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
-import { withLeastRights } from "../../kit/least-rights.js";
-import { freshNamespace, type Replica, startReplica } from "../../kit/replica.js";
-import { type RedisNode, startNode, startReplicaOf } from "../../kit/replicated-redis.js";
-import { createService, warm } from "../../kit/services.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { withLeastPrivilege } from "../../kit/redis/acl.js";
+import { type RedisNode, startNode, startReplicaOf } from "../../kit/redis/vitest.js";
 
 const PATIENT = { deadlineMs: 60_000 };
 const EVERYWHERE = { ...PATIENT, propagation: "everywhere" } as const;
@@ -15,18 +19,18 @@ const EVERYWHERE = { ...PATIENT, propagation: "everywhere" } as const;
 async function startAuthority(
   { server }: RedisNode,
   env: Readonly<Record<string, string>>,
-): Promise<Replica> {
-  const redisUrl = await withLeastRights(server.url);
+): Promise<AuthorityProcess> {
+  const redisUrl = await withLeastPrivilege(server.url);
   expect(redisUrl).toContain("coatcheck:");
-  const authority = await startReplica({ redisUrl, namespace: freshNamespace(), env });
+  const authority = await startAuthorityProcess({ redisUrl, namespace: freshNamespace(), env });
   onTestFinished(async () => {
     await authority.child.kill();
   });
   return authority;
 }
 
-async function startLink({ port }: { readonly port: number }): Promise<CutProxy> {
-  const link = await startCutProxy({ targetPort: port });
+async function startLink({ port }: { readonly port: number }): Promise<TcpProxy> {
+  const link = await startTcpProxy({ targetPort: port });
   onTestFinished(async () => {
     await link.close();
   });
@@ -34,7 +38,7 @@ async function startLink({ port }: { readonly port: number }): Promise<CutProxy>
 }
 
 async function connect({ address }: { readonly address: string }): Promise<SessionClient> {
-  const service = createService(address);
+  const service = createTestClient(address);
   onTestFinished(async () => {
     await service.close();
   });
@@ -61,12 +65,12 @@ it("with declared replicas, a cut-off primary is no longer served when EVERYWHER
   const { token, session } = await beside.create({ subject: "ada" }, PATIENT);
   await primary.admin.set("settle", "all");
   await primary.admin.wait(1, 0);
-  await warm(beside, token.reveal());
+  await warmCache(beside, token.reveal());
 
   link.blackhole();
   await successor.admin.replicaof("NO", "ONE");
   const other = await connect(promoted);
-  await warm(other, token.reveal());
+  await warmCache(other, token.reveal());
   const revoked = await other.revoke({ sessionId: session.sessionId }, EVERYWHERE);
 
   expect((await beside.validate(token)).kind).toBe("unavailable");
@@ -82,7 +86,7 @@ it("without a bound, EVERYWHERE still does not return while a cut-off cache acce
   const link = await startLink(authority);
   const [cutOff, other] = await Promise.all([connect(link), connect(authority)]);
   const { token, session } = await other.create({ subject: "ada" }, PATIENT);
-  await warm(cutOff, token.reveal());
+  await warmCache(cutOff, token.reveal());
 
   link.blackhole();
   const revoked = await other.revoke({ sessionId: session.sessionId }, EVERYWHERE);

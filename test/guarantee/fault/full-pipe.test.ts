@@ -9,11 +9,11 @@ import { join } from "node:path";
 
 import { describe, it, type TestContext } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { type Child, startChild, startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { type Child, startChild, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const AUTHORITY = "server/src/main.ts";
 const COMMAND = "server/src/cli/coatcheck.ts";

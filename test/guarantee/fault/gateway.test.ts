@@ -10,11 +10,11 @@ import { startTestAuthority } from "@coatcheck/server/testing";
 import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 
-import { createAuthority } from "../../kit/authority.js";
-import { callersSection, newServiceKey } from "../../kit/callers.js";
-import { type Child, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 interface Client {
   readonly socket: WebSocket;
@@ -28,7 +28,7 @@ let folder = "";
 
 beforeEach(async () => {
   authority = await createAuthority({ drainReconnectMs: 100 });
-  issuer = createService(authority.address, { deadlineMs: 60_000 });
+  issuer = createTestClient(authority.address, { deadlineMs: 60_000 });
   folder = mkdtempSync(join(tmpdir(), "coatcheck-gateway-"));
 });
 
@@ -89,7 +89,7 @@ async function requireKeys(roles: readonly string[]): Promise<string> {
   await issuer.close();
   await authority.close();
   authority = await createAuthority({ drainReconnectMs: 100, configurationPath });
-  issuer = createService(authority.address, { deadlineMs: 60_000, serviceKey });
+  issuer = createTestClient(authority.address, { deadlineMs: 60_000, serviceKey });
   return key;
 }
 

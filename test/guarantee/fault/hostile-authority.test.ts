@@ -4,12 +4,12 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type CreatedSession, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { GarblingProxy } from "../../kit/garbling-proxy.js";
-import { freshNamespace } from "../../kit/replica.js";
-import { SEED } from "../../kit/seed.js";
-import { createService, say } from "../../kit/services.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import { freshNamespace } from "../../kit/deployment/authority-process.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { GarblingProxy } from "../../kit/network/garbling-proxy.js";
+import { SEED } from "../../kit/random/seed.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * J-33: an authority whose replies are garbled. A service has to believe what can be read of them, but
@@ -42,8 +42,8 @@ beforeEach(async () => {
       }),
   });
   proxy = await GarblingProxy.start(authority.address, SEED);
-  issuer = createService(authority.address, { deadlineMs: PATIENCE_MS });
-  service = createService(proxy.address, { cacheEntriesMax: ENTRIES_MAX });
+  issuer = createTestClient(authority.address, { deadlineMs: PATIENCE_MS });
+  service = createTestClient(proxy.address, { cacheEntriesMax: ENTRIES_MAX });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });
 
@@ -67,10 +67,10 @@ describe("an authority that says anything", () => {
 
     await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
     for (const { session, token } of created) {
-      await eventually(async () => (await say(service, token.reveal())) === "valid");
+      await eventually(async () => (await validationOutcome(service, token.reveal())) === "valid");
       await issuer.revoke({ sessionId: session.sessionId });
       await eventually(() => service.peek(token)?.kind !== "valid");
-      expect(await say(service, token.reveal())).toBe("revoked");
+      expect(await validationOutcome(service, token.reveal())).toBe("revoked");
     }
   });
 });

@@ -2,13 +2,13 @@
 
 import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
 
 const [target = "", folder = ""] = process.argv.slice(2);
 const saved = `${folder}/checkpoint`;
 const checkpoint = existsSync(saved) ? readFileSync(saved, "utf8") : undefined;
 
-for await (const event of createService(target).watch({ checkpoint })) {
+for await (const event of createTestClient(target).watch({ checkpoint })) {
   const isSession = event.kind === "revoked" && event.target.kind === "session";
   if (isSession) appendFileSync(`${folder}/events`, `${event.target.sessionId}\n`);
   if (event.kind === "gap") appendFileSync(`${folder}/events`, `gap ${event.reason}\n`);

@@ -8,13 +8,13 @@ import type { SessionClient } from "@coatcheck/client";
 import { buildSync } from "esbuild";
 import { beforeAll, expect, inject, it, onTestFinished } from "vitest";
 
-import { ConfigurationOnDisk } from "../../kit/callers.js";
-import { type Child, ROOT, startProcess } from "../../kit/child.js";
-import { createTemporaryFolder } from "../../kit/compile.js";
-import { eventually } from "../../kit/eventually.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
+import { createTemporaryFolder } from "../../kit/process/compile.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const KILLS = 50;
 const REVOCATIONS = 10_000;
@@ -46,8 +46,12 @@ async function createStage(limits: object = {}, redisUrl = inject("redisUrl")): 
   const patient = { store_wait_max: "10s", event_loop_delay_max: "0s" };
   const configuration = new ConfigurationOnDisk({ limits: { ...patient, ...limits } });
   const env = { COATCHECK_CONFIG: configuration.path };
-  const { child, address } = await startReplica({ redisUrl, namespace: freshNamespace(), env });
-  const issuer = createService(address, { deadlineMs: 60_000 });
+  const { child, address } = await startAuthorityProcess({
+    redisUrl,
+    namespace: freshNamespace(),
+    env,
+  });
+  const issuer = createTestClient(address, { deadlineMs: 60_000 });
   const folder = mkdtempSync(join(tmpdir(), "coatcheck-watcher-"));
   writeFileSync(join(folder, "events"), "");
   const children = [child];
@@ -130,7 +134,7 @@ it("a watcher whose checkpoint has been trimmed sees a gap, and then new events"
 
 it("a watcher sees a gap after Redis has restarted", async () => {
   const redis = await startRedisServer({ config: { appendonly: "yes", appendfsync: "always" } });
-  onTestFinished(() => redis.stop());
+  onTestFinished(() => redis.close());
   const { startWatcher, recorded } = await createStage({}, redis.url);
   const watcher = startWatcher();
   await watcher.waitForLine(/connected/);

@@ -2,12 +2,16 @@ import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { credentials } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from "vitest";
 
-import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { HealthClient } from "../../kit/health.js";
-import { freshNamespace, type Replica, startReplica } from "../../kit/replica.js";
-import { createService, say } from "../../kit/services.js";
-import { startTcpBalancer } from "../../kit/tcp-balancer.js";
+import { HealthClient } from "../../kit/clients/health.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { startTcpBalancer } from "../../kit/network/tcp-balancer.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * P-118: authority instances lose their connections to a Redis that keeps running. The benchmark
@@ -15,10 +19,10 @@ import { startTcpBalancer } from "../../kit/tcp-balancer.js";
  */
 
 interface Instance {
-  readonly process: Replica;
-  readonly toRedis: CutProxy;
+  readonly process: AuthorityProcess;
+  readonly toRedis: TcpProxy;
   /** The path from the SDK, which counts connections and bytes. */
-  readonly fromSdk: CutProxy;
+  readonly fromSdk: TcpProxy;
   readonly health: HealthClient;
 }
 
@@ -29,13 +33,13 @@ const cleanUps: (() => Promise<void>)[] = [];
 
 async function startInstance(namespace: string, env = {}): Promise<Instance> {
   const redisUrl = new URL(inject("redisUrl"));
-  const toRedis = await startCutProxy({
+  const toRedis = await startTcpProxy({
     targetPort: +redisUrl.port,
     targetHost: redisUrl.hostname,
   });
   redisUrl.host = toRedis.address;
-  const process = await startReplica({ redisUrl: redisUrl.href, namespace, env });
-  const fromSdk = await startCutProxy({ targetPort: process.port });
+  const process = await startAuthorityProcess({ redisUrl: redisUrl.href, namespace, env });
+  const fromSdk = await startTcpProxy({ targetPort: process.port });
   const health = new HealthClient(process.address, credentials.createInsecure());
   return { process, toRedis, fromSdk, health };
 }
@@ -53,7 +57,7 @@ beforeAll(async () => {
     startInstance(namespace, { COATCHECK_CONFIG: undefined }),
     startInstance(namespace),
   ]);
-  issuer = createService(other.process.address, { deadlineMs: 30_000 });
+  issuer = createTestClient(other.process.address, { deadlineMs: 30_000 });
   await storeCheckReturns("SERVING", failing, other);
 });
 
@@ -73,7 +77,7 @@ afterAll(async () => {
 });
 
 function open(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
-  const service = createService(target, { deadlineMs: 30_000, ...options });
+  const service = createTestClient(target, { deadlineMs: 30_000, ...options });
   cleanUps.push(() => service.close());
   return service;
 }
@@ -158,7 +162,7 @@ describe.each([
     // Three channels may dial at once until one has met both instances. Then one dials every 4 s.
     expect(accepted() - before).toBeLessThanOrEqual(10 + (performance.now() - sinceMs) / 4_000);
     other.toRedis.heal();
-    await eventually(async () => (await say(service, token.reveal())) === "valid");
+    await eventually(async () => (await validationOutcome(service, token.reveal())) === "valid");
     await eventually(() => service.status().state === "fresh");
   });
 });

@@ -9,10 +9,14 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { startCutProxy, type CutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { freshNamespace, startReplica, type Replica } from "../../kit/replica.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * J-13, R5, INC-06: a connection dies in the middle of a mutation, and the
@@ -20,16 +24,19 @@ import { failure, SessionApi } from "../../kit/session-api.js";
  * whichever of the two attempts arrives first.
  */
 
-let replica: Replica;
-let proxy: CutProxy;
+let replica: AuthorityProcess;
+let proxy: TcpProxy;
 /** Through the proxy: the attempt that gets into trouble. */
 let shaky: SessionApi;
 /** Straight to the replica: the retry. */
 let steady: SessionApi;
 
 beforeEach(async () => {
-  replica = await startReplica({ redisUrl: inject("redisUrl"), namespace: freshNamespace() });
-  proxy = await startCutProxy({ targetPort: replica.port });
+  replica = await startAuthorityProcess({
+    redisUrl: inject("redisUrl"),
+    namespace: freshNamespace(),
+  });
+  proxy = await startTcpProxy({ targetPort: replica.port });
   shaky = new SessionApi(proxy.address);
   steady = new SessionApi(replica.address);
 });

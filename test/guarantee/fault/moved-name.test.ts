@@ -3,9 +3,9 @@ import { promises as dns, type LookupAddress } from "node:dns";
 import type { Authority } from "#server/authority/create-authority.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService, say } from "../../kit/services.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * J-35: a name whose only address died, and that leads to a live one by now. Test files have
@@ -43,13 +43,13 @@ afterEach(async () => {
 describe("a name that leads to another address than before", () => {
   it("is looked up again soon, and calls reach the authority there", async () => {
     const { token } = await createAt(authority.address);
-    const service = createService(`dns:///${NAME}:${String(authority.port)}`);
-    await eventually(async () => (await say(service, token)) === "unavailable");
+    const service = createTestClient(`dns:///${NAME}:${String(authority.port)}`);
+    await eventually(async () => (await validationOutcome(service, token)) === "unavailable");
     const lookupsBefore = lookups;
 
     address = "127.0.0.1";
 
-    await eventually(async () => (await say(service, token)) === "valid", {
+    await eventually(async () => (await validationOutcome(service, token)) === "valid", {
       timeoutMs: PATIENCE_MS,
     });
     expect(lookups).toBeGreaterThan(lookupsBefore);
@@ -59,18 +59,20 @@ describe("a name that leads to another address than before", () => {
   it("logs nobody out while it cannot be looked up, and is asked for again", async () => {
     const { token } = await createAt(authority.address);
     address = undefined;
-    const service = createService(`dns:///${NAME}:${String(authority.port)}`);
-    await eventually(async () => (await say(service, token)) === "unavailable" && lookups > 1);
+    const service = createTestClient(`dns:///${NAME}:${String(authority.port)}`);
+    await eventually(
+      async () => (await validationOutcome(service, token)) === "unavailable" && lookups > 1,
+    );
 
     address = "127.0.0.1";
 
-    await eventually(async () => (await say(service, token)) === "valid");
+    await eventually(async () => (await validationOutcome(service, token)) === "valid");
     await service.close();
   });
 });
 
 async function createAt(target: string): Promise<{ token: string }> {
-  const issuer = createService(target);
+  const issuer = createTestClient(target);
   const { token } = await issuer.create({ subject: "ada" });
   await issuer.close();
   return { token: token.reveal() };

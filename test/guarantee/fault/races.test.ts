@@ -7,9 +7,9 @@ import {
 } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import type { Child } from "../../kit/child.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import type { Child } from "../../kit/process/child.js";
 
 /*
  * Races over the wire, through two replicas at once, so that nothing but the
@@ -23,7 +23,10 @@ let apis: SessionApi[];
 
 beforeEach(async () => {
   const options = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
-  const replicas = await Promise.all([startReplica(options), startReplica(options)]);
+  const replicas = await Promise.all([
+    startAuthorityProcess(options),
+    startAuthorityProcess(options),
+  ]);
   children = replicas.map(({ child }) => child);
   apis = replicas.map(({ address }) => new SessionApi(address));
 });

@@ -3,12 +3,16 @@ import { ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { HealthClient } from "../../kit/health.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
-import { freshNamespace, startReplica, type Replica } from "../../kit/replica.js";
-import { createService, say } from "../../kit/services.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { HealthClient } from "../../kit/clients/health.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * J-05, J-11, S-47: Redis goes away, by kill -9 and by freezing, and
@@ -18,7 +22,7 @@ import { failure, SessionApi } from "../../kit/session-api.js";
 const DEADLINE_MS = 1_500;
 
 let redis: RedisServer;
-let replica: Replica;
+let replica: AuthorityProcess;
 let api: SessionApi;
 let health: HealthClient;
 let service: SessionClient;
@@ -28,7 +32,7 @@ beforeEach(async () => {
   replica = await startImpatient();
   api = new SessionApi(replica.address);
   health = new HealthClient(replica.address, credentials.createInsecure());
-  service = createService(replica.address);
+  service = createTestClient(replica.address);
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });
 
@@ -38,13 +42,13 @@ afterEach(async () => {
   await service.close();
   await replica.child.kill();
   redis.resume();
-  await redis.stop();
+  await redis.close();
 });
 
 /** Starts a replica that waits for Redis no longer than by default. */
-async function startImpatient(): Promise<Replica> {
+async function startImpatient(): Promise<AuthorityProcess> {
   const env = { COATCHECK_CONFIG: undefined };
-  return await startReplica({ redisUrl: redis.url, namespace: freshNamespace(), env });
+  return await startAuthorityProcess({ redisUrl: redis.url, namespace: freshNamespace(), env });
 }
 
 describe.each([
@@ -72,7 +76,7 @@ describe.each([
   it("fails calls with UNAVAILABLE within their deadline, is not ready but alive, and recovers", async () => {
     const created = await service.create({ subject: "ada" });
     const token = created.token.reveal();
-    expect(await say(service, token)).toBe("valid");
+    expect(await validationOutcome(service, token)).toBe("valid");
 
     await leave();
     const statuses = await Promise.all(
@@ -87,7 +91,7 @@ describe.each([
     // The lease lapses; from then on the SDK cannot tell, and says so.
     const said = new Set<string>();
     await eventually(async () => {
-      said.add(await say(service, token));
+      said.add(await validationOutcome(service, token));
       return said.has("unavailable");
     });
     expect([...said].filter((word) => word !== "valid")).toEqual(["unavailable"]);
@@ -96,7 +100,7 @@ describe.each([
     await eventually(async () => (await health.check("")) === "SERVING");
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     await eventually(() => service.status().state === "fresh");
-    expect(await say(service, token)).toBe("valid");
+    expect(await validationOutcome(service, token)).toBe("valid");
   });
 
   it("starts without Redis: alive, not ready, and serves once Redis is there", async () => {

@@ -1,16 +1,16 @@
 import { Redis } from "ioredis";
 import { afterEach, expect, it } from "vitest";
 
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
+import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
 import {
   failSaving,
   type RedisServer,
   startRedisServer,
   untilFollowing,
-} from "../../kit/redis-server.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
-import { createService, warm } from "../../kit/services.js";
+} from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * F-19: the network splits. On one side are the old primary, whose disk is full, an authority and a
@@ -35,7 +35,7 @@ async function startRedis(primaryPort?: number): Promise<{ server: RedisServer; 
   const admin = new Redis(server.url);
   cleanups.push(async () => {
     admin.disconnect();
-    await server.stop();
+    await server.close();
   });
   if (primaryPort !== undefined) await untilFollowing(admin);
   return { server, admin };
@@ -43,7 +43,7 @@ async function startRedis(primaryPort?: number): Promise<{ server: RedisServer; 
 
 async function startAuthority(redisUrl: string, namespace: string): Promise<string> {
   const env = { COATCHECK_MAX_STALENESS: "1s" };
-  const { child, address } = await startReplica({ redisUrl, namespace, env });
+  const { child, address } = await startAuthorityProcess({ redisUrl, namespace, env });
   cleanups.push(async () => {
     await child.kill();
   });
@@ -52,7 +52,7 @@ async function startAuthority(redisUrl: string, namespace: string): Promise<stri
 
 it("services beside a primary that was replaced accept nobody after effective_within", async () => {
   const primary = await startRedis();
-  const link = await startCutProxy({ targetPort: primary.server.port });
+  const link = await startTcpProxy({ targetPort: primary.server.port });
   cleanups.push(async () => {
     await link.close();
   });
@@ -60,16 +60,16 @@ it("services beside a primary that was replaced accept nobody after effective_wi
   // The successor needs a replica too.
   await startRedis(successor.server.port);
   const namespace = freshNamespace();
-  const beside = createService(await startAuthority(primary.server.url, namespace));
+  const beside = createTestClient(await startAuthority(primary.server.url, namespace));
   const { token, session } = await beside.create({ subject: "ada" });
-  await warm(beside, token.reveal());
+  await warmCache(beside, token.reveal());
   await primary.admin.set("settle", "all");
   await primary.admin.wait(1, 0);
   await failSaving(primary.server);
 
   link.blackhole();
   await successor.admin.replicaof("NO", "ONE");
-  const other = createService(await startAuthority(successor.server.url, namespace));
+  const other = createTestClient(await startAuthority(successor.server.url, namespace));
   const { effectiveWithinMs } = await other.revoke({ sessionId: session.sessionId });
   const endsAtMs = performance.now() + effectiveWithinMs;
   await eventually(() => performance.now() > endsAtMs);

@@ -1,10 +1,14 @@
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { freshNamespace, startReplica, type Replica } from "../../kit/replica.js";
-import { createService } from "../../kit/services.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * F-01 (kill -9 of a server with watchers) and B-14: two replicas behind one
@@ -13,16 +17,16 @@ import { SessionApi } from "../../kit/session-api.js";
 
 const SESSIONS = 40;
 
-let replicas: Replica[];
+let replicas: AuthorityProcess[];
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
   const options = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
-  replicas = await Promise.all([startReplica(options), startReplica(options)]);
+  replicas = await Promise.all([startAuthorityProcess(options), startAuthorityProcess(options)]);
   const target = `ipv4:${replicas.map(({ address }) => address).join(",")}`;
-  issuer = createService(target, { deadlineMs: 60_000 });
-  service = createService(target, { cacheEntriesMax: 0 });
+  issuer = createTestClient(target, { deadlineMs: 60_000 });
+  service = createTestClient(target, { cacheEntriesMax: 0 });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });
 
@@ -102,7 +106,7 @@ async function answersRun(client: SessionClient, token: string, count: number): 
 }
 
 /** Returns the instance that the service's validation stream goes to. */
-async function serving(token: string): Promise<Replica> {
+async function serving(token: string): Promise<AuthorityProcess> {
   const before = await Promise.all(replicas.map(async ({ address }) => await validCount(address)));
   await answersRun(service, token, 10);
   const [first = 0, second = 0] = await Promise.all(

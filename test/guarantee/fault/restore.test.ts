@@ -16,13 +16,13 @@ import { dirname, join } from "node:path";
 import type { SessionClient } from "@coatcheck/client";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { runOperator } from "../../kit/operator.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { startReplica } from "../../kit/replica.js";
-import { createService, say, warm } from "../../kit/services.js";
+import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { ROOT } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const GUIDE = readFileSync(join(ROOT, "docs/operations/backup.md"), "utf8");
 
@@ -47,8 +47,8 @@ function shell(text: string, cwd: string): void {
 }
 
 async function startAuthority(env: Record<string, string> = {}, port?: number) {
-  const replica = await startReplica({ redisUrl: redis.url, namespace: "cc:", env, port });
-  const service = createService(replica.address, { deadlineMs: 30_000 });
+  const replica = await startAuthorityProcess({ redisUrl: redis.url, namespace: "cc:", env, port });
+  const service = createTestClient(replica.address, { deadlineMs: 30_000 });
   stops.push(
     () => replica.child.kill("SIGKILL"),
     () => service.close(),
@@ -68,11 +68,11 @@ async function restoreBackup(): Promise<void> {
 }
 
 async function restore(...args: string[]) {
-  return await runOperator(["--json", "restore", ...args], { COATCHECK_REDIS_URL: redis.url });
+  return await runCli(["--json", "restore", ...args], { COATCHECK_REDIS_URL: redis.url });
 }
 
 async function outcomes(service: SessionClient, tokens: readonly string[]) {
-  return [...new Set(await Promise.all(tokens.map((token) => say(service, token))))];
+  return [...new Set(await Promise.all(tokens.map((token) => validationOutcome(service, token))))];
 }
 
 /** Copies a journal, so that a test can change it. */
@@ -108,7 +108,7 @@ beforeAll(async () => {
 afterEach(stopAll);
 
 afterAll(async () => {
-  await redis.stop();
+  await redis.close();
   rmSync(folder, { recursive: true });
 });
 
@@ -138,19 +138,22 @@ describe("after a restore", () => {
     ]);
     const { service } = await startAuthority();
     expect(await outcomes(service, ended)).toEqual(["revoked"]);
-    expect(await say(service, kept)).toBe("valid");
+    expect(await validationOutcome(service, kept)).toBe("valid");
   });
 
   it("a cache drops a subject's session when another instance replays its journal", async () => {
     await restoreBackup();
     const { service } = await startAuthority();
     const token = ended[9] ?? "";
-    await warm(service, token);
+    await warmCache(service, token);
 
     await startAuthority({ COATCHECK_JOURNAL_DIR: copyOf("journal-b") });
 
     await eventually(() => service.peek(token)?.kind !== "valid");
-    expect([await say(service, token), await say(service, kept)]).toEqual(["revoked", "valid"]);
+    expect([
+      await validationOutcome(service, token),
+      await validationOutcome(service, kept),
+    ]).toEqual(["revoked", "valid"]);
   });
 
   it("an incomplete journal makes the command ask to revoke everything, which it then does", async () => {

@@ -2,12 +2,17 @@ import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import type { Seen } from "../../kit/actors/messages.js";
-import { startService, type Service } from "../../kit/actors/start.js";
-import { createAuthority } from "../../kit/authority.js";
-import { startCutProxy, type CutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { createService, msUntilDropped, say, warm } from "../../kit/services.js";
+import {
+  createTestClient,
+  msUntilDropped,
+  validationOutcome,
+  warmCache,
+} from "../../kit/clients/sdk.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import type { ValidationSummary } from "../../kit/services/messages.js";
+import { type ServiceProcess, startServiceProcess } from "../../kit/services/service-process.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * F-03, F-04, F-05, F-07, J-10: an SDK between healthy processes and
@@ -20,15 +25,15 @@ const L_MS = 1_000;
 const SLACK_MS = 60;
 
 let authority: Authority;
-let calls: CutProxy;
-let streams: CutProxy;
+let calls: TcpProxy;
+let streams: TcpProxy;
 let issuer: SessionClient;
 
 beforeEach(async () => {
   authority = await createAuthority({ maxStalenessMs: L_MS });
-  calls = await startCutProxy({ targetPort: authority.port });
-  streams = await startCutProxy({ targetPort: authority.port });
-  issuer = createService(authority.address);
+  calls = await startTcpProxy({ targetPort: authority.port });
+  streams = await startTcpProxy({ targetPort: authority.port });
+  issuer = createTestClient(authority.address);
 });
 
 afterEach(async () => {
@@ -71,14 +76,14 @@ const FAULTS: readonly { readonly name: string; readonly begin: () => void }[] =
 
 describe.each(FAULTS)("while $name", ({ begin }) => {
   it("a revoked session is gone from memory within L, then nobody can say, and all recovers", async () => {
-    const service = createService(calls.address, { watchTarget: streams.address });
+    const service = createTestClient(calls.address, { watchTarget: streams.address });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const revoked = await issuer.create({ subject: "ada" });
     const other = await issuer.create({ subject: "bob" });
     const token = revoked.token.reveal();
     const otherToken = other.token.reveal();
-    await warm(service, token);
-    await warm(service, otherToken);
+    await warmCache(service, token);
+    await warmCache(service, otherToken);
 
     begin();
     await issuer.revoke({ sessionId: revoked.session.sessionId });
@@ -87,23 +92,23 @@ describe.each(FAULTS)("while $name", ({ begin }) => {
 
     expect(droppedAfterMs).toBeLessThanOrEqual(L_MS + SLACK_MS);
     await eventually(() => service.peek(otherToken) === undefined);
-    expect(await say(service, otherToken)).toBe("unavailable");
+    expect(await validationOutcome(service, otherToken)).toBe("unavailable");
 
     calls.heal();
     streams.heal();
     await eventually(() => service.status().state === "fresh");
-    expect(await say(service, token)).toBe("revoked");
-    expect(await say(service, otherToken)).toBe("valid");
+    expect(await validationOutcome(service, token)).toBe("revoked");
+    expect(await validationOutcome(service, otherToken)).toBe("valid");
     await service.close();
   });
 });
 
 describe("the stream alone", () => {
   it("does not keep the lease: with Sync blocked and the stream alive it lapses (F-07)", async () => {
-    const service = createService(calls.address, { watchTarget: streams.address });
+    const service = createTestClient(calls.address, { watchTarget: streams.address });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const { token } = await issuer.create({ subject: "ada" });
-    await warm(service, token.reveal());
+    await warmCache(service, token.reveal());
     await eventually(() => service.status().isStreaming);
 
     calls.cut();
@@ -115,10 +120,10 @@ describe("the stream alone", () => {
 });
 
 describe("a service process", () => {
-  let service: Service;
+  let service: ServiceProcess;
 
   beforeEach(async () => {
-    service = await startService("stopped", {
+    service = await startServiceProcess("stopped", {
       target: calls.address,
       watchTarget: streams.address,
     });
@@ -130,8 +135,8 @@ describe("a service process", () => {
 
   it("that was stopped (SIGSTOP) past L accepts nothing from memory when it goes on (F-03)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
-    async function ask(): Promise<Seen> {
-      return await service.ask("validate", { token: token.reveal() });
+    async function ask(): Promise<ValidationSummary> {
+      return await service.call("validate", { token: token.reveal() });
     }
     await eventually(async () => (await ask()).source === "cache");
     // The answer must come from memory or not at all: nobody is there to be asked.

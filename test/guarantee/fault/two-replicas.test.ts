@@ -4,11 +4,16 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Rotation, SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startCutProxy, type CutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { freshNamespace } from "../../kit/replica.js";
-import { createService, msUntilDropped, say, warm } from "../../kit/services.js";
+import {
+  createTestClient,
+  msUntilDropped,
+  validationOutcome,
+  warmCache,
+} from "../../kit/clients/sdk.js";
+import { freshNamespace } from "../../kit/deployment/authority-process.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /*
  * Two replicas that share nothing but Redis. What one does, the other's watchers
@@ -24,7 +29,7 @@ describe.each([
 ])("two replicas on one Redis, $name", ({ name, pubSub, streamBlocked }) => {
   let a: Authority;
   let b: Authority;
-  let streamToB: CutProxy;
+  let streamToB: TcpProxy;
   let issuer: SessionClient;
   let service: SessionClient;
 
@@ -45,10 +50,10 @@ describe.each([
       });
     }
     [a, b] = await Promise.all([start(), start()]);
-    streamToB = await startCutProxy({ targetPort: b.port });
+    streamToB = await startTcpProxy({ targetPort: b.port });
     if (streamBlocked) streamToB.cut();
-    issuer = createService(a.address, { deadlineMs: 10_000 });
-    service = createService(b.address, { watchTarget: streamToB.address, deadlineMs: 10_000 });
+    issuer = createTestClient(a.address, { deadlineMs: 10_000 });
+    service = createTestClient(b.address, { watchTarget: streamToB.address, deadlineMs: 10_000 });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
   });
 
@@ -60,7 +65,7 @@ describe.each([
   it("a session created through A validates through B; revoked through A, B's SDK drops it", async () => {
     const created = await issuer.create({ subject: "ada" });
     const token = created.token.reveal();
-    await warm(service, token);
+    await warmCache(service, token);
     if (!streamBlocked) await eventually(() => service.status().isStreaming);
 
     const sentAtMs = performance.now();
@@ -76,27 +81,27 @@ describe.each([
     expect(revoked).toMatchObject({ found: true, alreadyRevoked: false });
     // The promise itself (I1), with 5 % for this test's own polling.
     expect(droppedAfterMs).toBeLessThanOrEqual(committedAfterMs + L_MS * 1.05);
-    expect(await say(service, token)).toBe("revoked");
+    expect(await validationOutcome(service, token)).toBe("revoked");
     expect(service.status().isStreaming).toBe(!streamBlocked);
   });
 
   it("a LOGIN rotation through A kills the old token in B's SDK, and what was taken from it", async () => {
     const created = await issuer.create({ subject: "eve" });
     const stolen = created.token.reveal();
-    await warm(service, stolen);
+    await warmCache(service, stolen);
     const taken = await service.rotate(stolen, { trigger: "periodic" });
     const takenToken = revealed(taken);
-    await warm(service, takenToken);
+    await warmCache(service, takenToken);
 
     const rotated = await issuer.rotate(takenToken, { trigger: "login", aal: 2 });
 
     for (const old of [stolen, takenToken]) {
       await eventually(() => service.peek(old)?.kind !== "valid");
-      expect(await say(service, old)).toBe("rotated");
+      expect(await validationOutcome(service, old)).toBe("rotated");
       const again = await service.rotate(old, { trigger: "periodic" });
       expect(again).toMatchObject({ kind: "invalid", outcome: "rotated" });
     }
-    expect(await say(service, revealed(rotated))).toBe("valid");
+    expect(await validationOutcome(service, revealed(rotated))).toBe("valid");
   });
 
   it("log out everywhere but here spares here, in B's SDK too", async () => {
@@ -104,18 +109,18 @@ describe.each([
       issuer.create({ subject: "ada" }),
       issuer.create({ subject: "ada" }),
     ]);
-    await warm(service, here.token.reveal());
-    await warm(service, there.token.reveal());
+    await warmCache(service, here.token.reveal());
+    await warmCache(service, there.token.reveal());
 
     await issuer.revokeSubject("ada", { exceptSessionId: here.session.sessionId });
     const dropped = msUntilDropped(service, there.token.reveal(), performance.now());
 
     await expect(dropped).resolves.toBeLessThanOrEqual(L_MS * 1.05);
-    expect(await say(service, there.token.reveal())).toBe("revoked");
-    expect(await say(service, here.token.reveal())).toBe("valid");
+    expect(await validationOutcome(service, there.token.reveal())).toBe("revoked");
+    expect(await validationOutcome(service, here.token.reveal())).toBe("valid");
     // A login right after it, at the other replica, is not caught by the cutoff.
     const later = await service.create({ subject: "ada" });
-    expect(await say(service, later.token.reveal())).toBe("valid");
+    expect(await validationOutcome(service, later.token.reveal())).toBe("valid");
   });
 });
 

@@ -1,7 +1,7 @@
 import type { Evidence } from "./checks/evidence.js";
 import { findStaleAccepts } from "./checks/staleness.js";
 import type { Violation } from "./checks/violation.js";
-import { episodeAt } from "./episode.js";
+import { episodeAt } from "./faults/fault.js";
 import type { Carried, Recorded } from "./history.js";
 
 const HEADS = ["fault", "times", "accepted after its end", "well again after", "promises broken"];

@@ -3,18 +3,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { print } from "../../kit/print.js";
-import { SEED } from "../../kit/seed.js";
-import { seededRandom } from "../../kit/seeded-random.js";
+import { print } from "../../kit/process/print.js";
+import { SEED } from "../../kit/random/seed.js";
+import { seededRandom } from "../../kit/random/seeded-random.js";
 import { CHECKS } from "./checks/checks.js";
 import { gatherEvidence } from "./checks/evidence.js";
 import type { Finding, Violation } from "./checks/violation.js";
-import { type CourseOptions, NO_FAULT, runCourse } from "./course.js";
+import { L_MS, MAX_LAG_MS, Site } from "./deployment/deployment.js";
 import { ALL_FAULTS } from "./faults/faults.js";
 import { choosePairs, PAIRED } from "./faults/pairs.js";
 import { readHistories } from "./history.js";
+import { type CourseOptions, NO_FAULT, runCourse } from "./inject-faults.js";
 import { outOf, tableOf, totalCarried } from "./report.js";
-import { L_MS, MAX_LAG_MS, Site } from "./site/site.js";
 
 /*
  * Runs the whole system as processes, under every kind of call, and has one fault after the other

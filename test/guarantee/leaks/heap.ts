@@ -2,9 +2,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startChild } from "../../kit/process/child.js";
 import { Canaries } from "./canaries.js";
 
 /** The findings in a heap snapshot of a service. */

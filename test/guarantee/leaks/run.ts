@@ -4,14 +4,14 @@
 //   npm run test:leaks -- 20000     with another number of requests
 
 import { searchHeap } from "./heap.js";
-import { hunt, type Quarry } from "./hunt.js";
+import { leakScan, type ScanResult } from "./leak-scan.js";
 
 const REQUESTS = 100_000;
 const TRACED_REQUESTS = 1_000;
 
 let leaks = 0;
 
-function show(title: string, quarry: Quarry): void {
+function show(title: string, quarry: ScanResult): void {
   const { requests, failures, secrets, places } = quarry;
   print(`${title}: ${requests} requests, ${failures} of them refused, ${secrets} secrets`);
   for (const { name, bytes, secrets: found, digests } of places) {
@@ -29,10 +29,10 @@ function show(title: string, quarry: Quarry): void {
 }
 
 const requests = Number(process.argv[2] ?? REQUESTS);
-show("The hunt", await hunt({ requests }));
+show("The hunt", await leakScan({ requests }));
 show(
   "The hunt with GRPC_TRACE=all",
-  await hunt({
+  await leakScan({
     requests: TRACED_REQUESTS,
     // It traces metadata, where a token has no business: see docs/operations/monitoring.md.
     hasTokenInMetadata: false,

@@ -1,8 +1,8 @@
 import type { CacheLimits } from "#client/cache/validation-cache.js";
 
 import type { Scope } from "./budget.js";
-import { ROOMY } from "./parts/describe-state.js";
-import { type ModelSession, modelSession } from "./parts/sessions.js";
+import { ROOMY } from "./components/fingerprint.js";
+import { type ModelSession, modelSession } from "./components/sessions.js";
 
 /** The staleness bound L that the authority grants, in ms. */
 export const L_MS = 3_000;

@@ -1,4 +1,4 @@
-import type { AuthorityInput, AuthorityOutput } from "./parts/authority-part.js";
+import type { AuthorityInput, AuthorityOutput } from "./components/authority.js";
 
 /** A question that only reads: it may be answered at any moment while it is on its way. */
 export type Reading = Extract<AuthorityInput, { kind: "validate" | "sync" }>;

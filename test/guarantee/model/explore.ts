@@ -1,6 +1,6 @@
 import type { Configuration } from "./configurations.js";
-import { inWords } from "./words.js";
-import { World } from "./world.js";
+import { World } from "./system.js";
+import { inWords } from "./trace.js";
 
 /** The result of trying everything. */
 interface Exploration {

@@ -1,5 +1,5 @@
-import type { Move } from "./moves.js";
-import type { Look, WorldState } from "./world.js";
+import type { Move } from "./actions.js";
+import type { Look, WorldState } from "./system.js";
 
 /** A step of a run, with the states before and after it. */
 interface Step {

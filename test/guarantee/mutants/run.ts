@@ -3,9 +3,9 @@ import { rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { parseArgs, styleText } from "node:util";
 
-import { acquireRedis } from "../../kit/acquire-redis.js";
-import { ROOT } from "../../kit/child.js";
-import { print } from "../../kit/print.js";
+import { ROOT } from "../../kit/process/child.js";
+import { print } from "../../kit/process/print.js";
+import { acquireRedis } from "../../kit/redis/acquire.js";
 import { loadMutants, type Mutant, problemsOf } from "./mutant.js";
 import { runHarness } from "./run-harness.js";
 import { IMPATIENT_MS, type Run, runTests } from "./run-tests.js";
@@ -35,7 +35,7 @@ const MUTANT_MS_MAX = 120_000;
 const UNTOUCHED_MS_MAX = 900_000;
 /** One red test is enough, unless it is the very first: then others have to show that they run. */
 const FIRST_FAILURE = ["--bail=1"];
-const FIRST_PASS = ["--reporter=./test/guarantee/mutants/red-and-green.ts"];
+const FIRST_PASS = ["--reporter=./test/guarantee/mutants/fail-and-pass-reporter.ts"];
 const IMPATIENT = [`--testTimeout=${IMPATIENT_MS}`];
 /** Chance decides what happens while a fault lasts, so one run that finds nothing says little. */
 const HARNESS_ATTEMPTS = 3;

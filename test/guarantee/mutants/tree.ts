@@ -11,7 +11,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { ROOT } from "../../kit/child.js";
+import { ROOT } from "../../kit/process/child.js";
 import type { Mutant } from "./mutant.js";
 
 const WORKSPACES = ["proto", "client", "server"];

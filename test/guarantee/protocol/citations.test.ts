@@ -2,9 +2,9 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { filesUnder } from "../../kit/files.js";
+import { filesUnder } from "../../kit/docs/files.js";
 import { pageFiles } from "./page-files.js";
-import { parsePage } from "./page.js";
+import { parsePage } from "./scenario.js";
 
 const PROTOCOL = filesUnder("docs/protocol", ".md")
   .map(({ text }) => text)

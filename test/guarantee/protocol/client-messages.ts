@@ -9,7 +9,7 @@ import type {
 } from "#client/base/session.js";
 
 import { L_MS, reply, revoked, session, syncReply } from "../../unit/client/support/fixtures.js";
-import { parseRange, parseRevision, type Words } from "./words.js";
+import { parseRange, parseRevision, type Words } from "./notation.js";
 
 /*
  * Reads what the authority says in a page, and makes the messages of it that the

@@ -2,12 +2,12 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { ClientWorld } from "./client-world.js";
+import { ClientWorld } from "./client-runner.js";
+import { Words } from "./notation.js";
 import { pageFiles } from "./page-files.js";
-import { formatPage, parsePage, type Page, type Step } from "./page.js";
-import { ServerWorld } from "./server-world.js";
-import { ServiceWorld } from "./service-world.js";
-import { Words } from "./words.js";
+import { formatPage, parsePage, type Page, type Step } from "./scenario.js";
+import { ServerWorld } from "./server-runner.js";
+import { ServiceWorld } from "./service-runner.js";
 
 /*
  * Plays every page against what is shipped and compares. With COATCHECK_TEST_REWRITE=1 it writes

@@ -1,13 +1,13 @@
 import { createSession } from "#server/store/memory/create-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 
+import { Replica } from "./authority-instance.js";
 import type { CachingClient } from "./caching-client.js";
-import { creationOf } from "./calls.js";
-import type { KnownPartition, KnownSession } from "./checks.js";
+import { LIFE_MS, PARTITIONS, TENANTS } from "./constants.js";
+import type { KnownPartition, KnownSession } from "./invariants.js";
 import { Primary } from "./primary.js";
-import { Replica } from "./replica.js";
-import { LIFE_MS, PARTITIONS, TENANTS } from "./terms.js";
-import type { WorldTime } from "./world-time.js";
+import { creationOf } from "./store-operations.js";
+import type { WorldTime } from "./time.js";
 
 const SESSIONS_MAX = 8;
 

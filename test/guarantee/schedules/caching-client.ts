@@ -4,8 +4,8 @@ import { compareRevisions, type Revision } from "#client/base/revision.js";
 import { ValidationCache } from "#client/cache/validation-cache.js";
 import { createTenantFilter, type TenantFilter } from "#server/revocations/log/tenant-filter.js";
 
-import { L_MS } from "./terms.js";
-import type { WorldTime } from "./world-time.js";
+import { L_MS } from "./constants.js";
+import type { WorldTime } from "./time.js";
 
 /** An instant as a client reads it, and the truth, which no client knows. */
 export interface TruthfulInstant extends Instant {

@@ -1,13 +1,15 @@
 import { compareRevisions } from "#client/base/revision.js";
 import type { SessionEnd } from "#client/base/session.js";
 import type { Changes } from "#client/cache/log-follower.js";
-import type { OwnMutation } from "#client/cache/own-mutation.js";
+import type { OwnMutation } from "#client/cache/mutation-applier.js";
 import { afterRevoke, afterRevokeSubject } from "#client/mutations/cache-updates.js";
 import type { StreamState } from "#server/revocations/stream/stream-state.js";
 
+import type { Replica } from "./authority-instance.js";
 import type { Authority } from "./authority.js";
 import type { CachingClient } from "./caching-client.js";
-import { change, revoke, revokeMany } from "./calls.js";
+import { CAUSE, PARTITIONS } from "./constants.js";
+import type { Feature } from "./features.js";
 import {
   checkAccepted,
   checkCache,
@@ -15,12 +17,10 @@ import {
   checkRefused,
   checkTold,
   type KnownSession,
-} from "./checks.js";
-import type { Feature } from "./features.js";
+} from "./invariants.js";
 import type { Network } from "./network.js";
-import type { Replica } from "./replica.js";
 import type { Call, Step } from "./steps.js";
-import { CAUSE, PARTITIONS } from "./terms.js";
+import { change, revoke, revokeMany } from "./store-operations.js";
 
 /** The end that a client tells of a session it revoked. */
 const END: SessionEnd = { ...CAUSE, atMs: undefined };
@@ -90,13 +90,13 @@ export class ClientCalls {
     const now = this.client.now();
     for (const session of authority.sessions) {
       const { sessionId } = session;
-      const hit = this.client.cache.hit({ sessionId, digest: sessionId }, now);
+      const hit = this.client.cache.lookup({ sessionId, digest: sessionId }, now);
       if (hit.kind === "denied") {
         seen.add("a refusal from memory");
         checkRefused(session);
       } else if (hit.kind === "hit") {
         seen.add("an answer from memory");
-        const { facts } = hit.entry;
+        const { snapshot: facts } = hit.entry;
         checkAccepted(this.client, session, { facts, staleAtMs: authority.staleAtMs(session) });
         checkOwnChange(this.client, facts);
       }
@@ -165,7 +165,7 @@ export class ClientCalls {
     const tenantId = this.#tenantFor(session);
     if (tenantId !== session.tenantId) seen.add("a session of another tenant asked about");
     const { cache } = this.client;
-    const question = cache.ask(sessionId, this.client.now());
+    const question = cache.beginValidation(sessionId, this.client.now());
     const known = cache.position().find((applied) => applied.partition === partition);
     this.#exchange(
       call,
@@ -176,12 +176,12 @@ export class ClientCalls {
       (reply) => {
         if (reply === undefined) return;
         const now = this.client.now();
-        const verdict = cache.judge(question, reply, now);
+        const verdict = cache.checkResponse(question, reply, now);
         cache.fill(question, { digest: sessionId, reply }, now);
         if (verdict.kind === "deny" && reply.outcome === "valid") checkRefused(session);
         if (verdict.kind !== "accept") return;
         seen.add("an answer of the authority");
-        const { facts } = verdict;
+        const { snapshot: facts } = verdict;
         checkAccepted(this.client, session, { facts, staleAtMs: authority.staleAtMs(session) });
         if (known !== undefined && compareRevisions(facts.asOf, known) < 0) {
           throw new Error("I10: an accepted answer is older than what was applied");
@@ -268,7 +268,7 @@ export class ClientCalls {
   #sync(call: StepOf<"sync">): void {
     const { authority, seen } = this.#around;
     const { cache, filter } = this.client;
-    const question = cache.askSync(this.client.now());
+    const question = cache.beginSync(this.client.now());
     this.#exchange(
       call,
       async (replica) => {
@@ -332,7 +332,7 @@ export class ClientCalls {
 
   /** Applies the effects of a call of its own. */
   #completed(mutations: readonly OwnMutation[]): void {
-    for (const mutation of mutations) this.#note(this.client.cache.ownMutation(mutation));
+    for (const mutation of mutations) this.#note(this.client.cache.applyOwnMutation(mutation));
   }
 
   #note({ events, resets }: Changes): void {

@@ -1,5 +1,5 @@
 import type { CachingClient } from "./caching-client.js";
-import type { WorldTime } from "./world-time.js";
+import type { WorldTime } from "./time.js";
 
 /** Something that will happen: to a client, or to the authority where there is none. */
 interface Arrival {

@@ -2,14 +2,14 @@ import type { RevocationEvent } from "#server/session/event.js";
 import { keyDigest } from "#server/session/partition.js";
 import { compareRevisions, type Revision } from "#server/session/revision.js";
 import type { Cutoff } from "#server/session/rules/cutoff.js";
+import { sweepRecords } from "#server/store/memory/cleanup.js";
 import type { CutoffScope } from "#server/store/memory/partition/cutoff-table.js";
 import { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
-import { revokeSession } from "#server/store/memory/revoke-session.js";
-import { settleEnded } from "#server/store/memory/settle-sessions.js";
+import { revokeSession } from "#server/store/memory/revoke-sessions.js";
 import type { PullResult } from "#server/store/revocation-log.js";
 
-import { CAUSE, L_MS } from "./terms.js";
-import { createClock, type WorldTime } from "./world-time.js";
+import { CAUSE, L_MS } from "./constants.js";
+import { createClock, type WorldTime } from "./time.js";
 
 /** An event, and the time of its commit. */
 interface CommittedEvent extends RevocationEvent {
@@ -82,7 +82,7 @@ export class Primary {
   hasEnded(sessionId: string): boolean {
     const record = this.data.records.get(sessionId);
     if (record === undefined) return true;
-    const verdict = this.data.judge(record, this.#time.nowMs);
+    const verdict = this.data.statusOf(record, this.#time.nowMs);
     return verdict.kind === "dead" && verdict.revision !== undefined;
   }
 
@@ -180,12 +180,12 @@ function cutAgain(data: MemoryPartition, event: RevocationEvent): void {
   }
   for (const sessionId of target.kind === "subject" ? target.except : []) {
     const spared = data.records.get(sessionId);
-    const isLive = spared !== undefined && data.judge(spared, data.now()).kind === "live";
+    const isLive = spared !== undefined && data.statusOf(spared, data.now()).kind === "live";
     if (isLive && compareRevisions(spared.issued, revision) < 0) spared.issued = revision;
   }
   const end = { ...CAUSE, atMs: event.atMs };
-  data.cutoffs.raise(scope, { revision, createdBeforeMs, end });
-  settleEnded(data, [...data.records.values()]);
+  data.cutoffs.add(scope, { revision, createdBeforeMs, end });
+  sweepRecords(data, [...data.records.values()]);
 }
 
 /** Ends whom a later cutoff of the subject spared, and a lost one had ended. */
@@ -199,7 +199,7 @@ function endSparedSince(
     const { sessionId, issuedFirst } = record;
     if (record.subjectKey !== subjectKey || spared.includes(sessionId)) continue;
     if (compareRevisions(issuedFirst, revision) >= 0) continue;
-    const verdict = data.judge(record, data.now());
+    const verdict = data.statusOf(record, data.now());
     if (verdict.kind === "dead" && verdict.revision !== undefined) continue;
     const end = { ...CAUSE, atMs };
     data.revoke(record, { end, eventId: `${eventId}.${sessionId}`, audit: undefined });

@@ -7,10 +7,10 @@ import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 
-import { ROOT } from "../../kit/child.js";
-import { SEED } from "../../kit/seed.js";
+import { ROOT } from "../../kit/process/child.js";
+import { SEED } from "../../kit/random/seed.js";
+import type { Batch, BatchResult } from "./batch.js";
 import { type Feature, FEATURES } from "./features.js";
-import type { Batch, BatchResult } from "./schedules.js";
 
 const BATCH = 500;
 const SEEDS = 2 ** 31;

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 
 import type { ClientOptions } from "./caching-client.js";
-import { PARTITIONS, TENANTS } from "./terms.js";
+import { PARTITIONS, TENANTS } from "./constants.js";
 
 /** A call of one of the two clients to one of the two replicas. Times are ms. */
 export interface Call {

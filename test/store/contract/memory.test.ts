@@ -1,6 +1,5 @@
-import { createMemoryHarness } from "../../kit/memory-harness.js";
-import { describeRevocationLog } from "./revocation-log.contract.js";
-import { describeSessionStore } from "./session-store.contract.js";
+import { createMemoryHarness } from "../../kit/store/memory-harness.js";
+import { describeRevocationLog, describeSessionStore } from "./store.contract.js";
 
 describeSessionStore("memory", createMemoryHarness);
 describeRevocationLog("memory", createMemoryHarness);

@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { describe, expect, inject, it } from "vitest";
 
-import { createMemoryHarness } from "../../kit/memory-harness.js";
-import { createRedisHarness } from "../../kit/redis-harness.js";
-import { SEED } from "../../kit/seed.js";
-import type { StoreHarness } from "../../kit/store-harness.js";
+import { SEED } from "../../kit/random/seed.js";
+import { createRedisHarness } from "../../kit/redis/harness.js";
+import { createMemoryHarness } from "../../kit/store/memory-harness.js";
+import type { StoreHarness } from "../../kit/store/store-harness.js";
 import { SequenceRun, SessionNames } from "./sequences/sequence-run.js";
 import { sequenceOf, type Step } from "./sequences/step.js";
 import { PARTITION, START_MS } from "./world.js";

@@ -6,20 +6,26 @@ import { subjectPartition } from "#server/session/partition.js";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
 import type { Revision } from "#server/session/revision.js";
 import { mintSessionId } from "#server/session/token.js";
-import type { AuditOrigin } from "#server/store/commands/audit-origin.js";
+import type { AuditOrigin, IdempotentRequest } from "#server/store/commands/common.js";
 import type { CreateCommand, CreateResult } from "#server/store/commands/create-session.js";
-import type { RequestRecord } from "#server/store/commands/request.js";
-import type { RevocationCause } from "#server/store/commands/revocation-cause.js";
-import type { RevokeDeviceCommand } from "#server/store/commands/revoke-device.js";
-import type { RevokeScopeResult } from "#server/store/commands/revoke-scope.js";
-import type { RevokeCommand, RevokeResult } from "#server/store/commands/revoke-session.js";
+import type {
+  RevocationCause,
+  RevokeCommand,
+  RevokeDeviceCommand,
+  RevokeResult,
+  RevokeScopeResult,
+} from "#server/store/commands/revoke-sessions.js";
 import type { RotateCommand, RotateResult } from "#server/store/commands/rotate-session.js";
 import type { UpdateCommand, UpdateResult } from "#server/store/commands/update-session.js";
 import type { ValidateCommand, ValidateReply } from "#server/store/commands/validate-session.js";
 import type { Store, StoreOptions } from "#server/store/store.js";
 import { expect, it } from "vitest";
 
-import type { ContractOptions, CreateHarness, StoreHarness } from "../../kit/store-harness.js";
+import type {
+  ContractOptions,
+  CreateHarness,
+  StoreHarness,
+} from "../../kit/store/store-harness.js";
 
 /**
  * The store's time at the start of every test. It is far in the future, so the store's clock stays
@@ -39,7 +45,7 @@ export function subjectOf(partition: number): string {
 }
 
 /** The session id and token digest that a test needs in order to present a token. */
-export interface Ticket {
+export interface SessionCredential {
   readonly sessionId: string;
   readonly tokenDigest: string;
 }
@@ -56,7 +62,7 @@ export function freshDigest(): string {
 }
 
 /** Builds an idempotency record. Equal arguments produce equal records. */
-export function request(key: string, argumentsDigest = "arguments"): RequestRecord {
+export function request(key: string, argumentsDigest = "arguments"): IdempotentRequest {
   return { key: shortDigest(key), argumentsDigest: shortDigest(argumentsDigest) };
 }
 
@@ -104,13 +110,13 @@ export class World {
   }
 
   /** Sets the store's clock to `offsetMs` after the start, forward or back. */
-  async at(offsetMs: number): Promise<void> {
+  async setTime(offsetMs: number): Promise<void> {
     await this.#harness.setNow(PARTITION, START_MS + offsetMs);
   }
 
   /** Sets the clock, then runs the reaper on the sessions that are due. */
   async reapAt(offsetMs: number): Promise<void> {
-    await this.at(offsetMs);
+    await this.setTime(offsetMs);
     await this.store.sessions.reap(PARTITION, 100);
   }
 
@@ -123,7 +129,9 @@ export class World {
     await this.#harness.openGeneration(PARTITION, { lostEvents });
   }
 
-  async recoveryDigest({ sessionId }: Pick<Ticket, "sessionId">): Promise<string | undefined> {
+  async recoveryDigest({
+    sessionId,
+  }: Pick<SessionCredential, "sessionId">): Promise<string | undefined> {
     return await this.#harness.recoveryDigest(sessionId);
   }
 
@@ -162,8 +170,8 @@ export class World {
       subject: SUBJECT,
       clientId: "web",
       device: { id: "laptop", ipAddress: "192.0.2.7", userAgent: "Firefox" },
-      checked: { aal: 0, amr: [], authenticationAgeMs: undefined },
-      facts: Buffer.from("facts"),
+      authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
+      data: Buffer.from("facts"),
       tokenDigest: freshDigest(),
       nonce: randomBytes(32).toString("hex"),
       recoveryDigest: undefined,
@@ -183,7 +191,10 @@ export class World {
     return mustBe(await this.tryCreate(overrides), "created");
   }
 
-  validateCommand(ticket: Ticket, overrides: Partial<ValidateCommand> = {}): ValidateCommand {
+  validateCommand(
+    ticket: SessionCredential,
+    overrides: Partial<ValidateCommand> = {},
+  ): ValidateCommand {
     return {
       sessionId: ticket.sessionId,
       tokenDigest: ticket.tokenDigest,
@@ -202,26 +213,32 @@ export class World {
     return await Promise.all(commands.map((command) => this.store.sessions.validate(command)));
   }
 
-  async validate(ticket: Ticket, overrides: Partial<ValidateCommand> = {}): Promise<ValidateReply> {
+  async validate(
+    ticket: SessionCredential,
+    overrides: Partial<ValidateCommand> = {},
+  ): Promise<ValidateReply> {
     return await this.store.sessions.validate(this.validateCommand(ticket, overrides));
   }
 
-  async outcome(ticket: Ticket, overrides: Partial<ValidateCommand> = {}): Promise<string> {
+  async outcome(
+    ticket: SessionCredential,
+    overrides: Partial<ValidateCommand> = {},
+  ): Promise<string> {
     return (await this.validate(ticket, overrides)).outcome;
   }
 
   /** Returns the session's stored state without checking a token or tenant. */
-  async state({ sessionId }: Pick<Ticket, "sessionId">): Promise<string> {
+  async state({ sessionId }: Pick<SessionCredential, "sessionId">): Promise<string> {
     return (await this.store.sessions.read(sessionId))?.state ?? "gone";
   }
 
   /** Validates the token in touch mode, which records activity. */
-  async use(ticket: Ticket): Promise<ValidateReply> {
+  async touch(ticket: SessionCredential): Promise<ValidateReply> {
     return await this.validate(ticket, { touch: true });
   }
 
   rotateCommand(
-    ticket: Ticket,
+    ticket: SessionCredential,
     trigger: RotationTrigger,
     overrides: Partial<RotateCommand> = {},
   ): RotateCommand {
@@ -232,7 +249,7 @@ export class World {
       successorDigest: freshDigest(),
       nonce: randomBytes(16).toString("hex"),
       recoveryDigest: undefined,
-      raised: undefined,
+      dataUpdate: undefined,
       request: undefined,
       eventId: this.#eventId(),
       ...overrides,
@@ -240,7 +257,7 @@ export class World {
   }
 
   async tryRotate(
-    ticket: Ticket,
+    ticket: SessionCredential,
     trigger: RotationTrigger,
     overrides: Partial<RotateCommand> = {},
   ): Promise<RotateResult> {
@@ -249,21 +266,21 @@ export class World {
 
   /** Rotates the token and returns the new one. Fails the test if the store rejects it. */
   async rotate(
-    ticket: Ticket,
+    ticket: SessionCredential,
     trigger: RotationTrigger,
     overrides: Partial<RotateCommand> = {},
-  ): Promise<Rotated & Ticket> {
+  ): Promise<Rotated & SessionCredential> {
     const result = mustBe(await this.tryRotate(ticket, trigger, overrides), "rotated");
     return { ...result, sessionId: ticket.sessionId, tokenDigest: result.successorDigest };
   }
 
   async update(
-    ticket: Pick<Ticket, "sessionId">,
+    ticket: Pick<SessionCredential, "sessionId">,
     overrides: Partial<UpdateCommand> = {},
   ): Promise<UpdateResult> {
     return await this.store.sessions.update({
       sessionId: ticket.sessionId,
-      facts: Buffer.from("new facts"),
+      data: Buffer.from("new facts"),
       expectedVersion: 1,
       invalidateCaches: false,
       request: undefined,
@@ -273,7 +290,7 @@ export class World {
   }
 
   async revoke(
-    ticket: Pick<Ticket, "sessionId">,
+    ticket: Pick<SessionCredential, "sessionId">,
     overrides: Partial<RevokeCommand> = {},
   ): Promise<RevokeResult> {
     return await this.store.sessions.revoke({
@@ -291,7 +308,7 @@ export class World {
       readonly subject?: string;
       readonly exceptSessionId?: string;
       readonly cause?: RevocationCause;
-      readonly request?: RequestRecord;
+      readonly request?: IdempotentRequest;
       readonly audit?: AuditOrigin;
     } = {},
   ): Promise<RevokeScopeResult> {
@@ -317,7 +334,7 @@ export class World {
     scope: Parameters<Store["sessions"]["revokeScope"]>[0]["scope"],
     overrides: {
       readonly cause?: RevocationCause;
-      readonly request?: RequestRecord;
+      readonly request?: IdempotentRequest;
       readonly audit?: AuditOrigin;
     } = {},
   ): Promise<RevokeScopeResult> {

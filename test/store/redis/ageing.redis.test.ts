@@ -7,11 +7,11 @@ import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { AGEING_DELAY_MS } from "#server/store/revocation-log.js";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { type RestrictedRedis, startRestrictedRedis } from "../../kit/least-rights.js";
-import { dump, loseSince } from "../../kit/redis-dump.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { AUDIT, denied, trail } from "../contract/trail.js";
+import { type RestrictedRedis, startRestrictedRedis } from "../../kit/redis/acl.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.js";
 import { PARTITION, START_MS, World } from "../contract/world.js";
 
 const RETENTION_MS = 60_000;
@@ -44,7 +44,7 @@ async function open(options: Partial<RedisStoreOptions> = {}): Promise<[World, R
 
 /** Lists the keys, without their prefix, whose dump contains the name. */
 async function keysWithName(harness: RedisHarness): Promise<readonly string[]> {
-  return [...(await dump(harness.redis, harness.namespace))]
+  return [...(await dumpKeys(harness.redis, harness.namespace))]
     .filter(([, bytes]) => bytes.includes(NAME))
     .map(([key]) => key.replace(/^.*\}:/, ""))
     .sort();
@@ -59,10 +59,10 @@ describe("the revocation log", () => {
     const [world, harness] = await open();
     await world.reapAt(0);
     await world.revokeSubject({ subject: NAME });
-    await world.at(RETENTION_MS);
+    await world.setTime(RETENTION_MS);
     await world.revokeSubject();
     expect(await keysWithName(harness)).toEqual(["log"]);
-    await world.at(DUE_MS);
+    await world.setTime(DUE_MS);
 
     await harness.redis.config("SET", "maxmemory", "1");
     await world.store.sessions
@@ -77,7 +77,7 @@ describe("the revocation log", () => {
     const [world, harness] = await open({ logRetention: 3 });
     await world.revokeSubject({ subject: NAME });
     await world.reapAt(0);
-    await world.at(RETENTION_MS);
+    await world.setTime(RETENTION_MS);
     await appendEvents(world, 3);
     expect(await keysWithName(harness)).toEqual(["log"]);
 
@@ -90,7 +90,7 @@ describe("the revocation log", () => {
   it("does not shorten a log that log_events keeps younger than the retention", async () => {
     const [world] = await open({ logRetention: 1_100 });
     for (let step = 0; step <= 5; step += 1) {
-      await world.at((step * DUE_MS) / 4);
+      await world.setTime((step * DUE_MS) / 4);
       await appendEvents(world, 1_100);
       await world.reapAt((step * DUE_MS) / 4);
 
@@ -112,11 +112,11 @@ describe("the revocation log", () => {
     const [world, harness] = await open();
     await world.reapAt(0);
     const session = await world.create({ subject: "alice" });
-    await world.at(1_000);
-    const older = await dump(harness.redis, harness.namespace);
+    await world.setTime(1_000);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revokeSubject();
-    await loseSince(harness, older);
-    await world.at(2_000);
+    await rollBackTo(harness, older);
+    await world.setTime(2_000);
     await world.openGeneration();
     const start = { ...(await world.head()), sequence: 0 };
 
@@ -137,7 +137,7 @@ describe("the audit trails", () => {
   it("all age on an idle partition with a stuck exporter, and still verify", async () => {
     const [world, harness] = await open();
     await world.create({ tenantId: NAME, audit: AUDIT, policy: { idleTimeoutMs: 1_000 } });
-    await denied(world, ["d"], { tenantId: NAME });
+    await appendDenied(world, ["d"], { tenantId: NAME });
     await world.reapAt(2_000);
     for (const stream of ["audit", "denied", "expired"] as const) {
       const step = { partition: PARTITION, stream, exporter: "stuck", limit: 10 };
@@ -155,9 +155,9 @@ describe("the audit trails", () => {
 
   it("still report a trail that was deleted by hand after an earlier one aged out", async () => {
     const [world, harness] = await open();
-    await denied(world, ["aged"]);
+    await appendDenied(world, ["aged"]);
     await world.reapAt(DUE_MS);
-    await denied(world, ["deleted"]);
+    await appendDenied(world, ["deleted"]);
 
     await harness.redis.del(await harness.redis.keys(`${harness.namespace}*:a:*`));
 
@@ -167,14 +167,15 @@ describe("the audit trails", () => {
   it("lose a large backlog in one round of the reaper", async () => {
     const [world, harness] = await open({ reapIntervalMs: 1_000 });
     const eventIds = Array.from({ length: 50 }, (_, index) => `d${index}`);
-    for (let batch = 0; batch < 60; batch += 1) await denied(world, eventIds, { tenantId: NAME });
-    await world.at(RETENTION_MS);
-    await denied(world, ["young", "younger"]);
-    await world.at(DUE_MS);
+    for (let batch = 0; batch < 60; batch += 1)
+      await appendDenied(world, eventIds, { tenantId: NAME });
+    await world.setTime(RETENTION_MS);
+    await appendDenied(world, ["young", "younger"]);
+    await world.setTime(DUE_MS);
 
     await world.elapse(1_200);
 
-    await eventually(async () => (await trail(world, "denied")).length === 2);
+    await eventually(async () => (await readTrail(world, "denied")).length === 2);
     expect(await keysWithName(harness)).toEqual([]);
     expect(await verify(harness, DUE_MS)).toMatch("intact (2 entries");
   });

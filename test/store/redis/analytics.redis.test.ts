@@ -5,8 +5,8 @@ import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { DAY_MS } from "#server/store/statistics.js";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
 import { PARTITION, World } from "../contract/world.js";
 
 const STEP = {
@@ -30,7 +30,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   await world.close();
-  await server.stop();
+  await server.close();
 });
 
 async function createKey(): Promise<string> {

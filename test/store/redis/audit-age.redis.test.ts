@@ -8,10 +8,10 @@ import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { Redis } from "ioredis";
 import { expect, inject, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { runOperator } from "../../kit/operator.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -39,7 +39,7 @@ it("coatcheck audit --since counts by the clock of the entries, and not by the o
 
   const subjects = await eventually(async () => {
     const args = ["--json", "audit", "--since", "5m"];
-    const { stdout } = await runOperator(args, { COATCHECK_TARGET: authority.address });
+    const { stdout } = await runCli(args, { COATCHECK_TARGET: authority.address });
     const rows = JSON.parse(stdout) as readonly { readonly subject: string }[];
     return rows.length === 1 && rows.map(({ subject }) => subject);
   });

@@ -9,13 +9,16 @@ import { Client, credentials } from "@grpc/grpc-js";
 import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
 import { expect, it, onTestFinished } from "vitest";
 
-import { callersSection } from "../../kit/callers.js";
-import { type Certificate, RenewedFiles, TestCa } from "../../kit/certificates.js";
-import { type Child, ROOT, startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { type Replica, startReplica } from "../../kit/replica.js";
-import { createService } from "../../kit/services.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import {
+  type AuthorityProcess,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { callersSection } from "../../kit/deployment/callers.js";
+import { type Child, ROOT, startChild } from "../../kit/process/child.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { type Certificate, RenewedFiles, TestCa } from "../../kit/tls/certificates.js";
 
 /*
  * Replaces every certificate and the CA of a deployment under load, as the manual describes: two
@@ -49,7 +52,7 @@ interface Proxy {
 interface Deployment {
   readonly target: string;
   readonly edge: { readonly child: Child; http: string; grpc: string; health: string };
-  readonly instances: Replica[];
+  readonly instances: AuthorityProcess[];
   readonly watch: Child;
   readonly restart: (index: number) => Promise<void>;
   readonly stopRedis: () => Promise<unknown>;
@@ -71,7 +74,7 @@ function startCommand(args: readonly string[]): Child {
 
 async function deploy(folder: string, files: Files): Promise<Deployment> {
   const redis = await startRedisServer();
-  onTestFinished(() => redis.stop());
+  onTestFinished(() => redis.close());
   const roles = ["validator", "issuer", "revoker"];
   const callers = callersSection([{ name: "service", roles, tenants: "*", dnsNames: ["service"] }]);
   const limits = { event_loop_delay_max: "0s", store_wait_max: "10s" };
@@ -86,8 +89,8 @@ async function deploy(folder: string, files: Files): Promise<Deployment> {
     COATCHECK_TLS_KEY: files.authority.keyPath,
     COATCHECK_TLS_CLIENT_CA: files.authority.caPath,
   };
-  async function start(port?: number): Promise<Replica> {
-    const instance = await startReplica({
+  async function start(port?: number): Promise<AuthorityProcess> {
+    const instance = await startAuthorityProcess({
       redisUrl: redis.url,
       namespace: "t:",
       env,
@@ -113,7 +116,7 @@ async function deploy(folder: string, files: Files): Promise<Deployment> {
   await eventually(async () => (await readiness(health)) === "ok\n");
   return {
     ...{ target, instances, watch, edge: { child, http, grpc, health } },
-    stopRedis: () => redis.stop(),
+    stopRedis: () => redis.close(),
     async restart(index) {
       await instances[index]?.child.kill("SIGTERM");
       instances[index] = await start(instances[index]?.port);
@@ -226,21 +229,21 @@ it("fails no request while every certificate and the CA are replaced", async () 
   const { edge, watch, target } = deployment;
   // Issuing certificates blocks this process, so its own calls get a long deadline.
   const own = { credentials: files.service.credentials, deadlineMs: 30_000 };
-  await using service = createService(target, own);
+  await using service = createTestClient(target, own);
   const stop = startLoad(service, deployment, proxy);
 
   proxy.ca = Buffer.concat([oldCa.cert, ca.cert]);
   await renewAll(deployment, files, () => ({ ca: proxy.ca }));
   const expiresAtMs = Date.now() + LIFETIME_MS;
   await renewAll(deployment, files, (names) => oldCa.issueBetween(names, Date.now(), expiresAtMs));
-  await using early = createService(deployment.instances[1]?.address ?? "", own);
+  await using early = createTestClient(deployment.instances[1]?.address ?? "", own);
   await early.create({});
   proxy.identity = ca.issue({ names: "DNS:proxy" });
   await renewAll(deployment, files, (names) => ca.issue({ names }));
   proxy.ca = ca.cert;
   await renewAll(deployment, files, () => ({ ca: ca.cert }));
   for (const { address } of deployment.instances) {
-    await using newcomer = createService(address, own);
+    await using newcomer = createTestClient(address, own);
     await newcomer.ready();
   }
   // The restarts end every connection that was opened with an old certificate.

@@ -4,9 +4,9 @@ import { mkdirSync } from "node:fs";
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { startRedisServer } from "../../kit/redis-server.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { freshDigest, PARTITION, START_MS, World } from "../contract/world.js";
 
 const IDLE = { idleTimeoutMs: 60_000 };
@@ -44,9 +44,9 @@ async function storedMs(): Promise<number> {
 describe("a replica that starts after the clock was set back", () => {
   it("answers as expired what another one answered so", async () => {
     const session = await world.create({ policy: IDLE });
-    await world.at(60_000);
+    await world.setTime(60_000);
     await world.validate({ ...session, tokenDigest: freshDigest() });
-    await world.at(-HOUR_MS);
+    await world.setTime(-HOUR_MS);
     expect(await world.outcome(session)).toBe("expired-idle");
 
     expect(await withReplica(async (other) => await other.outcome(session))).toBe("expired-idle");
@@ -55,9 +55,9 @@ describe("a replica that starts after the clock was set back", () => {
   it("answers a token as rotated whose grace another one told was over", async () => {
     const session = await world.create({ policy: { rotationGraceMs: 30_000 } });
     await world.rotate(session, "periodic");
-    await world.at(30_000);
+    await world.setTime(30_000);
     await world.head();
-    await world.at(0);
+    await world.setTime(0);
     expect(await world.outcome(session)).toBe("rotated");
 
     expect(await withReplica(async (other) => await other.outcome(session))).toBe("rotated");
@@ -65,9 +65,9 @@ describe("a replica that starts after the clock was set back", () => {
 
   it("goes on from the time that a pull stored", async () => {
     const session = await world.create({ policy: IDLE });
-    await world.at(60_000);
+    await world.setTime(60_000);
     await world.head();
-    await world.at(0);
+    await world.setTime(0);
     await world.head();
 
     expect(await withReplica(async (other) => await other.outcome(session))).toBe("expired-idle");
@@ -79,7 +79,7 @@ describe("two replicas", () => {
     const session = await world.create({ policy: IDLE });
     await withReplica(async (other) => {
       await other.head();
-      await world.at(-HOUR_MS);
+      await world.setTime(-HOUR_MS);
       await world.elapse(60_100);
       await world.head();
 
@@ -109,9 +109,9 @@ describe("a Redis that cannot write to its disk", () => {
     const there = await World.open(async () => await Promise.resolve(full));
     try {
       const session = await there.create({ policy: IDLE });
-      await there.at(60_000);
+      await there.setTime(60_000);
       await there.head();
-      await there.at(0);
+      await there.setTime(0);
       mkdirSync(`${server.folder}/in-the-way/x`, { recursive: true });
       await full.redis.config("SET", "stop-writes-on-bgsave-error", "yes");
       await full.redis.config("SET", "save", "3600 1");
@@ -124,7 +124,7 @@ describe("a Redis that cannot write to its disk", () => {
     } finally {
       await full.store.close();
       full.redis.disconnect();
-      await server.stop();
+      await server.close();
     }
   });
 });

@@ -5,10 +5,10 @@ import type { Revision } from "#server/session/revision.js";
 import type { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { SlotMove } from "../../kit/slot-move.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { SlotMigration } from "../../kit/redis/slot-migration.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { World } from "../contract/world.js";
 import { SessionLoad } from "./session-load.js";
 
@@ -82,9 +82,9 @@ describe("a cluster under load", () => {
     await replica.call("CLUSTER", "FAILOVER");
     await goOnAfter(before);
 
-    expect([...load.lies, ...other.lies]).toEqual([]);
-    expect(await load.endedAnswers()).not.toContain("valid");
-    expect(await load.livingAnswers()).toEqual(new Set(["valid"]));
+    expect([...load.violations, ...other.violations]).toEqual([]);
+    expect(await load.endedOutcomes()).not.toContain("valid");
+    expect(await load.liveOutcomes()).toEqual(new Set(["valid"]));
     expect(load.lost).toEqual([]);
     expect(other.lost).toEqual([]);
     expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);
@@ -100,16 +100,16 @@ describe("a cluster under load", () => {
     await replica.call("CLUSTER", "FAILOVER", "FORCE");
     await goOnAfter(before);
 
-    expect([...load.lies, ...other.lies]).toEqual([]);
-    expect(await load.endedAnswers()).not.toContain("valid");
-    expect(harness.store.condition().eventsLost).toBeGreaterThan(0);
+    expect([...load.violations, ...other.violations]).toEqual([]);
+    expect(await load.endedOutcomes()).not.toContain("valid");
+    expect(harness.store.health().eventsLost).toBeGreaterThan(0);
     expect(other.lost).toEqual([]);
     expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);
   });
 
   it("loses and halves nothing where a slot goes to another node", async () => {
     const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
-    const move = await SlotMove.of(cluster, harness.keys.head(REPLACED));
+    const move = await SlotMigration.of(cluster, harness.keys.head(REPLACED));
 
     // Every revocation writes there, after its event.
     await move.begin((name) => name.endsWith(":x"));
@@ -117,9 +117,9 @@ describe("a cluster under load", () => {
     await move.finish();
     await goOnAfter(before);
 
-    expect([...load.lies, ...other.lies]).toEqual([]);
-    expect(await load.endedAnswers()).not.toContain("valid");
-    expect(await load.livingAnswers()).toEqual(new Set(["valid"]));
+    expect([...load.violations, ...other.violations]).toEqual([]);
+    expect(await load.endedOutcomes()).not.toContain("valid");
+    expect(await load.liveOutcomes()).toEqual(new Set(["valid"]));
     expect([...load.lost, ...other.lost]).toEqual([]);
     expect(await revokedStates(before)).toEqual(new Set(["revoked"]));
     expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);

@@ -8,11 +8,18 @@ import type { Store } from "#server/store/store.js";
 import { Cluster } from "ioredis";
 import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it, vi } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
-import { SlotMove } from "../../kit/slot-move.js";
-import type { StoreHarness } from "../../kit/store-harness.js";
-import { PARTITION, request, SUBJECT, TENANT, type Ticket, World } from "../contract/world.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
+import { SlotMigration } from "../../kit/redis/slot-migration.js";
+import type { StoreHarness } from "../../kit/store/store-harness.js";
+import { eventually } from "../../kit/time/eventually.js";
+import {
+  PARTITION,
+  request,
+  type SessionCredential,
+  SUBJECT,
+  TENANT,
+  World,
+} from "../contract/world.js";
 
 const NAMESPACE = "cc:";
 const AUDIT = { method: "coatcheck.v1.SessionService/Test", caller: "shop" };
@@ -23,7 +30,7 @@ describe("a slot that is being moved, J-30", () => {
   let cluster: RedisCluster;
   let store: Store;
   let world: World;
-  let move: SlotMove;
+  let move: SlotMigration;
 
   beforeAll(async () => {
     cluster = await startRedisCluster();
@@ -44,7 +51,7 @@ describe("a slot that is being moved, J-30", () => {
     // A key that no node has is refused by itself, and would hide what the others do.
     await world.create({ tenantId: "globex", subject: "bob" });
     await world.revoke(await world.create({ subject: "carol", audit: AUDIT }), { audit: AUDIT });
-    move = await SlotMove.of(cluster, HEAD);
+    move = await SlotMigration.of(cluster, HEAD);
   });
 
   afterEach(async () => {
@@ -66,7 +73,7 @@ describe("a slot that is being moved, J-30", () => {
   }
 
   /** The revocations of a session in the log. */
-  async function revocationsOf({ sessionId }: Ticket): Promise<number> {
+  async function revocationsOf({ sessionId }: SessionCredential): Promise<number> {
     const events = await world.events();
     return events.filter(
       ({ kind, target }) =>
@@ -205,12 +212,12 @@ describe("a slot that is being moved, J-30", () => {
     await move.begin((name) => name.includes(":u:"));
 
     async function settle(): Promise<unknown> {
-      return await world.store.sessions.settle(PARTITION, 0);
+      return await world.store.sessions.sweep(PARTITION, 0);
     }
 
     await expect(settle()).rejects.toMatchObject({ applied: "no" });
     await move.finish();
-    expect(await eventually(settle)).toMatchObject({ settled: 1 });
+    expect(await eventually(settle)).toMatchObject({ swept: 1 });
     expect(await liveCount()).toBe(1);
   });
 

@@ -6,10 +6,10 @@ import { mintSessionId } from "#server/session/token.js";
 import { applyJournals } from "#server/store/redis/restore.js";
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { backUp } from "../../kit/redis-backup.js";
-import { startRedisCluster } from "../../kit/redis-cluster.js";
-import { createRedisHarness } from "../../kit/redis-harness.js";
+import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { createRedisHarness } from "../../kit/redis/harness.js";
+import { backUp } from "../../kit/redis/snapshots.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { subjectOf, World } from "../contract/world.js";
 
 it("applies a journal to the one cluster node that was restored (F-23)", async () => {

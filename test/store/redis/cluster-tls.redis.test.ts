@@ -3,22 +3,22 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import tls, { type TLSSocket } from "node:tls";
 
-import { SLOT_MAP_TIMEOUT_MS } from "#server/store/redis/connection/connection.js";
+import { SLOT_MAP_TIMEOUT_MS } from "#server/store/redis/connection/create-client.js";
 import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
 import {
   allowImport,
   connectionsTo,
+  type RedisAccess,
   runDoctor,
   runImporter,
-  type Setup,
   startStore,
   untilServing,
-} from "../../kit/redis-clients.js";
-import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/sample-redis.js";
+} from "../../kit/redis/clients.js";
+import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 describe("rediss+cluster://", () => {
   let ca: TestCa;
@@ -49,7 +49,7 @@ describe("rediss+cluster://", () => {
     ca.remove();
   });
 
-  function setupFor(host: string, port: number, mode = "+cluster"): Setup {
+  function setupFor(host: string, port: number, mode = "+cluster"): RedisAccess {
     const login = `coatcheck:${passwordOf("coatcheck")}`;
     const path = mode === "+sentinel" ? "/main" : "";
     return { url: `rediss${mode}://${login}@${host}:${port}${path}`, caPath: ca.path };

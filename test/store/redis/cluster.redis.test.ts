@@ -8,14 +8,14 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { CLUSTER_RIGHTS, RIGHTS } from "../../kit/least-rights.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
-import { SessionApi } from "../../kit/session-api.js";
-import type { StoreHarness } from "../../kit/store-harness.js";
-import { TestValidations } from "../../kit/validation-stream.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { TestValidationStream } from "../../kit/clients/validation-stream.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
+import type { StoreHarness } from "../../kit/store/store-harness.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { cause, freshDigest, request, subjectOf, TENANT, World } from "../contract/world.js";
 
 describe("the store on a Redis Cluster of three nodes", () => {
@@ -27,7 +27,15 @@ describe("the store on a Redis Cluster of three nodes", () => {
     cluster = await startRedisCluster();
     // The store's Redis user has only the permissions that the manual lists (S-33).
     for (const admin of cluster.admins) {
-      await admin.call("ACL", "SETUSER", "coatcheck", "on", ">pw", ...RIGHTS, ...CLUSTER_RIGHTS);
+      await admin.call(
+        "ACL",
+        "SETUSER",
+        "coatcheck",
+        "on",
+        ">pw",
+        ...ACL_RULES,
+        ...CLUSTER_ACL_RULES,
+      );
     }
     store = createRedisStore({
       dangerousRedis: true,
@@ -96,7 +104,7 @@ describe("the store on a Redis Cluster of three nodes", () => {
     await eventually(() => authority.isReady);
     const frozen = await api.create({ tenantId: TENANT, subject: subjectOf(0) });
     const other = await api.create({ tenantId: TENANT, subject: subjectOf(PARTITION_COUNT - 1) });
-    const stream = new TestValidations(api);
+    const stream = new TestValidationStream(api);
 
     cluster.servers[0]?.pause();
     stream.send([frozen, other].map(({ token }) => ({ tenantId: TENANT, token })));
@@ -172,7 +180,7 @@ describe("the store on a Redis Cluster of three nodes", () => {
 
   it("receives a Pub/Sub notification of a new event from every partition, on any node", async () => {
     const nudged = new Set<number>();
-    const unsubscribe = store.log.onNudge((partition) => nudged.add(partition));
+    const unsubscribe = store.log.onNotification((partition) => nudged.add(partition));
 
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       await eventually(async () => {

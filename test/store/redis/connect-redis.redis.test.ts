@@ -17,8 +17,8 @@ import {
   type Site,
   startApplication,
 } from "../../adapters/web/site.js";
-import { runOperator } from "../../kit/operator.js";
-import { startRedisServer } from "../../kit/redis-server.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
 
 const SECRET = "keyboard cat";
 
@@ -53,10 +53,10 @@ async function startOld(url: string): Promise<(user: string) => Promise<string>>
 /** Logs users in to the old application, imports their sessions and returns their old cookies. */
 async function importUsers(users: readonly string[]): Promise<Site & { oldCookies: string[] }> {
   const redis = await startRedisServer();
-  onTestFinished(() => redis.stop());
+  onTestFinished(() => redis.close());
   const oldCookies = await Promise.all(users.map(await startOld(redis.url)));
   const site = await openSite(onNode);
-  const { code, stderr } = await runOperator(
+  const { code, stderr } = await runCli(
     ["import", "acme", "--from", redis.url, "--format", "connect-redis", "--map", "subject=userId"],
     { COATCHECK_TARGET: site.authority.address },
   );

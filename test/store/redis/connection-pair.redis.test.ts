@@ -8,12 +8,12 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { ConnectionProxy } from "../../kit/connection-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis-server.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 import { PARTITION, World } from "../contract/world.js";
 
 /** The time that a call waits in tests that wait for its end: long for a busy machine. */
@@ -28,7 +28,7 @@ afterEach(async () => {
 async function startServer(): Promise<RedisServer> {
   const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0" } });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -95,7 +95,7 @@ describe("a stalled connection for calls", () => {
     expect((await world.revoke(session)).kind).toBe("revoked");
     expect((await world.revokeSubject()).kind).toBe("revoked");
     expect((await world.head()).sequence).toBe(2);
-    expect(harness.store.condition().outstanding).toBe(2);
+    expect(harness.store.health().outstanding).toBe(2);
     proxy.release("calls");
     expect(await Promise.all([stuck, history])).toEqual([undefined, undefined]);
   });
@@ -107,13 +107,13 @@ describe("a stalled connection for calls", () => {
 
     proxy.hold("calls");
     const late = await Promise.all([1, 2, 3].map(() => failureOf(world.validate(session))));
-    const owed = harness.store.condition().outstanding;
+    const owed = harness.store.health().outstanding;
     const refused = await failureOf(world.validate(session));
 
     for (const error of late) expect(error).toMatchObject({ applied: "unknown" });
     expect(owed).toBe(3);
     expect(refused).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
-    expect(harness.store.condition().outstanding).toBe(3);
+    expect(harness.store.health().outstanding).toBe(3);
     // The three share one script.
     expect(await scriptsRun(harness.redis)).toBe(1);
   });
@@ -125,7 +125,7 @@ describe("a stalled connection for calls", () => {
     await failureOf(world.validate(session));
 
     proxy.release("calls");
-    await eventually(() => harness.store.condition().outstanding === 0);
+    await eventually(() => harness.store.health().outstanding === 0);
 
     expect(await world.outcome(session)).toBe("valid");
   });
@@ -135,7 +135,7 @@ describe("a stalled connection for calls", () => {
     const { proxy, harness, world } = await start({ commandTimeoutMs: WAIT_MS, clock });
     const session = await world.create();
     function unserved(): readonly number[] {
-      return harness.store.condition().unservedMs;
+      return harness.store.health().unavailableMs;
     }
     await readAll(harness);
     await eventually(() => unserved().every((ms) => ms === 0));
@@ -187,7 +187,7 @@ describe("a partition", () => {
       const { proxy, harness } = await start();
       await readAll(harness);
       function open(): number {
-        return harness.store.condition().openPartitions;
+        return harness.store.health().openPartitions;
       }
       await eventually(() => open() === PARTITION_COUNT);
 
@@ -205,18 +205,18 @@ describe("a partition", () => {
     const { proxy, harness, world } = await start({ meter: (name) => scripts.push(name) });
     const session = await world.create();
     proxy.reset("revocations");
-    await eventually(() => harness.store.condition().openPartitions === 0);
+    await eventually(() => harness.store.health().openPartitions === 0);
     expect(await world.outcome(session)).toBe("valid");
-    await eventually(() => harness.store.condition().isConnected);
+    await eventually(() => harness.store.health().isConnected);
     proxy.hold("revocations");
     await harness.redis.config("RESETSTAT");
     scripts.length = 0;
 
     const revoking = world.revoke(session);
     await eventually(async () => (await scriptsRun(harness.redis)) > 0);
-    const { breaks } = harness.store.condition();
+    const { disconnects: breaks } = harness.store.health();
     proxy.reset("calls");
-    await eventually(() => harness.store.condition().breaks > breaks);
+    await eventually(() => harness.store.health().disconnects > breaks);
     proxy.release("revocations");
 
     expect((await revoking).kind).toBe("revoked");
@@ -294,10 +294,10 @@ describe("a partition", () => {
     await admin.config("RESETSTAT");
 
     proxy.targetPort = successor.port;
-    const { breaks } = harness.store.condition();
+    const { disconnects: breaks } = harness.store.health();
     proxy.reset("calls");
-    await eventually(() => harness.store.condition().breaks > breaks, { intervalMs: 1 });
-    await eventually(() => harness.store.condition().isConnected, { intervalMs: 1 });
+    await eventually(() => harness.store.health().disconnects > breaks, { intervalMs: 1 });
+    await eventually(() => harness.store.health().isConnected, { intervalMs: 1 });
     const revoked = await eventually(async () => await world.revoke(session));
     const appended = await commandsRun(admin, /^xadd$/);
     admin.disconnect();
@@ -313,7 +313,7 @@ describe("a partition", () => {
     const { proxy, harness, world } = await start({ callsFirstMs: 3_600_000 });
     const session = await world.create();
     await proxy.close();
-    await eventually(() => !harness.store.condition().isConnected);
+    await eventually(() => !harness.store.health().isConnected);
     await world.elapse(1_001);
 
     await expect(world.revoke(session)).rejects.toBeInstanceOf(StoreUnavailableError);
@@ -332,10 +332,10 @@ describe("a partition", () => {
     admin.disconnect();
 
     proxy.targetPort = successor.port;
-    const { breaks } = harness.store.condition();
+    const { disconnects: breaks } = harness.store.health();
     await harness.redis.config("RESETSTAT");
     proxy.reset("revocations");
-    await eventually(() => harness.store.condition().breaks > breaks);
+    await eventually(() => harness.store.health().disconnects > breaks);
     proxy.hold("calls");
     const overtaken = failureOf(world.validate(session));
     await eventually(async () => (await scriptsRun(harness.redis)) > 0);

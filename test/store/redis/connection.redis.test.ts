@@ -7,10 +7,10 @@ import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.js";
 import { describe, expect, inject, it } from "vitest";
 
-import { startChild } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { createRedisHarness } from "../../kit/redis-harness.js";
+import { startChild } from "../../kit/process/child.js";
+import { createRedisHarness } from "../../kit/redis/harness.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 import { PARTITION, START_MS, World } from "../contract/world.js";
 
 describe("a Redis URL", () => {

@@ -14,9 +14,9 @@ import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 describe("a password in a file", () => {
   let folder = "";
@@ -31,7 +31,7 @@ describe("a password in a file", () => {
   afterEach(async () => {
     await store.close();
     admin.disconnect();
-    await server.stop();
+    await server.close();
     rmSync(folder, { recursive: true });
   });
 

@@ -4,21 +4,21 @@ import { once } from "node:events";
 
 import { systemClock } from "#server/base/clock.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createPlainClient } from "#server/store/redis/connection/connection.js";
+import { createPlainClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startChild } from "../../kit/child.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { productOf, REDIS_PROGRAM } from "../../kit/redis-program.js";
-import { startRedisServer } from "../../kit/redis-server.js";
+import { startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { productOfProgram, REDIS_PROGRAM } from "../../kit/redis/program.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
 
-const PRODUCT = productOf(REDIS_PROGRAM);
+const PRODUCT = productOfProgram(REDIS_PROGRAM);
 /** Valkey 9 has databases in cluster mode, and allows SELECT while a script blocks it. */
 const IS_VALKEY_9 = PRODUCT?.name === "Valkey" && PRODUCT.major >= 9;
 
@@ -30,7 +30,7 @@ async function startRedis(rules: readonly string[], config: Record<string, strin
   const admin = new Redis(server.url);
   onTestFinished(async () => {
     admin.disconnect();
-    await server.stop();
+    await server.close();
   });
   await admin.call("ACL", "SETUSER", "app", "on", ">hunter2", "~*", "&*", "+@all", ...rules);
   return { admin, url: `redis://app:hunter2@127.0.0.1:${server.port}` };

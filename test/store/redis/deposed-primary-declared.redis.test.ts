@@ -11,16 +11,16 @@ import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { startStore } from "../../kit/redis-clients.js";
-import { startRedisCluster } from "../../kit/redis-cluster.js";
-import { createRedisHarness } from "../../kit/redis-harness.js";
-import { startRedisOfKind } from "../../kit/redis-kinds.js";
-import { startNode, startReplicaOf, without } from "../../kit/replicated-redis.js";
+import { startStore } from "../../kit/redis/clients.js";
+import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { createRedisHarness } from "../../kit/redis/harness.js";
+import { startRedisOfKind } from "../../kit/redis/kinds.js";
+import { startNode, startReplicaOf, withoutCommands } from "../../kit/redis/vitest.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { mustBe, World } from "../contract/world.js";
 
-const NO_CONFIG = without("CONFIG");
+const NO_CONFIG = withoutCommands("CONFIG");
 const SINGLE = { total: 0, required: 0, maxLagMs: 3_000 };
 const ONE = { total: 1, required: 1, maxLagMs: 3_000 };
 const TWO = { total: 2, required: 2, maxLagMs: 3_000 };
@@ -66,13 +66,13 @@ describe("declared Redis replicas", () => {
     const withSentinels = await start(redis.url(), half, { adminUrl: url });
     const tooFew = await start(url, ONE, { dangerousRedis: false });
 
-    expect(undeclared.store.replacedForMs()).toBe(Infinity);
-    expect(all.store.replacedForMs()).toBe(5_000);
-    expect(some.store.replacedForMs()).toBe(Infinity);
+    expect(undeclared.store.stalePrimaryWindowMs()).toBe(Infinity);
+    expect(all.store.stalePrimaryWindowMs()).toBe(5_000);
+    expect(some.store.stalePrimaryWindowMs()).toBe(Infinity);
     expect(some.logged()).toContain("Set COATCHECK_REDIS_MIN_REPLICAS to 2");
-    expect(withSentinels.store.replacedForMs()).toBe(5_000);
-    expect(tooFew.store.replacedForMs()).toBe(Infinity);
-    expect(tooFew.store.condition().unfitChecks).toEqual(["replicas"]);
+    expect(withSentinels.store.stalePrimaryWindowMs()).toBe(5_000);
+    expect(tooFew.store.stalePrimaryWindowMs()).toBe(Infinity);
+    expect(tooFew.store.health().failedChecks).toEqual(["replicas"]);
   });
 
   it("must all follow and confirm, even if Redis's readable settings require fewer", async () => {
@@ -95,7 +95,7 @@ describe("declared Redis replicas", () => {
 
     expect(await patient.store.replicate([await revokeOne(world)], 500)).toBe("pending");
     // Another instance may be unable to read Redis's shorter lag.
-    expect(patient.store.replacedForMs()).toBe(62_000);
+    expect(patient.store.stalePrimaryWindowMs()).toBe(62_000);
     await eventually(
       async () => {
         await expect(strict.store.log.pull(0, undefined, 1)).rejects.toThrow("NOREPLICAS");
@@ -109,18 +109,18 @@ describe("declared Redis replicas", () => {
     const { server, admin } = await startNode({ ...NO_CONFIG, "repl-diskless-sync-delay": "600" });
     const { harness, store, logged } = await start(server.url, SINGLE);
     const revision = await revokeOne(await World.join(harness));
-    expect(store.replacedForMs()).toBe(0);
+    expect(store.stalePrimaryWindowMs()).toBe(0);
 
     // The periodic check never runs, because the store's clock stands still.
     const extra = await startNode({ replicaof: `127.0.0.1 ${server.port}` });
-    await eventually(() => store.condition().unfitChecks.includes("replicas"), {
+    await eventually(() => store.health().failedChecks.includes("replicas"), {
       timeoutMs: 30_000,
     });
     await extra.server.kill();
     await eventually(async () => (await admin.info()).includes("connected_slaves:0"));
 
     expect(await store.replicate([revision], 100)).toBe("pending");
-    expect(store.replacedForMs()).toBe(Infinity);
+    expect(store.stalePrimaryWindowMs()).toBe(Infinity);
     expect(logged()).toContain("COATCHECK_REDIS_REPLICAS is 0, but a primary was seen with 1");
   });
 
@@ -134,7 +134,7 @@ describe("declared Redis replicas", () => {
     await startReplicaOf(server);
 
     expect(await store.replicate([revision], 20_000)).toBe("replicated");
-    expect(store.replacedForMs()).toBe(Infinity);
+    expect(store.stalePrimaryWindowMs()).toBe(Infinity);
   });
 
   it("fail the check while one is frozen, without blocking a start or changing the bound", async () => {
@@ -153,8 +153,8 @@ describe("declared Redis replicas", () => {
       level: "refuse",
       detail: expect.stringContaining("silent for more than COATCHECK_REDIS_MAX_LAG: 1") as string,
     });
-    expect(store.condition().unfitChecks).toContain("replicas");
-    expect(store.replacedForMs()).toBe(3_000);
+    expect(store.health().failedChecks).toContain("replicas");
+    expect(store.stalePrimaryWindowMs()).toBe(3_000);
   });
 
   it("are proven for each primary of a cluster", async () => {
@@ -183,7 +183,7 @@ describe("declared Redis replicas", () => {
       }),
     );
 
-    expect(store.replacedForMs()).toBe(5_000);
+    expect(store.stalePrimaryWindowMs()).toBe(5_000);
     expect(logged()).toContain(
       "too few follow this primary (Redis replicas online: 0, required: 1)",
     );
@@ -223,7 +223,7 @@ describe("a declared temporary Redis replica", () => {
     expect(await store.replicate([await revokeOne(world)], 20_000)).toBe(
       total === 0 ? "alone" : "replicated",
     );
-    expect(store.replacedForMs()).toBe(3_000);
+    expect(store.stalePrimaryWindowMs()).toBe(3_000);
   });
 
   it("is not required while it synchronizes, and a second one withdraws the bound", async () => {
@@ -235,11 +235,11 @@ describe("a declared temporary Redis replica", () => {
 
     const started = await start(server.url, MAINTAINED, { commandTimeoutMs: 1_000 });
     await untilPull(started, "served");
-    expect(started.store.replacedForMs()).toBe(3_000);
+    expect(started.store.stalePrimaryWindowMs()).toBe(3_000);
 
     await startNode({ replicaof: `127.0.0.1 ${server.port}` });
     await eventually(() => started.logged().includes("1 temporary, but a primary was seen with 3"));
-    expect(started.store.replacedForMs()).toBe(Infinity);
+    expect(started.store.stalePrimaryWindowMs()).toBe(Infinity);
   });
 });
 
@@ -247,14 +247,14 @@ describe("a shortage of Redis replicas", () => {
   it("stops counting as a failed check long before the next regular check", async () => {
     const { server } = await startNode({ "min-replicas-to-write": "1" });
     const { store } = await startStore({ url: server.url });
-    await eventually(() => store.condition().unfitChecks.includes("replicas"));
+    await eventually(() => store.health().failedChecks.includes("replicas"));
 
     await startReplicaOf(server);
 
-    await eventually(() => !store.condition().unfitChecks.includes("replicas"), {
+    await eventually(() => !store.health().failedChecks.includes("replicas"), {
       timeoutMs: 25_000,
     });
-    expect(store.replacedForMs()).toBe(12_000);
+    expect(store.stalePrimaryWindowMs()).toBe(12_000);
   });
 });
 
@@ -280,10 +280,10 @@ describe("a declared single node", () => {
     expect(await admin.info("replication")).toContain("repl_backlog_active:1");
     for (const { store } of [declared, later]) {
       expect(await store.replicate([revision], 20_000)).toBe("alone");
-      expect(store.replacedForMs()).toBe(0);
+      expect(store.stalePrimaryWindowMs()).toBe(0);
     }
     expect(await undeclared.store.replicate([revision], 100)).toBe("pending");
-    expect(undeclared.store.replacedForMs()).toBe(Infinity);
+    expect(undeclared.store.stalePrimaryWindowMs()).toBe(Infinity);
   });
 
   it("has no bound if it was promoted, because its old primary may still respond", async () => {
@@ -292,7 +292,7 @@ describe("a declared single node", () => {
 
     const { store, logged } = await start(promoted.server.url, SINGLE);
 
-    expect(store.replacedForMs()).toBe(Infinity);
+    expect(store.stalePrimaryWindowMs()).toBe(Infinity);
     expect(logged()).toContain("this node took over another primary's data");
   });
 });

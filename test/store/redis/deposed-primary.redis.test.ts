@@ -10,19 +10,19 @@ import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { WallClock } from "../../guarantee/harness/site/wall-clock.js";
-import { ConnectionProxy } from "../../kit/connection-proxy.js";
-import { startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { ExchangeProxy } from "../../kit/exchange-proxy.js";
-import { startRedisEndpoint } from "../../kit/redis-endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
+import { ExchangeProxy } from "../../kit/network/resp-relay.js";
+import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import {
   failSaving,
   type RedisServer,
   startRedisServer,
   untilFollowing,
-} from "../../kit/redis-server.js";
+} from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { WallClock } from "../../kit/time/wall-clock.js";
 import { World } from "../contract/world.js";
 import { SessionLoad } from "./session-load.js";
 
@@ -41,7 +41,7 @@ async function startServer(
     env,
   });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -135,7 +135,7 @@ describe("a revocation that is read from a replaced primary", () => {
 
     proxy.hold("revocations");
     const reading = world.events();
-    await eventually(() => harness.store.condition().outstanding > 0);
+    await eventually(() => harness.store.health().outstanding > 0);
     proxy.targetPort = successor.port;
     proxy.reset("calls");
     // Nobody here knows of the revocation yet.
@@ -153,7 +153,7 @@ describe("a primary that was cut off from its successor", () => {
       "min-replicas-to-write": "1",
       "min-replicas-max-lag": "3",
     });
-    const link = await startCutProxy({ targetPort: primary.port });
+    const link = await startTcpProxy({ targetPort: primary.port });
     cleanups.push(async () => {
       await link.close();
     });
@@ -164,7 +164,7 @@ describe("a primary that was cut off from its successor", () => {
     const first = await startStore(endpoint.url);
     const [session, other] = [await first.world.create(), await first.world.create()];
     await settle(first.harness);
-    expect(first.harness.store.replacedForMs()).toBeLessThan(Infinity);
+    expect(first.harness.store.stalePrimaryWindowMs()).toBeLessThan(Infinity);
 
     link.blackhole();
     await admin.replicaof("NO", "ONE");
@@ -204,7 +204,7 @@ describe("a primary that was cut off, and that Redis does not end to have answer
       },
       clock.env,
     );
-    const link = await startCutProxy({ targetPort: primary.port });
+    const link = await startTcpProxy({ targetPort: primary.port });
     cleanups.push(async () => {
       await link.close();
     });
@@ -221,7 +221,7 @@ describe("a primary that was cut off, and that Redis does not end to have answer
     await admin.replicaof("NO", "ONE");
     const second = await startStore(successor.url, { namespace: first.harness.namespace });
     await second.world.revoke(session);
-    const endsAtMs = performance.now() + first.harness.store.replacedForMs();
+    const endsAtMs = performance.now() + first.harness.store.stalePrimaryWindowMs();
     await eventually(() => performance.now() > endsAtMs);
     primary.resume();
 
@@ -260,7 +260,7 @@ describe("a primary that is replaced behind an open connection", () => {
     expect(await world.outcome(revoked)).toBe("revoked");
     expect(await world.outcome(replaced)).toBe("revoked");
     expect(await world.outcome(kept)).toBe("valid");
-    expect(harness.store.condition()).toMatchObject({ eventsLost: 2, eventsReasserted: 2 });
+    expect(harness.store.health()).toMatchObject({ eventsLost: 2, eventsReplayed: 2 });
     expect(proxy.accepted).toBe(accepted);
   });
 
@@ -281,8 +281,8 @@ describe("a primary that is replaced behind an open connection", () => {
     await load.revokeMore();
     await load.stop();
 
-    expect(load.lies).toEqual([]);
-    expect(await load.endedAnswers()).not.toContain("valid");
-    expect(harness.store.condition().eventsLost).toBeGreaterThan(0);
+    expect(load.violations).toEqual([]);
+    expect(await load.endedOutcomes()).not.toContain("valid");
+    expect(harness.store.health().eventsLost).toBeGreaterThan(0);
   });
 });

@@ -8,22 +8,22 @@ import { Propagation, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { startChild } from "../../kit/child.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { HealthClient } from "../../kit/health.js";
-import { withLeastRights } from "../../kit/least-rights.js";
-import { runOperator } from "../../kit/operator.js";
+import { HealthClient } from "../../kit/clients/health.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startChild } from "../../kit/process/child.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { withLeastPrivilege } from "../../kit/redis/acl.js";
 import {
   beforeScriptCalls,
   editInfo,
   type Rewrite,
   startProviderProxy,
-} from "../../kit/provider-proxy.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
-import { startNode, startReplicaOf, without } from "../../kit/replicated-redis.js";
-import { SessionApi } from "../../kit/session-api.js";
+} from "../../kit/redis/provider-rewrites.js";
+import { startNode, startReplicaOf, withoutCommands } from "../../kit/redis/vitest.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const SAFE = { appendonly: "yes", maxmemory: "64mb" };
 const ADMINISTRATIVE = [
@@ -53,7 +53,11 @@ async function startAuthority(url: string, options: Partial<RedisStoreOptions> =
 
 /** Starts an authority process, and returns a function that logs a new session out. */
 async function startRevoking(redisUrl: string, env: Readonly<Record<string, string>>) {
-  const { child, address } = await startReplica({ redisUrl, namespace: freshNamespace(), env });
+  const { child, address } = await startAuthorityProcess({
+    redisUrl,
+    namespace: freshNamespace(),
+    env,
+  });
   const api = new SessionApi(address);
   onTestFinished(async () => {
     api.close();
@@ -89,7 +93,7 @@ describe("an emulated provider", () => {
     ["ElastiCache", ["SLAVEOF", "SYNC"]],
     ["Memorystore", ["ACL", "CLIENT", "CLUSTER", "COMMAND", "LASTSAVE", "MONITOR", "OBJECT"]],
   ])("%s serves sessions with a bound if its replica is declared", async (_name, blocked) => {
-    const { server } = await startNode(without(...ADMINISTRATIVE, ...blocked));
+    const { server } = await startNode(withoutCommands(...ADMINISTRATIVE, ...blocked));
     await startReplicaOf(server);
     const replicas = { total: 1, required: 1, maxLagMs: 3_000 };
     const { api } = await startAuthority(server.url, { replicas });
@@ -108,7 +112,7 @@ describe("an emulated provider", () => {
   });
 
   it("Memorystore keeps the bound while maintenance replaces its replica", async () => {
-    const { server } = await startNode(without(...ADMINISTRATIVE));
+    const { server } = await startNode(withoutCommands(...ADMINISTRATIVE));
     const old = await startReplicaOf(server);
     const declared = { COATCHECK_REDIS_REPLICAS: "1" };
     const [revoke, revokeWithoutOptIn] = await Promise.all([
@@ -132,7 +136,7 @@ describe("an emulated provider", () => {
 
   it("a durable service needs neither replica proofs nor WAIT", async () => {
     // Its replicas follow a transaction log, so the primary may list some that never acknowledge.
-    const { server } = await startNode(without(...ADMINISTRATIVE, "WAIT"));
+    const { server } = await startNode(withoutCommands(...ADMINISTRATIVE, "WAIT"));
     (await startReplicaOf(server)).server.pause();
     const env = { COATCHECK_REDIS_DURABILITY: "synchronous", COATCHECK_MAX_STALENESS: "1s" };
     const revoke = await startRevoking(server.url, env);
@@ -140,7 +144,7 @@ describe("an emulated provider", () => {
     const committed = await revoke(Propagation.COMMITTED);
     const replicated = await revoke(Propagation.REPLICATED);
     const everywhere = await revoke(Propagation.EVERYWHERE);
-    const doctor = await runOperator(["doctor"], { ...env, COATCHECK_REDIS_URL: server.url });
+    const doctor = await runCli(["doctor"], { ...env, COATCHECK_REDIS_URL: server.url });
 
     expect(committed.effectiveWithin).toEqual({ seconds: 1n, nanos: 1_000_000 });
     expect(replicated.achieved).toBe(Propagation.REPLICATED);
@@ -153,7 +157,7 @@ describe("an emulated provider", () => {
   it("a self-managed Redis that is declared durable gets a warning", async () => {
     const { server } = await startNode(SAFE);
 
-    const { stdout } = await runOperator(["doctor"], {
+    const { stdout } = await runCli(["doctor"], {
       COATCHECK_REDIS_URL: server.url,
       COATCHECK_REDIS_DURABILITY: "synchronous",
     });
@@ -170,7 +174,7 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
     const { server, admin } = await startNode(SAFE);
     const url = await startProviderProxy(server.port, noInfo);
 
-    const run = await runOperator(["doctor"], { COATCHECK_REDIS_URL: url });
+    const run = await runCli(["doctor"], { COATCHECK_REDIS_URL: url });
     expect(await admin.info("persistence")).toContain("rdb_changes_since_last_save:0\r");
     const { health, logged } = await startAuthority(url);
 
@@ -196,7 +200,7 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
     ],
     // Redis 6 fails to compile the first line.
     ["EVAL with #!lua flags", (words) => words.map((word) => word.replace(/^#!lua/, " $&"))],
-    ["XADD in scripts", (words) => words, without("XADD", "PFADD")],
+    ["XADD in scripts", (words) => words, withoutCommands("XADD", "PFADD")],
   ])("is refused by the doctor for lacking %s", async (missing, rewrite, config = {}) => {
     const findings = await diagnose(await startBehind(rewrite, config));
 
@@ -205,7 +209,7 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
 
   it("is not confused with an ACL that denies INFO", async () => {
     const { server, admin } = await startNode(SAFE);
-    const url = await withLeastRights(server.url);
+    const url = await withLeastPrivilege(server.url);
     await admin.call("ACL", "SETUSER", "coatcheck", "-info");
 
     const findings = await diagnose(url);
@@ -220,10 +224,10 @@ describe("the doctor reports as unknown", () => {
     const { server } = await startNode({
       save: "900 1",
       "min-replicas-to-write": "1",
-      ...(kind === "removed" ? without("CONFIG") : {}),
+      ...(kind === "removed" ? withoutCommands("CONFIG") : {}),
     });
     await startReplicaOf(server);
-    let url = kind === "denied" ? await withLeastRights(server.url) : server.url;
+    let url = kind === "denied" ? await withLeastPrivilege(server.url) : server.url;
     if (kind === "empty") {
       url = await startProviderProxy(server.port, (words) =>
         words[0] === "config" ? ["CONFIG", "GET", "no-such-setting"] : words,
@@ -275,10 +279,7 @@ describe("COATCHECK_REDIS_SKIP_CHECKS", () => {
     await admin.config("SET", "maxmemory-policy", "noeviction");
     await expect(startAuthority(url)).rejects.toThrow(/ COATCHECK_REDIS_SKIP_CHECKS=version$/);
     const child = startChild("server/src/main.ts", { env });
-    const [run] = await Promise.all([
-      runOperator(["doctor"], env),
-      child.waitForLine(/listens on/),
-    ]);
+    const [run] = await Promise.all([runCli(["doctor"], env), child.waitForLine(/listens on/)]);
     await child.kill("SIGTERM");
 
     const overridden = /7\.2\.4 has known .* \(overridden by COATCHECK_REDIS_SKIP_CHECKS\)/;

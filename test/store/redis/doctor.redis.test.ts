@@ -8,12 +8,12 @@ import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, inject, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { runOperator } from "../../kit/operator.js";
-import { createRedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { startNode, startReplicaOf, without } from "../../kit/replicated-redis.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { createRedisHarness } from "../../kit/redis/harness.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { startNode, startReplicaOf, withoutCommands } from "../../kit/redis/vitest.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { PARTITION, World } from "../contract/world.js";
 
 const url = inject("redisUrl");
@@ -23,7 +23,7 @@ const GOOD = { appendonly: "yes", maxmemory: "64mb" };
 const servers: RedisServer[] = [];
 
 afterEach(async () => {
-  await Promise.all(servers.splice(0).map((server) => server.stop()));
+  await Promise.all(servers.splice(0).map((server) => server.close()));
 });
 
 async function start(config: Readonly<Record<string, string>> = {}): Promise<RedisServer> {
@@ -112,7 +112,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     expect(await complaints(`redis://rt:secret@127.0.0.1:${server.port}`)).toEqual(
       expect.arrayContaining(["warn persistence", "warn listpack", "warn debug-command"]),
     );
-    await server.stop();
+    await server.close();
     const durable = await start();
     const admin = new Redis(durable.url);
     await admin.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all", "-config");
@@ -196,7 +196,10 @@ describe("the doctor's checks (S-36 to S-38)", () => {
   });
 
   it("refuse a primary without its required Redis replica, even if CONFIG is denied", async () => {
-    const { server } = await startNode({ ...without("CONFIG"), "min-replicas-to-write": "1" });
+    const { server } = await startNode({
+      ...withoutCommands("CONFIG"),
+      "min-replicas-to-write": "1",
+    });
 
     expect(await complaints(server.url)).toContain("refuse replicas");
   });
@@ -263,7 +266,7 @@ describe("the hash chain of the audit trail (S-45)", () => {
     const world = await World.open(async () => await Promise.resolve(harness));
     try {
       for (let at = 0; at < 6; at += 1) {
-        await world.at(at);
+        await world.setTime(at);
         await world.create({ subject: "", audit: { ...AUDIT, caller: `kellner-ß-${at % 2}` } });
       }
       const trail = harness.keys.head(PARTITION).replace(/head$/, "a:audit");
@@ -339,8 +342,8 @@ describe("coatcheck doctor", () => {
     const env = { COATCHECK_REDIS_URL: (await start()).url };
 
     const [run, strict] = await Promise.all([
-      runOperator(["doctor"], env),
-      runOperator(["--json", "doctor", "--strict"], env),
+      runCli(["doctor"], env),
+      runCli(["--json", "doctor", "--strict"], env),
     ]);
 
     expect(run).toMatchObject({ code: 0, stderr: "" });
@@ -357,7 +360,7 @@ describe("coatcheck doctor", () => {
   it("exits 1 and names the checks that failed", async () => {
     const server = await start({ "maxmemory-policy": "allkeys-lru", appendonly: "no" });
 
-    expect(await runOperator(["doctor"], { COATCHECK_REDIS_URL: server.url })).toMatchObject({
+    expect(await runCli(["doctor"], { COATCHECK_REDIS_URL: server.url })).toMatchObject({
       code: 1,
       stderr:
         "Redis failed these checks: eviction-policy, persistence. See the findings for details.\n",
@@ -365,7 +368,7 @@ describe("coatcheck doctor", () => {
   });
 
   it("exits 2 for an invalid Redis URL, without printing the password (INC-15)", async () => {
-    const run = await runOperator(["doctor"], {
+    const run = await runCli(["doctor"], {
       COATCHECK_REDIS_URL: "redis://rt:hunter2@127.0.0.1/nonsense",
     });
 
@@ -377,7 +380,7 @@ describe("coatcheck doctor", () => {
   it("exits 3 if Redis is unreachable, without printing the password (INC-15)", async () => {
     const target = `redis://rt:hunter2@127.0.0.1:${await freePort()}`;
 
-    const run = await runOperator(["doctor"], { COATCHECK_REDIS_URL: target });
+    const run = await runCli(["doctor"], { COATCHECK_REDIS_URL: target });
 
     expect(run).toMatchObject({ code: 3, stdout: "" });
     expect(run.stderr).toBe(

@@ -4,13 +4,13 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import fc from "fast-check";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { startChild } from "../../kit/child.js";
-import { type Keys, startKeyedAuthority } from "../../kit/keyed-authority.js";
-import { runOperator } from "../../kit/operator.js";
-import { createRedisHarness, keysOf } from "../../kit/redis-harness.js";
-import { SEED } from "../../kit/seed.js";
-import type { SessionApi } from "../../kit/session-api.js";
-import { boundStore } from "../../kit/wrapped-store.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
+import { type Keys, startKeyedAuthority } from "../../kit/deployment/keyed-authority.js";
+import { startChild } from "../../kit/process/child.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { SEED } from "../../kit/random/seed.js";
+import { createRedisHarness, scanKeys } from "../../kit/redis/harness.js";
+import { boundStore } from "../../kit/store/wrapped-store.js";
 
 const url = inject("redisUrl");
 const CANARY = "canary/";
@@ -52,7 +52,7 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
   });
   onTestFinished(authority.close);
   async function stored(): Promise<string> {
-    const records = (await keysOf(redis, namespace)).filter((key) => key.includes(":s:"));
+    const records = (await scanKeys(redis, namespace)).filter((key) => key.includes(":s:"));
     return (await Promise.all(records.map((key) => redis.hvals(key)))).join();
   }
   return { ...authority, namespace, redis, stored };
@@ -109,7 +109,7 @@ describe("an encrypted record", () => {
       await api.update({ sessionId, requestId, set: new Map([[CANARY, "2"]]) });
     }
 
-    const requests = (await keysOf(redis, namespace)).filter((key) => key.includes("}:r:"));
+    const requests = (await scanKeys(redis, namespace)).filter((key) => key.includes("}:r:"));
     const digests = (await redis.mget(requests)).map((lines) => lines?.split("\n")[1]);
     expect([digests.length, new Set(digests).size]).toEqual([4, 4]);
   });
@@ -146,7 +146,7 @@ describe("random records", () => {
     expect(await keyed.stored()).toContain("new-key");
     await compare();
     const place = /--resume (\S+)/.exec(killed.stderr)?.[1] ?? "";
-    expect(await runOperator([...args, "--resume", place])).toMatchObject({ code: 0 });
+    expect(await runCli([...args, "--resume", place])).toMatchObject({ code: 0 });
     keyed.useKeys({ ids: ["new-key"], write: "new-key" });
     await compare();
     expect(await keyed.stored()).not.toMatch(/old-key|canary/);

@@ -13,10 +13,10 @@ import { expect, inject, it, onTestFinished } from "vitest";
 
 import { type Routes, startApplication } from "../../adapters/express-session/application.js";
 import { Visitor } from "../../adapters/express-session/visitor.js";
-import { Browser, CLIENT, listen, startProvider } from "../../adapters/oidc/provider.js";
+import { Browser, listen, OIDC_CLIENT, startProvider } from "../../adapters/oidc/provider.js";
 import { connect } from "../../adapters/web/site.js";
-import { eventually } from "../../kit/eventually.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const PARALLEL = 20;
 
@@ -25,7 +25,7 @@ async function connectTwice() {
   const deployment = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
   return await Promise.all(
     [0, 1].map(async () => {
-      const { address, child } = await startReplica(deployment);
+      const { address, child } = await startAuthorityProcess(deployment);
       onTestFinished(async () => {
         await child.kill();
       });
@@ -113,7 +113,7 @@ it("moves an application with Passport, flash and OpenID Connect, and logs nobod
         routes(app, passport);
         app.post(
           "/backchannel",
-          backChannelLogout(sessions, { issuer: provider.issuer, clientId: CLIENT.id }),
+          backChannelLogout(sessions, { issuer: provider.issuer, clientId: OIDC_CLIENT.id }),
         );
       });
     }),

@@ -1,11 +1,11 @@
 import { randomUUID } from "node:crypto";
 
-import { loadScript, spliceLibraries } from "#server/store/redis/scripts/scripts.js";
+import { loadScript, spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
 import fc from "fast-check";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
 
 /*
  * Compares the fast path of validate_session with the other one. Options, even empty ones, stop
@@ -98,7 +98,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   redis.disconnect();
-  await server.stop();
+  await server.close();
 });
 
 function recordOf({ owner, familyAt, familyOf, ...fields }: Case["sessions"][0]): object {

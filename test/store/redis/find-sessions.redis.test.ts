@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, expect, inject, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import { PARTITION, World } from "../contract/world.js";
 
 let harness: RedisHarness;
@@ -22,7 +22,7 @@ it("begins anew where another Redis took over that no replica has pulled from ye
     Array.from({ length: 200 }, () => world.create({ policy: { maxSessionsPerSubject: 0 } })),
   );
   const filter = { tenantId: undefined, state: undefined, createdBeforeMs: undefined };
-  const query = { partition: PARTITION, filter: { ...filter, factsWith: [] }, most: 50 };
+  const query = { partition: PARTITION, filter: { ...filter, dataContains: [] }, limit: 50 };
   let { next: after } = await world.store.sessions.find({ ...query, after: undefined });
 
   // As a promotion leaves it: the data is the same, and its run is not the one that wrote it.
@@ -39,12 +39,12 @@ it("begins anew where another Redis took over that no replica has pulled from ye
 
 it("reads a few sessions in one step, also where none matches", async () => {
   for (let made = 0; made < 300; made += 1) await world.create({ subject: "" });
-  const filter = { tenantId: undefined, state: undefined, createdBeforeMs: 1, factsWith: [] };
+  const filter = { tenantId: undefined, state: undefined, createdBeforeMs: 1, dataContains: [] };
 
   const step = await world.store.sessions.find({
     partition: PARTITION,
     filter,
-    most: 50,
+    limit: 50,
     after: undefined,
   });
 

@@ -8,10 +8,10 @@ import { Propagation } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { freshNamespace } from "../../kit/replica.js";
-import { createService, say, warm } from "../../kit/services.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { freshNamespace } from "../../kit/deployment/authority-process.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
 
 /*
  * Redis forgets a session without an event where its clock goes ahead, or somebody deletes the key.
@@ -41,7 +41,7 @@ beforeEach(async () => {
   });
   api = new SessionApi(authority.address);
   // The report of a use would find the session gone, and hide a missing event.
-  holder = createService(authority.address, { touchFlushMs: 60_000 });
+  holder = createTestClient(authority.address, { touchFlushMs: 60_000 });
 });
 
 afterEach(async () => {
@@ -53,7 +53,7 @@ afterEach(async () => {
 async function forgotten(): Promise<{ sessionId: string; token: string }> {
   const { session, token } = await api.create();
   const sessionId = session?.sessionId ?? "";
-  await warm(holder, token);
+  await warmCache(holder, token);
   const redis = new Redis(url);
   await redis.del(createKeySpace(namespace).session(partitionOf(sessionId), sessionId));
   redis.disconnect();
@@ -128,6 +128,6 @@ describe("revocations of sessions without a record", () => {
     expect(await api.revokeSubject({ subject: "nobody" })).toMatchObject({
       revokedCountEstimate: 0n,
     });
-    expect(await say(holder, token)).toBe("revoked");
+    expect(await validationOutcome(holder, token)).toBe("revoked");
   });
 });

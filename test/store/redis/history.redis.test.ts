@@ -4,11 +4,11 @@ import type { Revision } from "#server/session/revision.js";
 import type { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { dump, restore } from "../../kit/redis-dump.js";
-import { startRedisEndpoint } from "../../kit/redis-endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
+import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { mustBe, PARTITION, World } from "../contract/world.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
@@ -20,7 +20,7 @@ afterEach(async () => {
 async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
   const server = await startRedisServer({ config });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -47,11 +47,11 @@ describe("older data restored into the same run of Redis, F-23", () => {
     const { harness, world } = await startWorld((await startServer()).url);
     const third = await revokeTimes(world, 3);
     await revokeTimes(world, 2);
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     const tenth = await revokeTimes(world, 5);
     const last = await revokeTimes(world, 5);
 
-    await restore(harness.redis, older);
+    await restoreKeys(harness.redis, older);
     await world.head();
     await revokeTimes(world, 10);
 
@@ -69,11 +69,11 @@ describe("older data restored into the same run of Redis, F-23", () => {
   it("is noticed by whatever comes first, which is answered in the new generation", async () => {
     const { harness, world } = await startWorld((await startServer()).url);
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
     const lost = await world.head();
 
-    await restore(harness.redis, older);
+    await restoreKeys(harness.redis, older);
     const [answer, revoked] = await Promise.all([world.validate(session), world.revokeSubject()]);
 
     expect(answer.asOf.generation).toBeGreaterThan(lost.generation);
@@ -83,11 +83,11 @@ describe("older data restored into the same run of Redis, F-23", () => {
   it("is noticed after FLUSHALL, RESTORE", async () => {
     const { harness, world } = await startWorld((await startServer()).url);
     await revokeTimes(world, 5);
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     const last = await revokeTimes(world, 10);
 
     await harness.redis.flushall();
-    await restore(harness.redis, older);
+    await restoreKeys(harness.redis, older);
 
     expect((await world.head()).generation).toBeGreaterThan(last.generation);
     expect((await world.store.log.pull(PARTITION, last, 100)).verdict).toBe("history-forked");
@@ -200,7 +200,7 @@ describe("a primary that was replaced and does not know it, J-07", () => {
     const { harness, world } = await startWorld(server.url);
     const head = harness.keys.head(PARTITION);
     await revokeTimes(world, 5);
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     // As another run of Redis would have it, with a generation that is in the future.
     await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
     const future = Date.now() * 1_000 + 600_000_000;
@@ -210,12 +210,12 @@ describe("a primary that was replaced and does not know it, J-07", () => {
     // The line of calls opens the partition by itself, and would find what comes next.
     await eventually(async () => {
       await world.head();
-      return harness.store.condition().openPartitions === 1;
+      return harness.store.health().openPartitions === 1;
     });
 
     // All of it is lost, and a replica that knows nothing opens what was restored.
     await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
-    await restore(harness.redis, older);
+    await restoreKeys(harness.redis, older);
     await world.elapse(20_000);
     const { world: other } = await startWorld(server.url, harness.namespace);
     expect((await other.head()).generation).toBeLessThan(seen.generation);

@@ -4,7 +4,7 @@ import { subjectPartition } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 
-import { createRedisHarness, keysOf, type RedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
 import { cause, request, World } from "../contract/world.js";
 
 const AUDIT_METHOD = "coatcheck.v1.SessionService/CreateSession";
@@ -37,7 +37,7 @@ describe("hostile text", () => {
     const partition = subjectPartition(tenantId, text);
     const audit = { method: AUDIT_METHOD, caller: text };
     const told = { ...cause("account-disabled"), reasonUser: text, reasonAdmin: text };
-    const keysBefore = await keysOf(harness.redis, harness.namespace);
+    const keysBefore = await scanKeys(harness.redis, harness.namespace);
 
     const created = await store.sessions.create(
       world.createCommand({
@@ -46,13 +46,13 @@ describe("hostile text", () => {
         subject: text,
         clientId: text,
         device: { id: text, ipAddress: text, userAgent: text },
-        facts: Buffer.from(text),
+        data: Buffer.from(text),
         request: request(text),
         audit,
       }),
     );
     if (created.kind !== "created") expect.fail(created.kind);
-    await world.update(created, { facts: Buffer.from(`${text}2`), audit });
+    await world.update(created, { data: Buffer.from(`${text}2`), audit });
     const ticket = { ...created, tokenDigest: created.tokenDigest };
     const valid = await world.validate(ticket, { tenantId });
     const listed = await store.sessions.list({
@@ -86,7 +86,7 @@ describe("hostile text", () => {
     const { events } = await store.log.pull(partition, created.revision, 10);
 
     expect(valid.outcome).toBe("valid");
-    expect(valid.record?.facts.toString("utf8")).toBe(`${text}2`);
+    expect(valid.record?.data.toString("utf8")).toBe(`${text}2`);
     expect(listed.records.map(({ sessionId }) => sessionId)).toEqual([created.sessionId]);
     expect(ended).toMatchObject({ state: "revoked", end: { reasonUser: text } });
     expect(trail.slice(0, 3)).toMatchObject([
@@ -97,7 +97,7 @@ describe("hostile text", () => {
     expect(denied[0]).toMatchObject({ eventId: text, reasonAdmin: text, caller: text, tenantId });
     expect(events.at(-1)).toMatchObject({ eventId: text, tenantId, target: { subject: text } });
     // Nobody's text is in a key: what is new is named by digests and ids.
-    const added = (await keysOf(harness.redis, harness.namespace)).filter(
+    const added = (await scanKeys(harness.redis, harness.namespace)).filter(
       (key) => !keysBefore.includes(key),
     );
     expect(added.filter((key) => !/^t\w+:\{\w\w\}:[\w:-]+$/.test(key))).toEqual([]);

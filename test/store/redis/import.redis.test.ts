@@ -8,19 +8,23 @@ import { RotationTrigger } from "@coatcheck/proto";
 import { Cluster } from "ioredis";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { type ImportWorld, killAndResume, startImportWorld } from "../../kit/killed-import.js";
-import { exchange, importOne } from "../../kit/migration.js";
-import { startRedisCluster } from "../../kit/redis-cluster.js";
-import { dump } from "../../kit/redis-dump.js";
+import { exchange, importOne } from "../../kit/clients/migration.js";
+import {
+  type ImportDeployment,
+  killAndResume,
+  startImportDeployment,
+} from "../../kit/deployment/killed-import.js";
+import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { dumpKeys } from "../../kit/redis/snapshots.js";
 import { SPRING_RECORDS } from "../../kit/spring/records.js";
 
-async function start(): Promise<ImportWorld> {
-  const world = await startImportWorld();
+async function start(): Promise<ImportDeployment> {
+  const world = await startImportDeployment();
   onTestFinished(() => world.close());
   return world;
 }
 
-async function run(world: ImportWorld, ...args: string[]) {
+async function run(world: ImportDeployment, ...args: string[]) {
   const child = world.start("acme", "--format", "hash", ...args);
   const { code } = await child.exited;
   return { code, report: JSON.parse(child.stdout) as unknown, output: child.stdout + child.stderr };
@@ -30,16 +34,16 @@ async function run(world: ImportWorld, ...args: string[]) {
  * Creates a Redis user that may run only these commands, and returns the importer's arguments for
  * connecting as that user.
  */
-async function restrictTo(world: ImportWorld, commands: string): Promise<string[]> {
+async function restrictTo(world: ImportDeployment, commands: string): Promise<string[]> {
   const rules = commands.split(" ").map((command) => `+${command}`);
-  await world.own.acl("SETUSER", "reader", "on", ">secret", "~*", ...rules);
+  await world.target.acl("SETUSER", "reader", "on", ">secret", "~*", ...rules);
   const file = join(world.folder, "password");
   writeFileSync(file, "secret\n");
   return ["--from", world.from.replace("//", "//reader:@"), "--from-password-file", file];
 }
 
-async function seed(world: ImportWorld, count: number, fields: object = {}): Promise<void> {
-  const seeding = world.old.pipeline();
+async function seed(world: ImportDeployment, count: number, fields: object = {}): Promise<void> {
+  const seeding = world.source.pipeline();
   for (let user = 0; user < count; user += 1) {
     seeding.hset(`session:${randomUUID()}`, { user_id: user, ...fields });
   }
@@ -74,10 +78,11 @@ describe("coatcheck import of large values", () => {
       const login = await restrictTo(world, `${commands} select`);
       for (const cart of [huge, "x".repeat(4 * MEGABYTE), "x".repeat(3 * MEGABYTE), "", ""]) {
         const key = `session:${randomUUID()}`;
-        if (format === "hash") await world.old.hset(key, { user_id: 1, cart });
-        else await world.old.set(key, cart === huge ? huge : JSON.stringify({ user_id: 1, cart }));
+        if (format === "hash") await world.source.hset(key, { user_id: 1, cart });
+        else
+          await world.source.set(key, cart === huge ? huge : JSON.stringify({ user_id: 1, cart }));
       }
-      await world.old.rpush("session:of-another-type", "x".repeat(9 * MEGABYTE));
+      await world.source.rpush("session:of-another-type", "x".repeat(9 * MEGABYTE));
 
       const { code, report } = await run(world, "--format", format, ...login);
 
@@ -95,20 +100,20 @@ describe("coatcheck import of large values", () => {
     const pages = await readAll(world.from);
 
     expect(pages.flatMap(({ refusals = [] }) => refusals)).toHaveLength(2);
-    expect(await world.own.info("commandstats")).not.toContain("hgetall");
+    expect(await world.target.info("commandstats")).not.toContain("hgetall");
   });
 
   it("drops its connection at each oversized reply if the Redis user may not query value sizes", async () => {
     const world = await start();
     await seed(world, 2, { cart: "x".repeat(9 * MEGABYTE) });
     await restrictTo(world, `${LEAST_COMMANDS} select`);
-    await world.own.config("RESETSTAT");
+    await world.target.config("RESETSTAT");
 
     const pages = await readAll(world.from.replace("//", "//reader:secret@"));
 
     expect(pages.flatMap(({ refusals = [] }) => refusals)).toHaveLength(2);
     // One connection scans, and one reads each value.
-    expect(await world.own.info("commandstats")).toContain("cmdstat_select:calls=3,");
+    expect(await world.target.info("commandstats")).toContain("cmdstat_select:calls=3,");
   });
 
   it("holds only a few of the values of one SCAN step at a time", async () => {
@@ -127,7 +132,7 @@ describe("coatcheck import, before it changes anything", () => {
     const world = await start();
     await seed(world, 3);
     await seed(world, 1, { moved: "true" });
-    await world.own.hset(`session:${randomUUID()}`, { user_id: "of database 0" });
+    await world.target.hset(`session:${randomUUID()}`, { user_id: "of database 0" });
     const attempts: [string[], number, string][] = [
       [["--unless", "mvoed"], 2, "No session has the path mvoed"],
       [
@@ -186,7 +191,7 @@ describe("coatcheck import, interrupted", () => {
     let created = 0;
     world.afterCreate = async () => {
       // This also closes the user's connections.
-      if ((created += 1) === 1) await world.own.acl("DELUSER", "reader");
+      if ((created += 1) === 1) await world.target.acl("DELUSER", "reader");
     };
 
     const { code, report } = await run(world, ...login);
@@ -207,7 +212,7 @@ describe("coatcheck import", () => {
     ).map((record) => ({ ...record, foreignId: randomUUID() }));
     for (const { foreignId, value } of records) {
       const key = `spring:session:sessions:${foreignId}`;
-      await world.old.hset(key, { ...value, lastAccessedTime: Date.now() });
+      await world.source.hset(key, { ...value, lastAccessedTime: Date.now() });
     }
 
     expect(await run(world, "--format", "spring")).toMatchObject({
@@ -223,7 +228,7 @@ describe("coatcheck import", () => {
   it("reports dates without a zone, an unused marker and a key that is not UTF-8", async () => {
     const world = await start();
     await seed(world, 1, { end: "2099-01-31 12:00" });
-    await world.old.hset(Buffer.from(`session:${randomUUID()}\xff`, "latin1"), { user_id: 1 });
+    await world.source.hset(Buffer.from(`session:${randomUUID()}\xff`, "latin1"), { user_id: 1 });
 
     const { report } = await run(world, "--map", "not_after=end", "--unless", "moved");
 
@@ -252,8 +257,8 @@ describe("coatcheck import", () => {
     const item = { session: { subject: "alice", origin: "import" } };
     await importOne(world.api, { tenantId: "acme", foreignId: both }, item);
     const { sessionId } = await importOne(world.api, { tenantId: "acme", foreignId: gone }, item);
-    for (const id of [both, late]) await world.old.hset(`session:${id}`, { user_id: "alice" });
-    await world.old.set("session:of-another-type", "");
+    for (const id of [both, late]) await world.source.hset(`session:${id}`, { user_id: "alice" });
+    await world.source.set("session:of-another-type", "");
     // A login or a recovery keeps the origin "import", but creates a session id that has no import
     // mapping. The comparison must not list such a session under only_here.
     const guest = { tenantId: "acme", foreignId: randomUUID() };
@@ -274,7 +279,7 @@ describe("coatcheck import", () => {
     const world = await start();
     for (const seconds of [600, 86_400]) {
       const key = `session:${randomUUID()}`;
-      await world.old
+      await world.source
         .multi()
         .hset(key, { user_id: "alice", locale: "de" })
         .expire(key, seconds)
@@ -299,17 +304,17 @@ describe("coatcheck import", () => {
 
   it("never stores or prints a source session id, even for a refused session (S-57)", async () => {
     const world = await start();
-    await world.own.config("SET", "rdbcompression", "no");
+    await world.target.config("SET", "rdbcompression", "no");
     const [good, bad] = [randomUUID(), randomUUID()];
-    await world.old.hset(`session:${good}`, { user_id: "alice", note: "readable" });
-    await world.old.hset(`session:${bad}`, { user_id: "alice", note: bad });
+    await world.source.hset(`session:${good}`, { user_id: "alice", note: "readable" });
+    await world.source.hset(`session:${bad}`, { user_id: "alice", note: bad });
 
     const { output, ...ended } = await run(world, "--attribute", "note");
     const { token } = await exchange(world.api, { tenantId: "acme", foreignId: good });
 
     expect(ended).toMatchObject({ code: 1, report: { imported: 1, refused: 1 } });
     expect(output).toContain("100 %");
-    const everything = output + [...(await dump(world.own, "cc:"))].flat().join();
+    const everything = output + [...(await dumpKeys(world.target, "cc:"))].flat().join();
     expect([good, bad, token, "readable"].filter((text) => everything.includes(text))).toEqual([
       "readable",
     ]);

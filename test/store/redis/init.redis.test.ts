@@ -7,11 +7,11 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { expect, it, onTestFinished } from "vitest";
 
-import { type Child, startChild, startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { runOperator } from "../../kit/operator.js";
-import { REDIS_PROGRAM } from "../../kit/redis-program.js";
+import { type Child, startChild, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { REDIS_PROGRAM } from "../../kit/redis/program.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 function stopLater(child: Child): Child {
   onTestFinished(async () => {
@@ -35,7 +35,7 @@ it("serves a first session from an awkward path, although Redis starts last", as
   }
   const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
   const ports = `--ports ${port} --health-ports ${healthPort} --redis-port ${redisPort}`;
-  await runOperator(["init", directory, "--tenant", "a: $& b", ...ports.split(" ")]);
+  await runCli(["init", directory, "--tenant", "a: $& b", ...ports.split(" ")]);
 
   const create = start(
     "sessions",
@@ -64,12 +64,12 @@ it("serves a first session from an awkward path, although Redis starts last", as
   expect(logout.status).toBe(204);
   expect((await fetch(`http://${address}/v1/auth/user`, { headers })).status).toBe(401);
 
-  const doctor = await runOperator(["doctor", "--json", ...env("authority-1")]);
+  const doctor = await runCli(["doctor", "--json", ...env("authority-1")]);
   const findings = JSON.parse(doctor.stdout) as { level: string; check: string }[];
   expect(doctor.code).toBe(0);
   expect(findings.filter(({ level, check }) => level !== "ok" && check !== "version")).toEqual([]);
 
-  const denied = await runOperator(["sessions", "create", "a: $& b", "eve", ...env("orders")]);
+  const denied = await runCli(["sessions", "create", "a: $& b", "eve", ...env("orders")]);
   expect(denied.stderr).toMatch(/^PERMISSION_DENIED CALLER_NOT_ALLOWED.*the caller orders lacks/);
 
   const password = readFileSync(join(directory, "secrets/redis-admin.password"), "utf8").trim();

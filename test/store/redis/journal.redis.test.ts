@@ -9,21 +9,21 @@ import { mintSessionId } from "#server/session/token.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { withLeastRights } from "../../kit/least-rights.js";
-import { backUp } from "../../kit/redis-backup.js";
-import { createRedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { withLeastPrivilege } from "../../kit/redis/acl.js";
+import { createRedisHarness } from "../../kit/redis/harness.js";
+import { backUp } from "../../kit/redis/snapshots.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
 import {
   cause,
   freshDigest,
   PARTITION,
   request,
+  type SessionCredential,
   SUBJECT,
   subjectOf,
   TENANT,
-  type Ticket,
   World,
 } from "../contract/world.js";
 
@@ -40,7 +40,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   await stopAll();
-  await server.stop();
+  await server.close();
   rmSync(journalPath, { recursive: true });
 });
 
@@ -51,7 +51,7 @@ async function stopAll() {
 /** Starts an instance whose Redis user has only the documented permissions. */
 async function start(options: Partial<RedisStoreOptions> = { journalPath }) {
   const log = new CollectedLog();
-  const url = await withLeastRights(server.url);
+  const url = await withLeastPrivilege(server.url);
   const harness = await createRedisHarness(url, { namespace: "t:", log, ...options });
   stops.push(async () => {
     await harness.store.close();
@@ -83,7 +83,7 @@ function journalText() {
     .join("");
 }
 
-const ENDINGS: Record<string, (world: World, session: Ticket) => Promise<unknown>> = {
+const ENDINGS: Record<string, (world: World, session: SessionCredential) => Promise<unknown>> = {
   "a revocation": (world, session) => world.revoke(session),
   "a revocation of the subject": (world) => world.revokeSubject(),
   "a revocation of the tenant": (world) => world.revokeTenant(),
@@ -117,7 +117,10 @@ describe("after a restore, an instance with a journal", () => {
 
     expect(await after.outcome(session)).toMatch(/^(revoked|rotated)$/);
     expect(await after.outcome(await after.create())).toBe("valid");
-    expect(after.store.condition()).toMatchObject({ eventsReasserted: 1, wentBack: ["journal"] });
+    expect(after.store.health()).toMatchObject({
+      eventsReplayed: 1,
+      rollbackEvidence: ["journal"],
+    });
   });
 
   it("keeps the sessions that were exempt, of another subject or rotated before the backup", async () => {
@@ -182,7 +185,7 @@ describe("after a restore, an instance with a journal", () => {
     await world.elapse(HOUR_MS);
 
     await restore();
-    await withLeastRights(server.url);
+    await withLeastPrivilege(server.url);
 
     expect(await eventually(() => world.outcome(session))).toBe("revoked");
   });
@@ -195,7 +198,7 @@ describe("after a restore, an instance with a journal", () => {
     await restart(restore);
     await stopAll();
 
-    expect((await start()).store.condition().wentBack).toEqual([]);
+    expect((await start()).store.health().rollbackEvidence).toEqual([]);
     expect(await (await restart(restore)).outcome(session)).toBe("revoked");
   });
 
@@ -206,7 +209,7 @@ describe("after a restore, an instance with a journal", () => {
     const after = await restart(await backUp(server));
 
     expect(await after.warnings()).toEqual([]);
-    expect(after.store.condition().wentBack).toEqual([]);
+    expect(after.store.health().rollbackEvidence).toEqual([]);
   });
 
   it("serves and raises the alert if a file is unreadable, and replays it once it is readable", async () => {
@@ -221,7 +224,7 @@ describe("after a restore, an instance with a journal", () => {
 
     const after = await restart(restore);
     expect(await after.outcome(session)).toBe("valid");
-    expect(after.store.condition().journal?.isIncomplete).toBe(true);
+    expect(after.store.health().journal?.isIncomplete).toBe(true);
 
     rmSync(path, { recursive: true });
     renameSync(`${path}.aside`, path);
@@ -307,7 +310,7 @@ describe("the incident mode", () => {
     await stops.pop()?.();
 
     await restore();
-    await withLeastRights(server.url);
+    await withLeastPrivilege(server.url);
 
     const incident = await incidentOf(reader);
     expect(incident).toMatchObject({ maxStalenessMs: 500, stopCaching: false, stopCreating: true });
@@ -350,9 +353,9 @@ describe("without a journal", () => {
     expect(warning?.fields).toMatchObject({ history: "restarted" });
     const dataUntilMs = Date.parse(String(warning?.fields["dataUntil"]));
     expect(dataUntilMs).toBeGreaterThanOrEqual(record.createdAtMs);
-    expect(after.store.condition().wentBack).toEqual(["restarted"]);
+    expect(after.store.health().rollbackEvidence).toEqual(["restarted"]);
     await after.elapse(HOUR_MS);
-    expect(after.store.condition().wentBack).toEqual([]);
+    expect(after.store.health().rollbackEvidence).toEqual([]);
   });
 
   it("a running instance warns if Redis restarts with older data, even if no event is missing", async () => {
@@ -362,7 +365,7 @@ describe("without a journal", () => {
     await world.head();
 
     await restore();
-    await withLeastRights(server.url);
+    await withLeastPrivilege(server.url);
     await eventually(() => world.head());
 
     expect(await world.warnings()).toMatchObject([{ fields: { history: "lost" } }]);
@@ -374,10 +377,10 @@ describe("without a journal", () => {
     const restore = await backUp(server);
 
     await restore();
-    await withLeastRights(server.url);
+    await withLeastPrivilege(server.url);
     await eventually(() => world.head());
 
-    expect(world.store.condition().wentBack).toEqual([]);
+    expect(world.store.health().rollbackEvidence).toEqual([]);
   });
 
   it("a client's position that Redis lacks gives one warning and revokes nothing", async () => {
@@ -395,7 +398,7 @@ describe("without a journal", () => {
     await after.store.log.pullHistory(PARTITION, position, 10);
 
     expect(await after.warnings()).toMatchObject([{ fields: { history: "client" } }]);
-    expect(after.store.condition().wentBack).toEqual(["client"]);
+    expect(after.store.health().rollbackEvidence).toEqual(["client"]);
     expect(await after.outcome(session)).toBe("valid");
   });
 
@@ -405,6 +408,6 @@ describe("without a journal", () => {
       await store.log.pull(partition, undefined, 1);
     }
 
-    expect(store.condition().wentBack).toEqual([]);
+    expect(store.health().rollbackEvidence).toEqual([]);
   });
 });

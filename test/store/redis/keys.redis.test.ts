@@ -3,7 +3,7 @@
 import { createKeySpace, HASH_TAGS } from "#server/store/redis/scripts/keys.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createRedisHarness, keysOf, type RedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
 import { PARTITION, request, START_MS, World } from "../contract/world.js";
 
 const SLOTS = 16_384;
@@ -61,7 +61,7 @@ describe("the Redis keys of a deployment", () => {
   it("begin with the namespace and the tag of one partition", async () => {
     await liveALife(world);
 
-    const names = await keysOf(harness.redis, harness.namespace);
+    const names = await scanKeys(harness.redis, harness.namespace);
 
     const prefix = `${harness.namespace}{${String(HASH_TAGS[PARTITION])}}:`;
     const kinds = names.map((name) => name.slice(prefix.length).split(":")[0]);
@@ -95,7 +95,7 @@ describe("the Redis keys of a deployment", () => {
   it("total nine after one session is created, and only one has the session id in its name", async () => {
     const { sessionId } = await world.create();
 
-    const names = await keysOf(harness.redis, harness.namespace);
+    const names = await scanKeys(harness.redis, harness.namespace);
 
     const kinds = names.map((name) => name.slice(name.indexOf("}") + 2).split(":")[0]);
     // The four "p" keys hold the day's counts and subjects, for the tenant and for all tenants.
@@ -110,7 +110,7 @@ describe("the Redis keys of a deployment", () => {
       await world.create({ subject: "", tenantId: `of-${caller}`, audit: { method, caller } });
     }
     async function trail(): Promise<readonly string[]> {
-      const names = await keysOf(harness.redis, harness.namespace);
+      const names = await scanKeys(harness.redis, harness.namespace);
       return names.filter((name) => name.includes(":a:"));
     }
     expect(await trail()).toHaveLength(6);
@@ -127,7 +127,9 @@ describe("the Redis keys of a deployment", () => {
     const second = await world.create();
     await world.revokeSubject({ exceptSessionId: second.sessionId });
     async function index(): Promise<readonly string[]> {
-      return (await keysOf(harness.redis, harness.namespace)).filter((key) => key.includes(":u:"));
+      return (await scanKeys(harness.redis, harness.namespace)).filter((key) =>
+        key.includes(":u:"),
+      );
     }
     const [name = ""] = await index();
 
@@ -155,7 +157,7 @@ describe("the Redis keys of a deployment", () => {
     // Delete the records, as their TTL would if no reaper ran for the whole retention period.
     await harness.redis.del(harness.keys.session(PARTITION, ended.sessionId));
     await harness.redis.del(harness.keys.session(PARTITION, lost.sessionId));
-    await world.at(86_400_000);
+    await world.setTime(86_400_000);
     await world.store.sessions.reap(PARTITION, 10);
 
     expect(await counts()).toEqual([]);
@@ -171,7 +173,7 @@ describe("the Redis keys of a deployment", () => {
     await harness.redis.del(counters);
 
     await world.revoke(session);
-    await world.at(86_400_000);
+    await world.setTime(86_400_000);
     await world.store.sessions.reap(PARTITION, 10);
 
     expect(await harness.redis.exists(counters, queue)).toBe(0);
@@ -188,7 +190,7 @@ describe("the Redis keys of a deployment", () => {
     }
     expect(await counts()).toEqual(["2"]);
 
-    await world.at(60_001);
+    await world.setTime(60_001);
     await world.store.sessions.reap(PARTITION, 10);
 
     expect(await counts()).toEqual([]);
@@ -198,9 +200,9 @@ describe("the Redis keys of a deployment", () => {
     const session = await world.create({ policy: { idleTimeoutMs: 0 } });
     await world.update(session, { request: request("update") });
 
-    await world.at(599_999);
+    await world.setTime(599_999);
     const repeat = await world.update(session, { request: request("update") });
-    await world.at(600_000);
+    await world.setTime(600_000);
     const late = await world.update(session, { request: request("update") });
 
     expect(repeat.kind).toBe("updated");
@@ -223,10 +225,10 @@ describe("the Redis keys of a deployment", () => {
     await world.revokeSubject();
     await harness.redis.del(harness.keys.session(PARTITION, sessionId));
 
-    await world.at(10 * 24 * 3_600_000);
+    await world.setTime(10 * 24 * 3_600_000);
     await world.store.sessions.reap(PARTITION, 10);
 
-    const names = await keysOf(harness.redis, harness.namespace);
+    const names = await scanKeys(harness.redis, harness.namespace);
     const head = await harness.redis.hkeys(harness.keys.head(PARTITION));
     expect(names.some((name) => name.includes(":u:"))).toBe(false);
     expect(head.filter((field) => field.startsWith("cut:"))).toEqual([]);
@@ -235,7 +237,7 @@ describe("the Redis keys of a deployment", () => {
   it("use more than 700 bytes for a session with 700 bytes of data (prints the measured size)", async () => {
     const { sessionId } = await world.create({
       policy: { binding: { ipAddress: "warn", userAgent: "enforce", deviceId: "off" } },
-      facts: Buffer.alloc(700, 1),
+      data: Buffer.alloc(700, 1),
     });
     const key = harness.keys.session(PARTITION, sessionId);
 
@@ -256,7 +258,7 @@ async function liveALife(world: World): Promise<void> {
   const second = await world.rotate(first, "periodic", { request: request("rotate") });
   const third = await world.rotate(second, "login");
   await world.update(first, { invalidateCaches: true, request: request("update") });
-  await world.use(third);
+  await world.touch(third);
   await world.create({ subject: "" });
   await world.openGeneration(1);
   await world.revoke(third, { request: request("revoke") });
@@ -271,7 +273,7 @@ async function liveALife(world: World): Promise<void> {
 /** Returns every field name and value of every key, as strings. */
 async function everythingStored({ redis, namespace }: RedisHarness): Promise<readonly string[]> {
   const texts: string[] = [];
-  for (const key of await keysOf(redis, namespace)) {
+  for (const key of await scanKeys(redis, namespace)) {
     switch (await redis.type(key)) {
       case "hash":
         texts.push(...Object.entries(await redis.hgetall(key)).flat());

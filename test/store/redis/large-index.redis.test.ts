@@ -3,12 +3,12 @@
 import { keyDigest, subjectPartition } from "#server/session/partition.js";
 import { LIMIT_ACTIONS } from "#server/session/policy.js";
 import { encodeCreate } from "#server/store/redis/create-session.js";
-import { loadScript } from "#server/store/redis/scripts/scripts.js";
+import { loadScript } from "#server/store/redis/scripts/script-loader.js";
 import type { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
 import { PARTITION, SUBJECT, TENANT, World } from "../contract/world.js";
 
 const UNLIMITED = { maxSessionsPerSubject: 0 };
@@ -28,7 +28,7 @@ beforeEach(async () => {
 afterEach(async () => {
   await harness.store.close();
   harness.redis.disconnect();
-  await server.stop();
+  await server.close();
 });
 
 /** A subject of the tenant whose sessions are in the partition of the tests. */
@@ -44,12 +44,12 @@ function subjectNumber(number: number): string {
  */
 async function createMany(subject: string, count: number, fromMs = 0): Promise<void> {
   for (let created = 0; created < count; created += 100) {
-    await world.at(fromMs + created / 100);
+    await world.setTime(fromMs + created / 100);
     await Promise.all(
       Array.from({ length: 100 }, () => world.create({ subject, policy: UNLIMITED })),
     );
   }
-  await world.at(fromMs + count);
+  await world.setTime(fromMs + count);
 }
 
 /** Counts the commands of each script that runs while `work` does, and returns the most. */

@@ -3,10 +3,10 @@
 import { Redis } from "ioredis";
 import { expect, inject, it, onTestFinished } from "vitest";
 
-import { ConfigurationOnDisk } from "../../kit/callers.js";
-import { runOperator } from "../../kit/operator.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { runCli } from "../../kit/process/run-cli.js";
 
 const SESSIONS = 10_000;
 const AT_ONCE = 50;
@@ -18,7 +18,7 @@ it("exports and erases them, with progress on stderr", { timeout: 900_000 }, asy
   });
   const [redisUrl, namespace] = [inject("redisUrl"), freshNamespace()];
   const env = { COATCHECK_CONFIG: configuration.path };
-  const { child, address } = await startReplica({ redisUrl, namespace, env });
+  const { child, address } = await startAuthorityProcess({ redisUrl, namespace, env });
   const [api, redis] = [new SessionApi(address), new Redis(redisUrl)];
   onTestFinished(async () => {
     api.close();
@@ -33,8 +33,8 @@ it("exports and erases them, with progress on stderr", { timeout: 900_000 }, asy
   expect(await redis.keys(records)).toHaveLength(SESSIONS);
   const subjects = ["--target", address, "--json", "subjects"];
 
-  const exported = await runOperator([...subjects, "export", "acme", "ada"]);
-  const erased = await runOperator([...subjects, "erase", "acme", "ada", "--yes"]);
+  const exported = await runCli([...subjects, "export", "acme", "ada"]);
+  const erased = await runCli([...subjects, "erase", "acme", "ada", "--yes"]);
 
   expect([exported.code, erased.code], exported.stderr + erased.stderr).toEqual([0, 0]);
   expect(JSON.parse(exported.stdout)).toHaveProperty("sessions.length", SESSIONS);

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 
-import { hunt } from "../../guarantee/leaks/hunt.js";
+import { leakScan } from "../../guarantee/leaks/leak-scan.js";
 
 /** `npm run test:leaks` does the same with 100,000. */
 const REQUESTS = 3_000;
@@ -10,7 +10,7 @@ const PLANTED_REQUESTS = 200;
 
 describe("a token, a secret or a digest", () => {
   it("is in no log, metric, error, answer, file, slow log or watched command (S-04, S-46, B-17)", async () => {
-    const { places, requests, failures, secrets } = await hunt({ requests: REQUESTS });
+    const { places, requests, failures, secrets } = await leakScan({ requests: REQUESTS });
 
     const found = places
       .filter(({ name }) => !name.startsWith("control"))
@@ -31,7 +31,7 @@ describe("a token, a secret or a digest", () => {
   });
 
   it("is found in each of these places where it is put there, or the hunt proves nothing", async () => {
-    const { places } = await hunt({ requests: PLANTED_REQUESTS, isPlanted: true });
+    const { places } = await leakScan({ requests: PLANTED_REQUESTS, isPlanted: true });
 
     const found = places.filter(({ secrets }) =>
       secrets.some((each) => each.startsWith("a secret at")),

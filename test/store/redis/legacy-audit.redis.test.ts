@@ -14,8 +14,8 @@ import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
 import { ListAuditEventsRequest } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { withLeastRights } from "../../kit/least-rights.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { withLeastPrivilege } from "../../kit/redis/acl.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import { PARTITION, START_MS, World } from "../contract/world.js";
 
 const adminUrl = inject("redisUrl");
@@ -26,7 +26,7 @@ let world: World;
 let stream: string;
 
 beforeEach(async () => {
-  harness = await createRedisHarness(await withLeastRights(adminUrl), { adminUrl });
+  harness = await createRedisHarness(await withLeastPrivilege(adminUrl), { adminUrl });
   world = await World.open(() => Promise.resolve(harness));
   stream = harness.keys.head(PARTITION).replace(/head$/, "audit");
 });
@@ -59,7 +59,7 @@ async function appendLegacy(atMs: number, subject: string): Promise<void> {
 }
 
 async function appendCurrent(atMs: number): Promise<void> {
-  await world.at(atMs);
+  await world.setTime(atMs);
   await world.create({ subject: "", audit: AUDIT });
 }
 

@@ -4,14 +4,14 @@ import { StoreFullError } from "#server/store/store-error.js";
 import { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { createRedisHarness, keysOf, type RedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
 import {
   failSaving,
   startRedisServer,
   type RedisServer,
   untilFollowing,
-} from "../../kit/redis-server.js";
+} from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { PARTITION, request, World } from "../contract/world.js";
 
 let server: RedisServer;
@@ -30,7 +30,7 @@ beforeEach(async () => {
 afterEach(async () => {
   await harness.store.close();
   harness.redis.disconnect();
-  await server.stop();
+  await server.close();
 });
 
 describe("a Redis at its memory limit", () => {
@@ -38,14 +38,14 @@ describe("a Redis at its memory limit", () => {
     await start();
     const session = await world.create();
     const other = await world.create();
-    await world.at(120_000);
+    await world.setTime(120_000);
     await harness.redis.config("SET", "maxmemory", "1");
 
     await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
     await expect(world.update(session)).rejects.toBeInstanceOf(StoreFullError);
 
     expect(await world.outcome(session)).toBe("valid");
-    expect((await world.use(session)).record?.lastSeenAtMs).toBe(
+    expect((await world.touch(session)).record?.lastSeenAtMs).toBe(
       (await world.store.sessions.read(session.sessionId))?.nowMs,
     );
     await expect(world.rotate(session, "login")).rejects.toBeInstanceOf(StoreFullError);
@@ -53,7 +53,7 @@ describe("a Redis at its memory limit", () => {
     expect((await world.revokeSubject()).kind).toBe("revoked");
     expect(await world.outcome(other)).toBe("revoked");
     await harness.redis.config("SET", "maxmemory", "0");
-    await world.at(3_600_000);
+    await world.setTime(3_600_000);
     await harness.redis.config("SET", "maxmemory", "1");
     expect(await world.store.sessions.reap(PARTITION, 10)).toBeGreaterThan(0);
   });
@@ -91,11 +91,11 @@ describe("a Redis that fills up", () => {
       await expect(attempt).rejects.toBeInstanceOf(StoreFullError);
     }
     expect(await world.head()).toEqual(before);
-    expect((await keysOf(harness.redis, harness.namespace)).filter(isRequest)).toHaveLength(1);
+    expect((await scanKeys(harness.redis, harness.namespace)).filter(isRequest)).toHaveLength(1);
 
     const repeat = await world.tryRotate(first, "login", { request: request("rotation") });
     expect(repeat).toMatchObject({ kind: "rotated", revision: second.revision });
-    await world.at(60_000);
+    await world.setTime(60_000);
     expect(await world.tryRotate(first, "login")).toMatchObject({ outcome: "revoked" });
     expect(await world.outcome(second)).toBe("revoked");
   });
@@ -112,7 +112,7 @@ describe("a Redis that fills up", () => {
       expect((await world.revokeSubject(repeatable)).kind).toBe("revoked");
     }
 
-    expect((await keysOf(harness.redis, harness.namespace)).filter(isRequest)).toHaveLength(1);
+    expect((await scanKeys(harness.redis, harness.namespace)).filter(isRequest)).toHaveLength(1);
   });
 
   function isRequest(key: string): boolean {
@@ -126,10 +126,10 @@ describe("a Redis that cannot write to its disk", () => {
     const session = await world.create();
     const revoked = await world.create();
     await world.revoke(revoked);
-    await world.at(120_000);
+    await world.setTime(120_000);
     await failSaving(server);
 
-    const reply = await world.use(session);
+    const reply = await world.touch(session);
     const batch = await world.validateTogether([
       world.validateCommand(session, { touch: true }),
       world.validateCommand(revoked),
@@ -176,10 +176,10 @@ describe("a Redis that cannot write to its disk", () => {
     await eventually(() => performance.now() > laterMs);
     expect(await eventually(async () => await world.outcome(session))).toBe("valid");
 
-    await replicas[0]?.stop();
+    await replicas[0]?.close();
 
     await eventually(async () => (await world.outcome(session).catch(String)) !== "valid");
     await expect(world.outcome(session)).rejects.toThrow("NOREPLICAS");
-    await replicas[1]?.stop();
+    await replicas[1]?.close();
   });
 });

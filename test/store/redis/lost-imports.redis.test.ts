@@ -18,14 +18,14 @@ import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { startApplication } from "../../adapters/express-session/application.js";
 import { Visitor } from "../../adapters/express-session/visitor.js";
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { withLeastRights } from "../../kit/least-rights.js";
-import { backUp } from "../../kit/redis-backup.js";
-import { keysOf } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { createService } from "../../kit/services.js";
-import { invoke, SessionApi } from "../../kit/session-api.js";
+import { createTestClient } from "../../kit/clients/sdk.js";
+import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { withLeastPrivilege } from "../../kit/redis/acl.js";
+import { scanKeys } from "../../kit/redis/harness.js";
+import { backUp } from "../../kit/redis/snapshots.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const DAY_MS = 86_400_000;
 const OPTIONS = { namespace: "t:", maxStalenessMs: 60_000, commandTimeoutMs: 30_000 };
@@ -90,7 +90,7 @@ beforeEach(async () => {
   url = server.url;
   folder = mkdtempSync(join(tmpdir(), "coatcheck-journal-"));
   return async () => {
-    await server.stop();
+    await server.close();
     rmSync(folder, { recursive: true });
   };
 });
@@ -121,13 +121,13 @@ async function start(journal?: string): Promise<Instance> {
     await eventually(async () => {
       const reads = Array.from({ length: PARTITION_COUNT }, async (_, partition) => {
         await store?.log.pull(partition, undefined, 1);
-        await store?.sessions.keepTicket({ partition, ticket: "none" });
+        await store?.sessions.upsertImportMapping({ partition, mappingKey: "none" });
       });
       return (await Promise.allSettled(reads)).every(({ status }) => status === "fulfilled");
     });
   }
   function tenant(tenantId: string): SessionClient {
-    const client = createService(authority.address, { tenantId, deadlineMs: 30_000 });
+    const client = createTestClient(authority.address, { tenantId, deadlineMs: 30_000 });
     clients.push(client);
     return client;
   }
@@ -140,7 +140,7 @@ async function start(journal?: string): Promise<Instance> {
 }
 
 async function apply(...journals: readonly string[]): Promise<number> {
-  const options = { ...OPTIONS, url: await withLeastRights(url), logRetention: 10_000 };
+  const options = { ...OPTIONS, url: await withLeastPrivilege(url), logRetention: 10_000 };
   const paths = journals.map((journal) => join(folder, journal));
   return (await applyJournals(options, paths)).revocations;
 }
@@ -329,7 +329,7 @@ describe("the express-session replacement", () => {
       redis.disconnect();
     });
     async function retainedDays(): Promise<readonly number[]> {
-      const keys = await keysOf(redis, "t:*}:t:");
+      const keys = await scanKeys(redis, "t:*}:t:");
       const leftMs = await Promise.all(keys.map((key) => redis.pttl(key)));
       return leftMs.map((ms) => Math.round(ms / DAY_MS)).sort((one, other) => one - other);
     }

@@ -15,12 +15,12 @@ import {
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { SEED } from "../../kit/seed.js";
-import { drawBytes, seededRandom } from "../../kit/seeded-random.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { SEED } from "../../kit/random/seed.js";
+import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const TOKENS = 10_000;
 const AT_ONCE = 200;
@@ -97,7 +97,7 @@ describe("10,000 random byte strings for a token", () => {
     api.close();
     await authority.close();
     observer.disconnect();
-    await redis.stop();
+    await redis.close();
   });
 
   it.each(METHODS)("run no command in Redis and change nothing ($path)", async (method) => {

@@ -3,11 +3,11 @@
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { parseSeries, scrape, valueOf } from "../../kit/prometheus.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { metricValue, parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 describe("the metrics of a replica on Redis", () => {
   it("show its scripts, its connection, and a Redis that goes away and comes back", async () => {
@@ -31,27 +31,29 @@ describe("the metrics of a replica on Redis", () => {
 
       const healthy = await read();
       const labels = { script: "validate_session", result: "ok" };
-      expect(valueOf(healthy, "coatcheck_script_duration_seconds_count", labels)).toBe(1);
-      expect(valueOf(healthy, "coatcheck_store_connected", { store: "redis" })).toBe(1);
-      expect(valueOf(healthy, "coatcheck_store_open_partitions")).toBe(16);
+      expect(metricValue(healthy, "coatcheck_script_duration_seconds_count", labels)).toBe(1);
+      expect(metricValue(healthy, "coatcheck_store_connected", { store: "redis" })).toBe(1);
+      expect(metricValue(healthy, "coatcheck_store_open_partitions")).toBe(16);
       expect(activeSessions(healthy)).toBe(1);
-      const breaks = valueOf(healthy, "coatcheck_store_breaks_total") ?? 0;
+      const breaks = metricValue(healthy, "coatcheck_store_breaks_total") ?? 0;
       // It keeps nothing on disk.
-      expect(valueOf(healthy, "coatcheck_store_unfit_checks")).toBe(1);
+      expect(metricValue(healthy, "coatcheck_store_unfit_checks")).toBe(1);
 
       await redis.kill();
-      await eventually(async () => valueOf(await read(), "coatcheck_store_connected") === 0);
+      await eventually(async () => metricValue(await read(), "coatcheck_store_connected") === 0);
       const away = await read();
-      expect(valueOf(away, "coatcheck_store_open_partitions")).toBe(0);
-      expect(valueOf(away, "coatcheck_store_breaks_total")).toBeGreaterThan(breaks);
+      expect(metricValue(away, "coatcheck_store_open_partitions")).toBe(0);
+      expect(metricValue(away, "coatcheck_store_breaks_total")).toBeGreaterThan(breaks);
       expect(activeSessions(away)).toBeUndefined();
 
       await redis.start();
-      await eventually(async () => valueOf(await read(), "coatcheck_store_open_partitions") === 16);
+      await eventually(
+        async () => metricValue(await read(), "coatcheck_store_open_partitions") === 16,
+      );
     } finally {
       api.close();
       await authority.close();
-      await redis.stop();
+      await redis.close();
     }
   });
 });

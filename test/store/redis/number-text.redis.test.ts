@@ -1,6 +1,6 @@
 // Redis only: Lua has no whole numbers, and writes large ones with an exponent.
 
-import { spliceLibraries } from "#server/store/redis/scripts/scripts.js";
+import { spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
 import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 

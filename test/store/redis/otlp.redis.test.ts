@@ -6,18 +6,22 @@ import { createServer } from "node:net";
 
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { freePort, listeningPort } from "../../kit/free-port.js";
-import { startOtlpReceiver } from "../../kit/otlp-receiver.js";
-import { freshNamespace, type Replica, startReplica } from "../../kit/replica.js";
-import { traceService } from "../../kit/service-traces.js";
-import { createService, say } from "../../kit/services.js";
+import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
+import {
+  type AuthorityProcess,
+  freshNamespace,
+  startAuthorityProcess,
+} from "../../kit/deployment/authority-process.js";
+import { freePort, listeningPort } from "../../kit/process/free-port.js";
+import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
+import { traceService } from "../../kit/telemetry/service-traces.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const SERVICE = "coatcheck.v1.SessionService";
 const PATIENT = { deadlineMs: 30_000 };
 
-async function start(env: Readonly<Record<string, string>>): Promise<Replica> {
-  const replica = await startReplica({
+async function start(env: Readonly<Record<string, string>>): Promise<AuthorityProcess> {
+  const replica = await startAuthorityProcess({
     redisUrl: inject("redisUrl"),
     namespace: freshNamespace(),
     // A validation waits for half of it at most.
@@ -40,8 +44,8 @@ describe("an authority with a collector", () => {
     });
     using traces = traceService();
     const { tracerProvider } = traces;
-    await using service = createService(address, { ...PATIENT, tracerProvider });
-    await using issuer = createService(address, PATIENT);
+    await using service = createTestClient(address, { ...PATIENT, tracerProvider });
+    await using issuer = createTestClient(address, PATIENT);
     await service.ready();
     const { token, session } = await issuer.create({ subject: "alice" });
 
@@ -132,12 +136,12 @@ describe("an authority with a collector", () => {
       OTEL_EXPORTER_OTLP_METRICS_TIMEOUT: "50",
       OTEL_METRIC_EXPORT_INTERVAL: "200",
     });
-    await using service = createService(address, PATIENT);
+    await using service = createTestClient(address, PATIENT);
     const { token } = await service.create({ subject: "alice" });
     await called;
     await eventually(() => child.stderr.includes("telemetry was dropped"));
 
-    expect(await say(service, token.reveal())).toBe("valid");
+    expect(await validationOutcome(service, token.reveal())).toBe("valid");
     await service.close();
     expect(await child.kill("SIGTERM")).toEqual({ code: 0, signal: null });
     expect(child.stderr).not.toContain("hunter2");
@@ -155,7 +159,7 @@ describe("OTEL_ variables in upper case", () => {
       OTEL_METRIC_EXPORT_INTERVAL: "200",
       OTEL_EXPORTER_OTLP_COMPRESSION: "zip",
     });
-    await using service = createService(address, PATIENT);
+    await using service = createTestClient(address, PATIENT);
 
     await service.create({ subject: "alice" });
 

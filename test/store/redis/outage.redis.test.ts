@@ -8,10 +8,10 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { startCutProxy, type CutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { PARTITION, World } from "../contract/world.js";
 
 const PERSISTENT = { appendonly: "yes", appendfsync: "always" };
@@ -25,7 +25,7 @@ afterEach(async () => {
 async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
   const server = await startRedisServer({ config });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -162,14 +162,14 @@ describe("a store that starts while Redis is away", () => {
 describe("a connection that breaks", () => {
   async function startProxied(
     options: Partial<RedisStoreOptions> = {},
-  ): Promise<{ proxy: CutProxy; world: World; harness: RedisHarness; direct: Redis }> {
+  ): Promise<{ proxy: TcpProxy; world: World; harness: RedisHarness; direct: Redis }> {
     const server = await startServer();
     const direct = new Redis(server.url);
     cleanups.push(async () => {
       direct.disconnect();
       await Promise.resolve();
     });
-    const proxy = await startCutProxy({ targetPort: server.port });
+    const proxy = await startTcpProxy({ targetPort: server.port });
     cleanups.push(async () => {
       await proxy.close();
     });

@@ -2,7 +2,7 @@
 
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { createRedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness } from "../../kit/redis/harness.js";
 import { PARTITION, World } from "../contract/world.js";
 
 describe("a revocation", () => {
@@ -17,7 +17,7 @@ describe("a revocation", () => {
     for (const session of [await world.create(), await world.create()]) {
       const { head } = await log.pull(PARTITION, undefined, 1);
       const pulls: ReturnType<typeof log.pull>[] = [];
-      const leave = log.onNudge((partition) => pulls.push(log.pull(partition, head, 10)));
+      const leave = log.onNotification((partition) => pulls.push(log.pull(partition, head, 10)));
       const revocations = Array.from({ length }, () => world.revoke(session));
       leave();
       await Promise.all(revocations);

@@ -4,17 +4,17 @@ import { PARTITION_COUNT } from "#server/session/partition.js";
 import { readNodeState } from "#server/store/redis/doctor/node-state.js";
 import { UnsafeRedisError } from "#server/store/redis/doctor/preflight.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { SCRIPT_NAMES } from "#server/store/redis/scripts/scripts.js";
+import { SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
 
-import { type Child, startChild } from "../../kit/child.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis-cluster.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const SAFE = { appendonly: "yes", maxmemory: "64mb" };
 const UNSAFE = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };
@@ -30,7 +30,7 @@ afterEach(async () => {
 async function startServer(config: Readonly<Record<string, string>> = SAFE): Promise<RedisServer> {
   const server = await startRedisServer({ config });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -139,7 +139,7 @@ describe("the store's preflight check of Redis", () => {
 
     await store.start();
 
-    expect(store.condition().unfitChecks).toEqual(["persistence"]);
+    expect(store.health().failedChecks).toEqual(["persistence"]);
   });
 
   it("logs no warning for a safely configured Redis", async () => {
@@ -148,7 +148,7 @@ describe("the store's preflight check of Redis", () => {
     await store.start();
 
     expect(warnings(log)).toBe("");
-    expect(store.condition().unfitChecks).toEqual([]);
+    expect(store.health().failedChecks).toEqual([]);
   });
 
   it("logs no warning for a Redis that persists with snapshots only", async () => {
@@ -166,7 +166,7 @@ describe("the store's preflight check of Redis", () => {
 
     await store.start();
 
-    expect(store.condition().unfitChecks).toEqual([]);
+    expect(store.health().failedChecks).toEqual([]);
   });
 
   it("warns of settings that cannot be checked, and starts", async () => {
@@ -225,9 +225,9 @@ describe("the store's preflight check of Redis", () => {
 
     await admin.config("SET", "maxmemory-policy", "allkeys-lru");
     await admin.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
-    await eventually(() => store.condition().unfitChecks.length > 0);
+    await eventually(() => store.health().failedChecks.length > 0);
 
-    expect(store.condition().unfitChecks).toEqual(["eviction-policy"]);
+    expect(store.health().failedChecks).toEqual(["eviction-policy"]);
     expect(warnings(log)).toContain(
       "Redis is not safe for storing sessions: eviction-policy: maxmemory-policy is allkeys-lru",
     );
@@ -241,11 +241,11 @@ describe("the store's preflight check of Redis", () => {
     const { store, log } = storeOf(server.url);
 
     await store.start();
-    expect(store.condition().unfitChecks).toEqual([]);
+    expect(store.health().failedChecks).toEqual([]);
     await server.start();
-    await eventually(() => store.condition().unfitChecks.length > 0);
+    await eventually(() => store.health().failedChecks.length > 0);
 
-    expect(store.condition().unfitChecks).toEqual(["eviction-policy", "persistence"]);
+    expect(store.health().failedChecks).toEqual(["eviction-policy", "persistence"]);
     expect(warnings(log)).toContain("Redis is not safe for storing sessions");
   });
 });
@@ -263,7 +263,7 @@ describe("a running store", () => {
     const endMs = clock.monotonicMs() + withinMs;
     await eventually(() => {
       if (clock.monotonicMs() < endMs) clock.advance(1_000);
-      expect(store.condition().unfitChecks).toEqual(checks);
+      expect(store.health().failedChecks).toEqual(checks);
       return true;
     }, PATIENCE);
   }
@@ -351,7 +351,7 @@ describe("a running store", () => {
       const watched = storeOf(cluster.url, { reapIntervalMs: 1_000 });
       await watched.store.start();
       await readAll(watched.store);
-      expect(watched.store.condition().unfitChecks).toEqual([]);
+      expect(watched.store.health().failedChecks).toEqual([]);
 
       await replica.cluster("FAILOVER", "TAKEOVER");
       await eventually(async () => (await replica.info("replication")).includes("role:master"));

@@ -4,19 +4,19 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { subjectPartition } from "#server/session/partition.js";
-import { AGEING_MARGIN_MS } from "#server/store/reaping.js";
+import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Device, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { expect, inject, it, onTestFinished } from "vitest";
 
-import { claims } from "../../api/rpc/provider-calls.js";
-import { ConfigurationOnDisk } from "../../kit/callers.js";
-import { eventually } from "../../kit/eventually.js";
-import { startRestrictedRedis } from "../../kit/least-rights.js";
-import { runOperator } from "../../kit/operator.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { claims } from "../../kit/clients/provider-calls.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { startRestrictedRedis } from "../../kit/redis/acl.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { subjectOf } from "../contract/world.js";
 import { useStore } from "./use-store.js";
 
@@ -45,7 +45,7 @@ async function start() {
     limits: { audit_retention: "10m", log_retention: "10m", store_wait_max: "10s" },
   });
   const archive = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
-  const { child, address } = await startReplica({
+  const { child, address } = await startAuthorityProcess({
     ...{ redisUrl: restricted.url, namespace: freshNamespace() },
     env: {
       COATCHECK_CONFIG: configuration.path,
@@ -116,7 +116,7 @@ it("leaves nothing of a subject in a dump of a busy Redis at the time that erasu
   );
 
   const args = ["--target", address, "--json", "subjects", "erase", "acme", subject, "--yes"];
-  const { complete_at } = JSON.parse((await runOperator(args)).stdout) as { complete_at: string };
+  const { complete_at } = JSON.parse((await runCli(args)).stdout) as { complete_at: string };
 
   const ageing = ["canary-name", "canary-note", "canary-visitor"];
   expect((await dumped()).filter((text) => !ageing.includes(text))).toEqual([]);

@@ -7,12 +7,12 @@ import type { ServiceError } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { claims, revokeProvider } from "../../api/rpc/provider-calls.js";
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { startRedisCluster } from "../../kit/redis-cluster.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { readFailure, SessionApi } from "../../kit/session-api.js";
+import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
+import { readFailure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { useStore } from "./use-store.js";
 
 const namespace = `provider-${randomUUID().slice(0, 8)}:`;
@@ -95,7 +95,7 @@ describe("the provider indexes in Redis", () => {
     const redis = new Redis(server.url);
     onTestFinished(async () => {
       redis.disconnect();
-      await server.stop();
+      await server.close();
     });
     const api = await start(server.url);
     const provider = claims({ subject: "ada-at-provider", sessionId: "sid-at-provider" });

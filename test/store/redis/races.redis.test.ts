@@ -2,8 +2,8 @@
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { PARTITION, SUBJECT, World } from "../contract/world.js";
 
 describe("two replicas on one Redis", () => {
@@ -78,9 +78,9 @@ describe("two replicas on one Redis", () => {
       switch (number % 4) {
         case 0:
         case 1:
-          return await world.use(session);
+          return await world.touch(session);
         case 2:
-          return await world.update(session, { facts: Buffer.from(String(number)) });
+          return await world.update(session, { data: Buffer.from(String(number)) });
         default:
           return await world.tryRotate(session, "periodic");
       }
@@ -116,7 +116,7 @@ describe("two replicas on one Redis", () => {
 
   it("tell each other of news through Pub/Sub", async () => {
     const nudges: number[] = [];
-    b.store.log.onNudge((partition) => nudges.push(partition));
+    b.store.log.onNotification((partition) => nudges.push(partition));
     // The subscriber connects beside; what it misses before is found by the timer.
     await eventually(async () => {
       await here.revokeSubject({ subject: SUBJECT });

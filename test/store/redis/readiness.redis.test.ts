@@ -8,12 +8,12 @@ import { credentials } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { HealthClient } from "../../kit/health.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { SessionApi } from "../../kit/session-api.js";
+import { HealthClient } from "../../kit/clients/health.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const SHARED =
   "~cc:* &cc:nudge -@all +eval +evalsha +script|load +info +time +publish +subscribe +get +set " +
@@ -41,7 +41,7 @@ async function deploy(rules: string, options: AuthorityOptions = {}, config = {}
     for (const client of [health, api]) client.close();
     await authority.close();
     admin.disconnect();
-    await server.stop();
+    await server.close();
   });
   return {
     admin,

@@ -1,25 +1,25 @@
 // Redis only: what a failover loses of the log is said again (D2).
 
 import { randomBase62 } from "#server/base/random.js";
-import type { RevokeScopeResult } from "#server/store/commands/revoke-scope.js";
+import type { RevokeScopeResult } from "#server/store/commands/revoke-sessions.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { ConnectionProxy } from "../../kit/connection-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { dump, loseSince } from "../../kit/redis-dump.js";
-import { startRedisEndpoint } from "../../kit/redis-endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis-server.js";
+import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
+import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import {
   cause,
   freshDigest,
   mustBe,
   PARTITION,
+  type SessionCredential,
   SUBJECT,
   TENANT,
-  type Ticket,
   World,
 } from "../contract/world.js";
 
@@ -32,7 +32,7 @@ afterEach(async () => {
 async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
   const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0", ...config } });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -109,12 +109,15 @@ async function startAlone(options: Partial<RedisStoreOptions> = {}): Promise<Rep
 
 const RECOVERABLE = { idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
 
-interface Recoverable extends Ticket {
+interface Recoverable extends SessionCredential {
   readonly recoveryDigest: string;
 }
 
 /** Recovers an idle-expired session; a refusal fails the test. */
-async function recover(world: World, { sessionId, recoveryDigest }: Recoverable): Promise<Ticket> {
+async function recover(
+  world: World,
+  { sessionId, recoveryDigest }: Recoverable,
+): Promise<SessionCredential> {
   const recovers = { sessionId, recoveryDigest };
   return mustBe(await world.tryCreate({ policy: RECOVERABLE, recovers }), "created");
 }
@@ -136,7 +139,7 @@ describe("a revocation that a promoted Redis lacks", () => {
 
     expect(await firstAnswer(() => world.outcome(session))).toBe("revoked");
     expect(await world.outcome(spared)).toBe("valid");
-    expect(harness.store.condition()).toMatchObject({ eventsLost: 1, eventsReasserted: 1 });
+    expect(harness.store.health()).toMatchObject({ eventsLost: 1, eventsReplayed: 1 });
     expect((await firstAnswer(() => world.head())).sequence).toBe(1);
   });
 
@@ -147,7 +150,7 @@ describe("a revocation that a promoted Redis lacks", () => {
     await pair.cutOff();
     await first.world.revoke(session);
     const second = await startReplica(pair);
-    await eventually(() => second.harness.store.condition().outstanding === 0);
+    await eventually(() => second.harness.store.health().outstanding === 0);
     await first.harness.store.close();
 
     await pair.promote();
@@ -159,18 +162,18 @@ describe("a revocation that a promoted Redis lacks", () => {
     const { harness, world, data } = await startAlone();
     const reader = await startReplica(data);
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
     await reader.world.events();
     await harness.store.close();
 
-    await loseSince(reader.harness, older);
+    await rollBackTo(reader.harness, older);
 
     expect(await reader.world.outcome(session)).toBe("revoked");
   });
 
   it.each([
-    ["a session", async (world: World, ticket: Ticket) => await world.revoke(ticket)],
+    ["a session", async (world: World, ticket: SessionCredential) => await world.revoke(ticket)],
     [
       "a subject",
       async (world: World) =>
@@ -180,12 +183,12 @@ describe("a revocation that a promoted Redis lacks", () => {
     const { harness, world, data } = await startAlone();
     const other = await startReplica(data);
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await revoke(world, session);
     await revoke(other.world, session);
     await harness.store.close();
 
-    await loseSince(other.harness, older);
+    await rollBackTo(other.harness, older);
 
     expect(await other.world.outcome(session)).toBe("revoked");
   });
@@ -196,11 +199,11 @@ describe("a revocation that a promoted Redis lacks", () => {
     for (let index = 0; index < 200; index += 1) {
       sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
     }
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     // The first is looked for last.
     for (const session of sessions) await world.revoke(session);
     const { generation } = await world.head();
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
 
     const opening = world.head();
     const head = harness.keys.head(PARTITION);
@@ -221,13 +224,13 @@ describe("a revocation that a promoted Redis lacks", () => {
     const data = { url: proxy.url, namespace: `t${randomBase62(10)}:` };
     const { harness, world } = await startReplica(data, { commandTimeoutMs: 1_000, adminUrl: url });
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
 
     proxy.hold("revocations");
     await expect(world.revoke(session)).rejects.toMatchObject({ applied: "unknown" });
     proxy.release("revocations");
-    await eventually(() => harness.store.condition().outstanding === 0);
-    await loseSince(harness, older);
+    await eventually(() => harness.store.health().outstanding === 0);
+    await rollBackTo(harness, older);
 
     expect(await world.outcome(session)).toBe("revoked");
   });
@@ -243,7 +246,7 @@ describe("a revocation that a promoted Redis lacks", () => {
     await pair.promote();
 
     expect(await firstAnswer(() => world.outcome(login))).toBe("valid");
-    expect(harness.store.condition()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
+    expect(harness.store.health()).toMatchObject({ eventsLost: 0, eventsReplayed: 0 });
     expect((await firstAnswer(() => world.head())).sequence).toBe(0);
   });
 });
@@ -252,10 +255,10 @@ describe("what a history lost", () => {
   it("keeps its id, its reason and its place in the audit trail", async () => {
     const { harness, world } = await startAlone();
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session, { eventId: "a-revocation", cause: cause("account-disabled") });
 
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
 
     expect(await world.validate(session)).toMatchObject({
       outcome: "revoked",
@@ -280,10 +283,10 @@ describe("what a history lost", () => {
   it("is found by a call as well as by a pull, and the call is answered", async () => {
     const { harness, world } = await startAlone();
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
 
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
     const [answer, revoked] = await Promise.all([world.outcome(session), world.revokeSubject()]);
 
     expect(answer).toBe("revoked");
@@ -305,11 +308,11 @@ describe("what a history lost", () => {
   ] as const)("ends the sessions of %s again, and no login since", async (_name, scope) => {
     const { harness, world } = await startAlone();
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revokeScope(scope);
     const lost = await world.head();
 
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
     await world.head();
     const later = await world.create();
 
@@ -324,9 +327,9 @@ describe("what a history lost", () => {
   it("ends no login at a replica that was the first to open the new history", async () => {
     const { harness, world, data } = await startAlone();
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revokeSubject();
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
     const other = await startReplica(data, { rememberForMs: 0 });
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     const login = await other.world.create();
@@ -338,10 +341,10 @@ describe("what a history lost", () => {
   it("spares the session that was spared before", async () => {
     const { harness, world } = await startAlone();
     const [kept, ended] = [await world.create(), await world.create()];
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revokeSubject({ exceptSessionId: kept.sessionId });
 
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
 
     expect(await world.outcome(kept)).toBe("valid");
     expect(await world.outcome(ended)).toBe("revoked");
@@ -355,9 +358,9 @@ describe("what a history lost", () => {
     async (_name, revoke) => {
       const { harness, world, data } = await startAlone();
       const [owner, thief] = [await world.create(), await world.create()];
-      const older = await dump(harness.redis, harness.namespace);
+      const older = await dumpKeys(harness.redis, harness.namespace);
       await revoke(world, owner.sessionId);
-      await loseSince(harness, older);
+      await rollBackTo(harness, older);
       const other = await startReplica(data, { rememberForMs: 0 });
       await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
       await revokeOthers(other.world, thief.sessionId);
@@ -371,7 +374,7 @@ describe("what a history lost", () => {
   it.each([
     [
       "the session",
-      async (world: World, session: Ticket) => await world.revoke(session),
+      async (world: World, session: SessionCredential) => await world.revoke(session),
       "revoked",
     ],
     ["its subject", async (world: World) => await world.revokeSubject(), "revoked"],
@@ -386,14 +389,14 @@ describe("what a history lost", () => {
     "which revoked %s, leaves what somebody who did not know recovered since %s",
     async (_name, change, outcome) => {
       const { harness, world, data } = await startAlone();
-      await world.at(0);
+      await world.setTime(0);
       const recoveryDigest = freshDigest();
       const created = await world.create({ policy: RECOVERABLE, recoveryDigest });
       const session = { ...created, recoveryDigest };
-      await world.at(RECOVERABLE.idleTimeoutMs);
-      const older = await dump(harness.redis, harness.namespace);
+      await world.setTime(RECOVERABLE.idleTimeoutMs);
+      const older = await dumpKeys(harness.redis, harness.namespace);
       await change(world, session);
-      await loseSince(harness, older);
+      await rollBackTo(harness, older);
       const other = await startReplica(data, { rememberForMs: 0 });
       await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
       const heir = await recover(other.world, session);
@@ -405,11 +408,11 @@ describe("what a history lost", () => {
   it("ends a session whose token was replaced at a login: the old one would live again", async () => {
     const { harness, world } = await startAlone();
     const [anonymous, periodic] = [await world.create(), await world.create()];
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.rotate(anonymous, "login", { eventId: "a-login" });
     await world.rotate(periodic, "periodic");
 
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
 
     expect(await world.validate(anonymous)).toMatchObject({
       outcome: "revoked",
@@ -425,11 +428,11 @@ describe("what a history lost", () => {
     const { harness, world, data } = await startAlone();
     const others = [await startReplica(data), await startReplica(data)];
     const sessions = [await world.create(), await world.create(), await world.create()];
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     for (const session of sessions) await world.revoke(session);
     for (const other of others) await other.world.events();
 
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
     const all = [world, ...others.map((other) => other.world)];
     for (const each of all)
       expect(await each.outcome(sessions[0] ?? expect.fail())).toBe("revoked");
@@ -443,15 +446,15 @@ describe("what a history lost", () => {
     for (let index = 0; index < 25; index += 1) {
       sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
     }
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     for (const session of sessions) await world.revoke(session);
 
     for (const total of [25, 50]) {
-      await loseSince(harness, older);
+      await rollBackTo(harness, older);
       for (const session of sessions) expect(await world.outcome(session)).toBe("revoked");
-      expect(harness.store.condition()).toMatchObject({
+      expect(harness.store.health()).toMatchObject({
         eventsLost: total,
-        eventsReasserted: total,
+        eventsReplayed: total,
       });
     }
   });
@@ -459,10 +462,10 @@ describe("what a history lost", () => {
   it("is said again where the next Redis has what the last one lacked, and lacks what that one had", async () => {
     const { harness, world, data } = await startAlone();
     const [first, second] = [await world.create(), await world.create()];
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(first);
-    const newer = await dump(harness.redis, harness.namespace);
-    await loseSince(harness, older);
+    const newer = await dumpKeys(harness.redis, harness.namespace);
+    await rollBackTo(harness, older);
     const other = await startReplica(data, { rememberForMs: 0 });
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     await other.world.revoke(second);
@@ -470,7 +473,7 @@ describe("what a history lost", () => {
     expect(await world.outcome(first)).toBe("revoked");
     await harness.store.log.pull(PARTITION, { ...(await world.head()), sequence: 0 }, 1);
 
-    await loseSince(harness, newer);
+    await rollBackTo(harness, newer);
 
     expect(await world.outcome(second)).toBe("revoked");
     expect(await world.outcome(first)).toBe("revoked");
@@ -479,12 +482,12 @@ describe("what a history lost", () => {
   it("counts once where both lines to Redis find that it is gone", async () => {
     const { harness, world } = await startAlone();
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
 
     const losses = 5;
     for (let loss = 0; loss < losses; loss += 1) {
-      await loseSince(harness, older);
+      await rollBackTo(harness, older);
       await Promise.all([
         harness.store.log.pull(PARTITION, undefined, 1),
         harness.store.log.pullHistory(PARTITION, undefined, 1),
@@ -495,18 +498,18 @@ describe("what a history lost", () => {
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     await world.head();
 
-    expect(harness.store.condition()).toMatchObject({
+    expect(harness.store.health()).toMatchObject({
       eventsLost: losses,
-      eventsReasserted: losses,
+      eventsReplayed: losses,
     });
   });
 
   it("lets no other replica's generation be answered for before", async () => {
     const { harness, world, data } = await startAlone();
     const session = await world.create();
-    const older = await dump(harness.redis, harness.namespace);
+    const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
-    await loseSince(harness, older);
+    await rollBackTo(harness, older);
     // One that knows nothing opens the generation, and answers.
     const other = await startReplica(data, { rememberForMs: 0 });
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");

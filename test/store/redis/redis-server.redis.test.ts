@@ -3,7 +3,7 @@
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, inject, it } from "vitest";
 
-import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
 
 describe("RedisServer", () => {
   let server: RedisServer | undefined;
@@ -11,7 +11,7 @@ describe("RedisServer", () => {
 
   afterEach(async () => {
     redis?.disconnect();
-    await server?.stop();
+    await server?.close();
   });
 
   it("keeps what was appended across kill -9 and a start on the same port", async () => {

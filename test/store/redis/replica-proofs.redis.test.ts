@@ -4,15 +4,15 @@ import { once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { connectOnce } from "#server/store/redis/connection/connect-once.js";
-import { createScriptClient } from "#server/store/redis/connection/connection.js";
-import { UnprovenError } from "#server/store/redis/connection/redis-error.js";
+import { createScriptClient } from "#server/store/redis/connection/create-client.js";
+import { UnverifiedPrimaryError } from "#server/store/redis/connection/redis-error.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { PROBE_GAP_MS, ReplicaProofs } from "#server/store/redis/connection/replica-proofs.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { startRedisOfKind } from "../../kit/redis-kinds.js";
+import { startRedisOfKind } from "../../kit/redis/kinds.js";
 
 const CALL = { partition: 0, attempt: "read a session" };
 
@@ -26,7 +26,12 @@ describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis
     const target = parseRedisUrl(redis.url("app:pw@"));
     const client = createScriptClient(target, { name: "test", commandTimeoutMs: 30_000 });
     const keys = createKeySpace("cc:");
-    const proofs = new ReplicaProofs({ client, keys, waitMaxMs, declaration: undefined });
+    const proofs = new ReplicaProofs({
+      client,
+      keys,
+      timeoutMs: waitMaxMs,
+      declaration: undefined,
+    });
     onTestFinished(async () => {
       proofs.reset();
       client.disconnect();
@@ -45,14 +50,14 @@ describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis
     await nextTurn();
     proofs.reset();
 
-    expect(await renewal).toBeInstanceOf(UnprovenError);
+    expect(await renewal).toBeInstanceOf(UnverifiedPrimaryError);
     expect(probes.mock.calls.length).toBeLessThan(10);
   });
 
   it("does not flood a Redis that denies WAIT", async () => {
     const { proofs, probes } = await connect(500, ["-wait"]);
 
-    await expect(proofs.renew(CALL)).rejects.toThrow(UnprovenError);
+    await expect(proofs.renew(CALL)).rejects.toThrow(UnverifiedPrimaryError);
 
     // A timer may fire up to 1 ms early.
     expect(probes.mock.calls.length).toBeLessThanOrEqual(3 + 500 / (PROBE_GAP_MS - 1));

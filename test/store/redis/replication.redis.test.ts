@@ -4,9 +4,9 @@ import { randomBase62 } from "#server/base/random.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis-server.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { mustBe, World } from "../contract/world.js";
 
 /** Long enough for whatever is expected to happen, on a busy machine too. */
@@ -21,7 +21,7 @@ afterEach(async () => {
 async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
   const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0", ...config } });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -110,7 +110,7 @@ describe("a revocation", () => {
     const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
 
     expect(await harness.store.replicate([revision], LONG_MS)).toBe("alone");
-    expect(harness.store.replacedForMs()).toBe(0);
+    expect(harness.store.stalePrimaryWindowMs()).toBe(0);
   });
 
   it.each([
@@ -132,7 +132,7 @@ describe("a revocation", () => {
     const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
 
     expect(await harness.store.replicate([revision], 200)).toBe("pending");
-    expect(harness.store.replacedForMs()).toBe(Infinity);
+    expect(harness.store.stalePrimaryWindowMs()).toBe(Infinity);
   });
 
   it("of another history is not confirmed", async () => {
@@ -173,7 +173,7 @@ describe("a primary that was replaced", () => {
     for (let count = 0; count < replicas; count += 1) await startReplicaOf(primary);
     const { harness } = await start(primary);
 
-    expect(harness.store.replacedForMs()).toBe(expected);
+    expect(harness.store.stalePrimaryWindowMs()).toBe(expected);
   });
 
   it("is not bounded by fewer replicas than it had: the others may have replaced it", async () => {
@@ -184,7 +184,7 @@ describe("a primary that was replaced", () => {
     const replicas = [];
     for (let count = 0; count < 4; count += 1) replicas.push(await startReplicaOf(primary));
     const { harness } = await start(primary);
-    expect(harness.store.replacedForMs()).toBe(Infinity);
+    expect(harness.store.stalePrimaryWindowMs()).toBe(Infinity);
 
     for (const replica of replicas.slice(1)) await replica.kill();
     await eventually(async () =>
@@ -193,9 +193,9 @@ describe("a primary that was replaced", () => {
     const looks = await countInspections(harness.redis);
     await harness.redis.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
     await eventually(async () => (await countInspections(harness.redis)) > looks);
-    await eventually(() => harness.store.condition().isConnected);
+    await eventually(() => harness.store.health().isConnected);
 
-    expect(harness.store.replacedForMs()).toBe(Infinity);
+    expect(harness.store.stalePrimaryWindowMs()).toBe(Infinity);
   });
 });
 

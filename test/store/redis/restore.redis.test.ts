@@ -20,12 +20,11 @@ import { SEGMENT_BYTES } from "#server/store/redis/journal/segment.js";
 import { applyJournals } from "#server/store/redis/restore.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { withLeastRights } from "../../kit/least-rights.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { backUp } from "../../kit/redis-backup.js";
-import { dump, loseSince } from "../../kit/redis-dump.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { withLeastPrivilege } from "../../kit/redis/acl.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { backUp, dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 import { PARTITION, World } from "../contract/world.js";
 
 const url = inject("redisUrl");
@@ -61,14 +60,14 @@ async function run(clock = new ManualClock()) {
 describe("applying journals", () => {
   it("changes nothing if the oldest journal began after the backup", async () => {
     const { apply, redis, namespace } = await run(new ManualClock(Date.now() + 600_000));
-    const before = await dump(redis, namespace);
+    const before = await dumpKeys(redis, namespace);
 
     await expect(apply()).rejects.toMatchObject({
       isIncomplete: true,
       message: expect.stringMatching(/journal began at .*, after the backup of /) as unknown,
     });
 
-    expect(await dump(redis, namespace)).toEqual(before);
+    expect(await dumpKeys(redis, namespace)).toEqual(before);
   });
 
   it("applies only the lost event to a backup whose log has aged out", async () => {
@@ -81,10 +80,10 @@ describe("applying journals", () => {
     await harness.setNow(PARTITION, Date.now() + 10_000);
     await world.store.sessions.reap(PARTITION, 1);
     expect((await world.store.log.pull(PARTITION, world.start, 1)).verdict).toBe("too-old");
-    const backup = await dump(harness.redis, harness.namespace);
+    const backup = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(lost);
     await harness.store.close();
-    await loseSince(harness, backup);
+    await rollBackTo(harness, backup);
 
     const options = { url, namespace: harness.namespace, maxStalenessMs: 3_000 };
     const restored = await applyJournals({ ...options, logRetention: 10_000 }, [folder]);
@@ -131,7 +130,7 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
 
   beforeEach(async () => {
     server = await startRedisServer();
-    return () => server.stop();
+    return () => server.close();
   });
 
   /** Runs a journal three times. The second run writes large events at the time of the loss. */
@@ -144,14 +143,14 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
         ...{ bytesMax: 4 * SEGMENT_BYTES, storeNowMs: () => lossMs, isReplaying: () => false },
       });
       await journal.start();
-      journal.note({ lifetimeMs: 400 * DAY_MS });
+      journal.updateState({ lifetimeMs: 400 * DAY_MS });
       for (let sequence = 1; sequence <= count; sequence += 1) {
         const effect = { event: "e", reason: "admin", entity: "admin", session: "0".repeat(24) };
         journal.append({
           ...{ revision: { partition: 0, generation: 1, sequence }, atMs: lossMs },
           effect: { ...effect, padding: "x".repeat(SEGMENT_BYTES / 2) },
         });
-        await journal.saved();
+        await journal.flushed();
       }
       await journal.close();
       clock.advance(2 * DAY_MS);
@@ -208,7 +207,7 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
 
   async function apply() {
     const options = { namespace: "t:", maxStalenessMs: 3_000, logRetention: 10_000 };
-    return await applyJournals({ ...options, url: await withLeastRights(server.url) }, [folder]);
+    return await applyJournals({ ...options, url: await withLeastPrivilege(server.url) }, [folder]);
   }
 
   describe.each(Object.entries(LOSSES))("through %s", (_cause, lose) => {
@@ -287,7 +286,7 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
     await mark("overflow");
     await restoreBackup(atMs);
 
-    const { wentBack = [], journal } = (await start(folder)).store.condition();
+    const { rollbackEvidence: wentBack = [], journal } = (await start(folder)).store.health();
 
     expect(wentBack.filter((found) => found !== "journal")).toEqual(evidence);
     expect(journal).toMatchObject({ isIncomplete: true, lossUntilMs: lossMs + 5 * MINUTE_MS });

@@ -7,15 +7,15 @@ import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/re
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { ConnectionProxy } from "../../kit/connection-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { RIGHTS, type RestrictedRedis, startRestrictedRedis } from "../../kit/least-rights.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { startRedisCluster } from "../../kit/redis-cluster.js";
+import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
+import { ROOT } from "../../kit/process/child.js";
+import { ACL_RULES, type RestrictedRedis, startRestrictedRedis } from "../../kit/redis/acl.js";
+import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
-const COMMANDS = RIGHTS.filter((word) => word.startsWith("+")).map((word) => word.slice(1));
+const COMMANDS = ACL_RULES.filter((word) => word.startsWith("+")).map((word) => word.slice(1));
 
 describe("the store's Redis user", () => {
   let restricted: RestrictedRedis;

@@ -7,11 +7,11 @@ import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { startRedisServer } from "../../kit/redis-server.js";
-import { failure, SessionApi } from "../../kit/session-api.js";
+import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { useStore } from "./use-store.js";
 
 // The handlers' tests say nothing about a store, so they hold with Redis as well. Each file's
@@ -122,7 +122,7 @@ describe("an authority whose Redis is away", () => {
     client.disconnect();
     api.close();
     await authority.close();
-    await redis.stop();
+    await redis.close();
   });
 
   it("becomes ready again by itself when Redis is back", async () => {
@@ -146,6 +146,6 @@ describe("an authority whose Redis is away", () => {
     expect((await api.create()).token).not.toBe("");
     api.close();
     await authority.close();
-    await redis.stop();
+    await redis.close();
   });
 });

@@ -4,10 +4,10 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
-import { CLUSTER_RIGHTS, RIGHTS } from "../../kit/least-rights.js";
-import { runDoctor, startStore, untilServing } from "../../kit/redis-clients.js";
-import { passwordOf, readSample, SampleRedis } from "../../kit/sample-redis.js";
+import { ROOT } from "../../kit/process/child.js";
+import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.js";
+import { runDoctor, startStore, untilServing } from "../../kit/redis/clients.js";
+import { passwordOf, readSample, SampleRedis } from "../../kit/redis/samples.js";
 
 const PAGE = readFileSync(`${ROOT}docs/operations/redis.md`, "utf8");
 
@@ -16,7 +16,11 @@ describe("the sample files for Redis", () => {
     const [, recommended = ""] = /Also grant `(.+?)`/.exec(PAGE) ?? [];
     const [, granted] = /^user coatcheck on #\w+ (.+)$/m.exec(readSample("users.acl")) ?? [];
 
-    expect(granted?.split(" ")).toEqual([...RIGHTS, ...CLUSTER_RIGHTS, ...recommended.split(" ")]);
+    expect(granted?.split(" ")).toEqual([
+      ...ACL_RULES,
+      ...CLUSTER_ACL_RULES,
+      ...recommended.split(" "),
+    ]);
   });
 
   it("have every setting that the manual requires", () => {

@@ -2,12 +2,16 @@
 
 import { readFileSync } from "node:fs";
 
-import { loadScript, SCRIPT_NAMES, spliceLibraries } from "#server/store/redis/scripts/scripts.js";
+import {
+  loadScript,
+  SCRIPT_NAMES,
+  spliceLibraries,
+} from "#server/store/redis/scripts/script-loader.js";
 import { StoreUnavailableError, UnsupportedSchemaError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { ROOT } from "../../kit/child.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { ROOT } from "../../kit/process/child.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import { PARTITION, START_MS, World } from "../contract/world.js";
 
 const LUA_DIR = `${ROOT}server/lua/`;
@@ -127,11 +131,11 @@ describe("a script", () => {
 
   it("touches two fields of one session, and the partition's time", async () => {
     const session = await world.create();
-    await world.at(120_000);
+    await world.setTime(120_000);
     const key = harness.keys.session(PARTITION, session.sessionId);
     const before = await harness.redis.hgetall(key);
 
-    await world.use(session);
+    await world.touch(session);
 
     const after = await harness.redis.hgetall(key);
     const changed = Object.keys(after).filter((field) => after[field] !== before[field]);

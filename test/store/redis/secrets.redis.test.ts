@@ -15,7 +15,7 @@ import {
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createRedisHarness, keysOf, type RedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
 import { PARTITION, request, World } from "../contract/world.js";
 
 describe("a dump of Redis", () => {
@@ -87,7 +87,7 @@ describe("an error of the store", () => {
 
 async function dumpOf({ redis, namespace }: RedisHarness): Promise<string> {
   const parts: string[] = [];
-  for (const key of await keysOf(redis, namespace)) {
+  for (const key of await scanKeys(redis, namespace)) {
     parts.push(key, (await redis.dumpBuffer(key)).toString("latin1"));
     // A dump may be compressed; what is read is not.
     if ((await redis.type(key)) === "hash") parts.push(JSON.stringify(await redis.hgetall(key)));

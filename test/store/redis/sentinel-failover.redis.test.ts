@@ -3,9 +3,9 @@
 import { systemClock } from "#server/base/clock.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { SentinelDeployment } from "../../kit/sentinels.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { SentinelDeployment } from "../../kit/redis/sentinel.js";
+import { eventually } from "../../kit/time/eventually.js";
 import { World } from "../contract/world.js";
 import { SessionLoad } from "./session-load.js";
 
@@ -44,9 +44,9 @@ describe("Redis behind three Sentinels", () => {
     await load.revokeMore();
     await load.stop();
 
-    expect(load.lies).toEqual([]);
-    expect(await load.endedAnswers()).not.toContain("valid");
-    expect(harness.store.condition().eventsLost).toBeGreaterThan(0);
+    expect(load.violations).toEqual([]);
+    expect(await load.endedOutcomes()).not.toContain("valid");
+    expect(harness.store.health().eventsLost).toBeGreaterThan(0);
     expect(await world.outcome(kept)).toBe("valid");
   });
 
@@ -60,7 +60,7 @@ describe("Redis behind three Sentinels", () => {
     await load.revokeMore();
     await load.stop();
 
-    expect(load.lies).toEqual([]);
-    expect(await load.endedAnswers()).not.toContain("valid");
+    expect(load.violations).toEqual([]);
+    expect(await load.endedOutcomes()).not.toContain("valid");
   });
 });

@@ -2,26 +2,26 @@
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createAuthority } from "../../kit/authority.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { runOperator } from "../../kit/operator.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { runCli } from "../../kit/process/run-cli.js";
 import {
   allowImport,
   connectionsTo,
+  type RedisAccess,
   runDoctor,
   runImporter,
-  type Setup,
   startStore,
   untilLogged,
   untilServing,
-} from "../../kit/redis-clients.js";
+} from "../../kit/redis/clients.js";
 import {
   passwordOf,
   type SampleNode,
   SampleRedis,
   type SampleSentinel,
-} from "../../kit/sample-redis.js";
+} from "../../kit/redis/samples.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const PASSWORD = passwordOf("coatcheck");
 const SESSION_ID = "a-session-of-the-old-store";
@@ -58,19 +58,19 @@ afterAll(async () => {
   await redis.stop();
 });
 
-function setupFor(port: number | undefined, name = "main"): Setup {
+function setupFor(port: number | undefined, name = "main"): RedisAccess {
   return {
     url: `redis+sentinel://coatcheck:@127.0.0.1:${String(port)}/${name}`,
     passwordPath: redis.write("password", PASSWORD),
   };
 }
 
-function through(kind: Kind, name?: string): Setup {
+function through(kind: Kind, name?: string): RedisAccess {
   return setupFor(sentinels.get(kind)?.port, name);
 }
 
 describe("the authority, the doctor and the importer", () => {
-  it.each<[string, () => Setup]>([
+  it.each<[string, () => RedisAccess]>([
     ["the same user and password as Redis", () => through("sample")],
     ["no password and no such user", () => through("open")],
     ["the Redis password as requirepass", () => through("requirepass")],
@@ -86,7 +86,7 @@ describe("the authority, the doctor and the importer", () => {
     expect(await runImporter(setup())).toEqual([SESSION_ID]);
   });
 
-  it.each<[string, string, () => Setup | Promise<Setup>]>([
+  it.each<[string, string, () => RedisAccess | Promise<RedisAccess>]>([
     ["NO_PRIMARY", "do not know the primary", () => through("sample", "mian")],
     ["NO_SENTINEL", "none of the Sentinels", async () => setupFor(await freePort())],
     ["NOT_SENTINEL", "is not a Sentinel", () => setupFor(primary.port)],
@@ -151,7 +151,7 @@ describe("the command line", () => {
   it("ends the doctor with the cause if the primary's name is misspelt", async () => {
     const { url, passwordPath = "" } = through("own", "mian");
 
-    const run = await runOperator(["doctor"], {
+    const run = await runCli(["doctor"], {
       COATCHECK_REDIS_URL: url,
       COATCHECK_REDIS_PASSWORD_FILE: passwordPath,
       COATCHECK_REDIS_SENTINEL_USER: "watcher",
@@ -171,8 +171,8 @@ describe("the command line", () => {
     const login = ["--from-sentinel-user", "watcher", "--from-sentinel-password-file", ownPath];
     const env = { COATCHECK_TARGET: authority.address };
 
-    const refused = await runOperator(args, env);
-    const accepted = await runOperator([...args, ...login], env);
+    const refused = await runCli(args, env);
+    const accepted = await runCli([...args, ...login], env);
 
     expect(refused.code).toBe(3);
     expect(refused.stderr).toContain("--from-sentinel-user and --from-sentinel-password-file");

@@ -3,19 +3,19 @@
 import { ValidationOutcome } from "@coatcheck/proto";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import type { CollectedLog } from "../../kit/collected-log.js";
-import { type CutProxy, startCutProxy } from "../../kit/cut-proxy.js";
-import { eventually } from "../../kit/eventually.js";
-import { runOperator } from "../../kit/operator.js";
-import { connectionsTo, startStore, untilServing } from "../../kit/redis-clients.js";
-import { startReplica } from "../../kit/replica.js";
+import { SessionApi } from "../../kit/clients/session-api.js";
+import { startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { runCli } from "../../kit/process/run-cli.js";
+import { connectionsTo, startStore, untilServing } from "../../kit/redis/clients.js";
 import {
   passwordOf,
   type SampleNode,
   SampleRedis,
   type SampleSentinel,
-} from "../../kit/sample-redis.js";
-import { SessionApi } from "../../kit/session-api.js";
+} from "../../kit/redis/samples.js";
+import type { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 const PASSWORD = passwordOf("coatcheck");
 
@@ -40,9 +40,9 @@ async function startSentinel(primary: SampleNode, epoch?: number): Promise<Sampl
   return sentinel;
 }
 
-/** Returns an address for a Sentinel, at which `turnTo` can put another one, as a restart does. */
-async function addressOf({ port }: SampleSentinel): Promise<CutProxy> {
-  const proxy = await startCutProxy({ targetPort: port });
+/** Returns an address for a Sentinel, at which `redirect` can put another one, as a restart does. */
+async function addressOf({ port }: SampleSentinel): Promise<TcpProxy> {
+  const proxy = await startTcpProxy({ targetPort: port });
   onTestFinished(() => proxy.close());
   return proxy;
 }
@@ -77,7 +77,10 @@ function warnings(log: CollectedLog, words: string): number {
 }
 
 async function startAuthority(sentinels: readonly { readonly port: number }[]) {
-  const { child, address } = await startReplica({ redisUrl: urlOf(sentinels), namespace: "cc:" });
+  const { child, address } = await startAuthorityProcess({
+    redisUrl: urlOf(sentinels),
+    namespace: "cc:",
+  });
   const api = new SessionApi(address);
   onTestFinished(async () => {
     api.close();
@@ -112,7 +115,7 @@ describe("an old primary that returns with its own Sentinel", () => {
     const { returned, first, others, running, ended, live } = await startWithOldPrimary(newEpoch);
 
     const outdated = await startSentinel(returned, oldEpoch);
-    first.turnTo(outdated.port);
+    first.redirect(outdated.port);
     await untilPolled(outdated);
 
     // A new instance has no revocations to replay.
@@ -137,7 +140,7 @@ describe("an old primary that returns with its own Sentinel", () => {
     expect((await misled.validate(ended.token)).outcome).toBe(ValidationOutcome.VALID);
 
     if (isLeftEarly) {
-      reachable.turnTo(first.port);
+      reachable.redirect(first.port);
       await returned.admin.replicaof("127.0.0.1", primary.port);
       // Each of the two instances has three connections.
       await eventually(async () => (await connectionsTo(primary.admin)).length === 6);
@@ -162,7 +165,7 @@ describe("a working primary", () => {
     const sentinels = [await addressOf(behind), await addressOf(behind), await addressOf(behind)];
     const { store, log } = await connect(sentinels);
 
-    sentinels[0]?.turnTo(ahead.port);
+    sentinels[0]?.redirect(ahead.port);
     sentinels[1]?.cut();
     sentinels[2]?.cut();
     await eventually(() => warnings(log, "stays with the current primary") > 0);
@@ -173,7 +176,7 @@ describe("a working primary", () => {
     expect(warnings(log, "stays with the current primary")).toBe(1);
 
     sentinels[1]?.heal();
-    sentinels[1]?.turnTo(ahead.port);
+    sentinels[1]?.redirect(ahead.port);
     await eventually(async () => (await connectionsTo(old.admin)).length === 0);
     await untilServing(store);
   });
@@ -184,7 +187,7 @@ describe("a working primary", () => {
     const leader = await addressOf(behind);
     const { log } = await connect([await addressOf(behind), await addressOf(behind), leader]);
 
-    leader.turnTo((await startSentinel(next, 2)).port);
+    leader.redirect((await startSentinel(next, 2)).port);
     await untilAt(next);
     leader.cut();
     await untilPolled(behind);
@@ -201,7 +204,7 @@ describe("a working primary", () => {
     await connect([only]);
     const ahead = await startSentinel(next);
 
-    only.turnTo(ahead.port);
+    only.redirect(ahead.port);
 
     await untilAt(next);
     await ahead.admin.call("ACL", "LOG", "RESET");
@@ -218,7 +221,7 @@ describe("without a majority", () => {
 
     const [{ log }, doctor] = await Promise.all([
       connect([dead, sentinel]),
-      runOperator(["doctor"], { COATCHECK_REDIS_URL: urlOf([dead, sentinel]) }),
+      runCli(["doctor"], { COATCHECK_REDIS_URL: urlOf([dead, sentinel]) }),
     ]);
 
     expect(warnings(log, "No majority of the Sentinels")).toBe(1);
@@ -234,7 +237,7 @@ describe("without a majority", () => {
     dead.cut();
     const env = { COATCHECK_REDIS_URL: urlOf([dead, sentinel]), COATCHECK_LISTEN: "127.0.0.1:0" };
 
-    const { code, stderr } = await runOperator(["serve"], env);
+    const { code, stderr } = await runCli(["serve"], env);
 
     expect(code).toBe(4);
     expect(stderr).toContain("eviction-policy");
@@ -277,7 +280,7 @@ describe("without a majority", () => {
 
     dead.cut();
     await lose(old, next);
-    alive.turnTo((await startSentinel(next)).port);
+    alive.redirect((await startSentinel(next)).port);
 
     await untilAt(next);
     expect(warnings(log, "No majority of the Sentinels")).toBe(1);

@@ -6,10 +6,10 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../../kit/certificates.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { WatchedRedis } from "../../kit/watched-redis.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { WatchedRedis } from "../../kit/redis/watched.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const PARTITION = 5;
 

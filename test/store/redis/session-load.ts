@@ -1,9 +1,9 @@
-import { sleep } from "#server/base/sleep.js";
+import { sleep } from "#server/base/clock.js";
 import { mintSessionId } from "#server/session/token.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 
-import { eventually } from "../../kit/eventually.js";
-import { PARTITION, subjectOf, type Ticket, type World } from "../contract/world.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { PARTITION, type SessionCredential, subjectOf, type World } from "../contract/world.js";
 
 /** The pause after a call that failed, in ms: without a connection each fails at once. */
 const PAUSE_MS = 5;
@@ -29,17 +29,17 @@ interface LoadOptions {
  */
 export class SessionLoad {
   /** Sessions whose revocation was answered. */
-  readonly revoked: Ticket[] = [];
+  readonly revoked: SessionCredential[] = [];
   /** Tokens that a login replaced, by an answer. */
-  readonly replaced: Ticket[] = [];
+  readonly replaced: SessionCredential[] = [];
   /** Sessions that were gone or ended before anybody ended them: a failover lost their latest change. */
-  readonly lost: Ticket[] = [];
+  readonly lost: SessionCredential[] = [];
   /** The answers that are not true. */
-  readonly lies: string[] = [];
+  readonly violations: string[] = [];
   readonly #world: World;
   readonly #partition: number;
   readonly #work: Promise<unknown>;
-  readonly #living: Ticket[] = [];
+  readonly #living: SessionCredential[] = [];
   #isOver = false;
 
   private constructor(world: World, { workers: count = 4, partition = PARTITION }: LoadOptions) {
@@ -75,12 +75,12 @@ export class SessionLoad {
   }
 
   /** The answers that all get now whose session or token has ended. */
-  async endedAnswers(): Promise<ReadonlySet<string>> {
+  async endedOutcomes(): Promise<ReadonlySet<string>> {
     return await this.#answersFor([...this.revoked, ...this.replaced]);
   }
 
   /** The answers that all sessions get now that nobody has ended. */
-  async livingAnswers(): Promise<ReadonlySet<string>> {
+  async liveOutcomes(): Promise<ReadonlySet<string>> {
     return await this.#answersFor(this.#living);
   }
 
@@ -90,7 +90,7 @@ export class SessionLoad {
     await this.#work;
   }
 
-  async #answersFor(tickets: readonly Ticket[]): Promise<ReadonlySet<string>> {
+  async #answersFor(tickets: readonly SessionCredential[]): Promise<ReadonlySet<string>> {
     const outcomes = tickets.map(
       async (ticket) => await eventually(async () => await this.#world.outcome(ticket)),
     );
@@ -107,7 +107,7 @@ export class SessionLoad {
     if (successor !== undefined) this.#living.push(successor);
   }
 
-  async #end(session: Ticket): Promise<void> {
+  async #end(session: SessionCredential): Promise<void> {
     const successor = await this.#logIn(session);
     const { kind } = await this.#world.revoke(session);
     if (kind !== "not-found") {
@@ -118,7 +118,7 @@ export class SessionLoad {
   }
 
   /** Replaces the token, as a login does; undefined where the session is gone. */
-  async #logIn(session: Ticket): Promise<Ticket | undefined> {
+  async #logIn(session: SessionCredential): Promise<SessionCredential | undefined> {
     const { sessionId } = session;
     const rotated = await this.#world.tryRotate(session, "login");
     if (rotated.kind !== "rotated") {
@@ -135,9 +135,9 @@ export class SessionLoad {
     await sleep(PAUSE_MS);
   }
 
-  async #expectEnded(ticket: Ticket): Promise<void> {
+  async #expectEnded(ticket: SessionCredential): Promise<void> {
     const outcome = await this.#world.outcome(ticket);
-    if (outcome === "valid") this.lies.push(`${ticket.sessionId} is valid after its end`);
+    if (outcome === "valid") this.violations.push(`${ticket.sessionId} is valid after its end`);
   }
 
   async #repeat(step: () => Promise<void>): Promise<void> {
@@ -145,7 +145,7 @@ export class SessionLoad {
       try {
         await step();
       } catch (error) {
-        if (!(error instanceof StoreUnavailableError)) this.lies.push(String(error));
+        if (!(error instanceof StoreUnavailableError)) this.violations.push(String(error));
         await sleep(PAUSE_MS);
       }
     }

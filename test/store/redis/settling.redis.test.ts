@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import { PARTITION, World } from "../contract/world.js";
 
 let harness: RedisHarness;
@@ -32,41 +32,41 @@ async function live(): Promise<number | undefined> {
 
 describe("settling", () => {
   it("is gone on with by another replica where one left off", async () => {
-    const first = await harness.store.sessions.settle(PARTITION, 0);
+    const first = await harness.store.sessions.sweep(PARTITION, 0);
     await harness.store.close();
 
     let settled = 0;
     for (let left: number | undefined = 0; left !== undefined;) {
-      const step = await other.store.sessions.settle(PARTITION, 0);
-      settled += step.settled;
+      const step = await other.store.sessions.sweep(PARTITION, 0);
+      settled += step.swept;
       left = step.nextInMs;
     }
 
-    expect(first.settled).toBeGreaterThan(0);
-    expect(first.settled + settled).toBe(400);
+    expect(first.swept).toBeGreaterThan(0);
+    expect(first.swept + settled).toBe(400);
     expect(await live()).toBe(0);
     await harness.store.start();
   });
 
   it("pauses for all replicas for as long as the one that took a step says", async () => {
-    await harness.store.sessions.settle(PARTITION, 5_000);
+    await harness.store.sessions.sweep(PARTITION, 5_000);
 
-    const step = await other.store.sessions.settle(PARTITION, 0);
+    const step = await other.store.sessions.sweep(PARTITION, 0);
 
-    expect(step.settled).toBe(0);
+    expect(step.swept).toBe(0);
     expect(step.nextInMs).toBeGreaterThan(0);
     expect(step.nextInMs).toBeLessThanOrEqual(5_000);
   });
 
   it("does not wait for an instant that a clock left behind in the future", async () => {
-    await harness.store.sessions.settle(PARTITION, 3_600_000);
+    await harness.store.sessions.sweep(PARTITION, 3_600_000);
 
-    expect((await other.store.sessions.settle(PARTITION, 0)).settled).toBeGreaterThan(0);
+    expect((await other.store.sessions.sweep(PARTITION, 0)).swept).toBeGreaterThan(0);
   });
 
   it("begins anew in a new generation: a cursor names a place in one process", async () => {
     const head = harness.keys.head(PARTITION);
-    await harness.store.sessions.settle(PARTITION, 0);
+    await harness.store.sessions.sweep(PARTITION, 0);
     // As a step would leave it that has walked over nearly everything.
     const [generation, , again, instant] = String(await harness.redis.hget(head, "settling")).split(
       " ",
@@ -74,7 +74,7 @@ describe("settling", () => {
     await harness.redis.hset(head, "settling", [generation, "511", again, instant].join(" "));
     await harness.openGeneration(PARTITION, { lostEvents: 0 });
 
-    while ((await other.store.sessions.settle(PARTITION, 0)).nextInMs !== undefined);
+    while ((await other.store.sessions.sweep(PARTITION, 0)).nextInMs !== undefined);
 
     expect(await live()).toBe(0);
   });

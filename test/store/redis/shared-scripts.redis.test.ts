@@ -5,8 +5,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { failSaving, type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { failSaving, type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
 import { PARTITION, World } from "../contract/world.js";
 
 let server: RedisServer;
@@ -29,7 +29,7 @@ beforeEach(async () => {
 afterEach(async () => {
   await harness.store.close();
   harness.redis.disconnect();
-  await server.stop();
+  await server.close();
 });
 
 async function settled(outcomes: readonly Promise<string>[]): Promise<unknown[]> {

@@ -10,20 +10,20 @@ import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 
-import { ROOT, startChild, startProcess } from "../../kit/child.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { manualBlock } from "../../kit/manual-blocks.js";
-import { type OperatorRun, runOperator } from "../../kit/operator.js";
-import { REDIS_PROGRAM } from "../../kit/redis-program.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { freshNamespace, startReplica } from "../../kit/replica.js";
+import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
+import { ROOT, startChild, startProcess } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { type CliResult, runCli } from "../../kit/process/run-cli.js";
+import { REDIS_PROGRAM } from "../../kit/redis/program.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
 
 /** A Redis node with an authority instance. */
 interface Setup {
   readonly adminUrl: string;
   readonly dataPath: string;
-  readonly run: (caller: string, line: string) => Promise<OperatorRun>;
+  readonly run: (caller: string, line: string) => Promise<CliResult>;
 }
 
 interface Compose {
@@ -35,7 +35,7 @@ async function fromInit(): Promise<Setup> {
   const directory = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
   const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
   const ports = `--ports ${port} --health-ports ${healthPort} --redis-port ${redisPort}`;
-  await runOperator(["init", directory, ...ports.split(" ")]);
+  await runCli(["init", directory, ...ports.split(" ")]);
   const args = ["serve", "--env", join(directory, "authority-1.env")];
   const children = [
     startProcess(REDIS_PROGRAM, [join(directory, "redis.conf")]),
@@ -49,8 +49,7 @@ async function fromInit(): Promise<Setup> {
   return {
     adminUrl: `redis://admin:${password}@127.0.0.1:${redisPort}`,
     dataPath: join(directory, "data/redis"),
-    run: (caller, line) =>
-      runOperator([...line.split(" "), "--env", join(directory, `${caller}.env`)]),
+    run: (caller, line) => runCli([...line.split(" "), "--env", join(directory, `${caller}.env`)]),
   };
 }
 
@@ -65,18 +64,18 @@ async function fromCompose(): Promise<Setup> {
 }
 
 async function serve(redis: RedisServer, replicas?: string): Promise<Setup> {
-  const { child, address } = await startReplica({
+  const { child, address } = await startAuthorityProcess({
     ...{ redisUrl: redis.url, namespace: freshNamespace() },
     env: { COATCHECK_REDIS_REPLICAS: replicas },
   });
   onTestFinished(async () => {
     await child.kill();
-    await redis.stop();
+    await redis.close();
   });
   return {
     adminUrl: redis.url,
     dataPath: redis.folder,
-    run: (_caller, line) => runOperator([...line.split(" "), "--target", address]),
+    run: (_caller, line) => runCli([...line.split(" "), "--target", address]),
   };
 }
 
@@ -91,7 +90,7 @@ async function logIn({ adminUrl, run }: Setup): Promise<Redis> {
 }
 
 async function backUp({ adminUrl, dataPath }: Setup): Promise<void> {
-  await promisify(execFile)("sh", ["-ec", manualBlock("backup.md", "--rdb")], {
+  await promisify(execFile)("sh", ["-ec", docsCodeBlock("backup.md", "--rdb")], {
     cwd: dataPath,
     env: { ...process.env, REDIS_ADMIN_URL: adminUrl },
   });

@@ -6,12 +6,12 @@ import { compareRevisions, type Revision } from "#server/session/revision.js";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { dump, loseSince } from "../../kit/redis-dump.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
-import { PARTITION, SUBJECT, TENANT, type Ticket, World } from "../contract/world.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { PARTITION, type SessionCredential, SUBJECT, TENANT, World } from "../contract/world.js";
 
-type Dump = Awaited<ReturnType<typeof dump>>;
+type Dump = Awaited<ReturnType<typeof dumpKeys>>;
 
 const UNLIMITED = { policy: { maxSessionsPerSubject: 0 } };
 
@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await server.stop();
+  await server.close();
 });
 
 /** Two replicas of the authority on a Redis that fails over. */
@@ -48,17 +48,17 @@ class Site implements AsyncDisposable {
 
   async copy(): Promise<Dump> {
     const [{ redis, namespace }] = this.#harnesses;
-    return await dump(redis, namespace);
+    return await dumpKeys(redis, namespace);
   }
 
   /** Has a Redis take over that has what is in a copy. */
   async failOver(copy: Dump): Promise<void> {
-    await loseSince(this.#harnesses[0], copy);
+    await rollBackTo(this.#harnesses[0], copy);
     await this.#redis.hset(this.#head, "rid", "another");
   }
 
   /** Leaves the data as a version wrote them that does not keep what spared sessions were before. */
-  async forgetSpared({ sessionId }: Ticket): Promise<void> {
+  async forgetSpared({ sessionId }: SessionCredential): Promise<void> {
     const { keys } = this.#harnesses[0];
     await this.#redis.hdel(keys.session(PARTITION, sessionId), "issued_first");
     const field = `cut:s:${keyDigest(TENANT, SUBJECT)}`;
@@ -84,7 +84,7 @@ class Site implements AsyncDisposable {
 }
 
 const REVOCATIONS = {
-  "its subject": async (world: World, owner: Ticket) =>
+  "its subject": async (world: World, owner: SessionCredential) =>
     await world.revokeSubject({ exceptSessionId: owner.sessionId }),
   "its tenant": async (world: World) => await world.revokeTenant(),
   "its client": async (world: World) => await world.revokeTenant({ clientId: "web" }),
@@ -95,7 +95,7 @@ const REVOCATIONS = {
  * The first replica ends all sessions but the owner's, a failover loses that, and the second one
  * spares the thief's, twice.
  */
-async function spareThief(site: Site, scope: keyof typeof REVOCATIONS): Promise<Ticket> {
+async function spareThief(site: Site, scope: keyof typeof REVOCATIONS): Promise<SessionCredential> {
   const [one, other] = site.replicas;
   const [owner, thief] = [await one.create(), await one.create()];
   const copy = await site.copy();
@@ -190,7 +190,7 @@ interface Confirmed {
 /** A run of steps, and what was promised to callers meanwhile. */
 class Run {
   readonly #site: Site;
-  readonly #sessions: (Ticket & { readonly issued: Revision })[] = [];
+  readonly #sessions: (SessionCredential & { readonly issued: Revision })[] = [];
   readonly #confirmed: Confirmed[] = [];
   readonly #copies: Dump[] = [];
 

@@ -6,13 +6,13 @@ import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { type Child, startChild } from "../../kit/child.js";
-import { CollectedLog } from "../../kit/collected-log.js";
-import { eventually } from "../../kit/eventually.js";
-import { freePort } from "../../kit/free-port.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { REDIS_KINDS, type RedisOfKind, startRedisOfKind } from "../../kit/redis-kinds.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { type Child, startChild } from "../../kit/process/child.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { REDIS_KINDS, type RedisOfKind, startRedisOfKind } from "../../kit/redis/kinds.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { CollectedLog } from "../../kit/telemetry/collected-log.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const cleanups: (() => Promise<void>)[] = [];
 
@@ -24,7 +24,7 @@ async function startServer(config: Readonly<Record<string, string>> = {}): Promi
   // Enable snapshots, because the store would log a warning about a Redis without persistence.
   const server = await startRedisServer({ config: { save: "900 1", ...config } });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -110,11 +110,11 @@ describe("the store's logging of Redis availability", () => {
 
     for (let round = 0; round < 3; round += 1) {
       await server.kill();
-      await eventually(() => !watched.store.condition().isConnected);
+      await eventually(() => !watched.store.health().isConnected);
       await server.start();
       await eventually(async () => {
         await watched.readAll();
-        return watched.store.condition().openPartitions === PARTITION_COUNT;
+        return watched.store.health().openPartitions === PARTITION_COUNT;
       });
     }
     expect(watched.told).toHaveLength(5);

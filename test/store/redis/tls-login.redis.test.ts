@@ -6,18 +6,18 @@ import tls from "node:tls";
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { TestCa } from "../../kit/certificates.js";
-import { freePort } from "../../kit/free-port.js";
+import { freePort } from "../../kit/process/free-port.js";
 import {
   allowImport,
+  type RedisAccess,
   runDoctor,
   runImporter,
-  type Setup,
   startStore,
   untilLogged,
   untilServing,
-} from "../../kit/redis-clients.js";
-import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/sample-redis.js";
+} from "../../kit/redis/clients.js";
+import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 const LOGIN = `coatcheck:${passwordOf("coatcheck")}`;
 
@@ -48,7 +48,7 @@ describe("a Redis with TLS", () => {
   });
 
   /** Writes a new client certificate to the same two files, and returns the setup that uses them. */
-  function certifiedBy(issuer: TestCa): Setup {
+  function certifiedBy(issuer: TestCa): RedisAccess {
     const { cert, key } = issuer.issue({ names: "DNS:coatcheck.test" });
     return {
       url: `rediss://${LOGIN}@127.0.0.1:${node.port}`,
@@ -77,7 +77,7 @@ describe("a Redis with TLS", () => {
     expect(await untilServing(store)).toHaveLength(16);
   });
 
-  it.each<[string, () => Setup]>([
+  it.each<[string, () => RedisAccess]>([
     ["missing", () => ({ ...certifiedBy(ca), certPath: undefined, keyPath: undefined })],
     ["untrusted", () => certifiedBy(other)],
   ])("makes the errors name the setting if the client certificate is %s", async (_, setup) => {

@@ -3,15 +3,15 @@
 import { once } from "node:events";
 
 import { systemClock } from "#server/base/clock.js";
-import { createPlainClient } from "#server/store/redis/connection/connection.js";
+import { createPlainClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../../kit/certificates.js";
-import { freePort } from "../../kit/free-port.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis-server.js";
+import { freePort } from "../../kit/process/free-port.js";
+import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { TestCa } from "../../kit/tls/certificates.js";
 
 describe("rediss://", () => {
   let ca: TestCa;
@@ -39,7 +39,7 @@ describe("rediss://", () => {
   });
 
   afterAll(async () => {
-    await server.stop();
+    await server.close();
     for (const made of [ca, other]) made.remove();
   });
 

@@ -3,8 +3,8 @@
 
 import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { freshDigest, PARTITION, type Ticket, World } from "../contract/world.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { freshDigest, PARTITION, type SessionCredential, World } from "../contract/world.js";
 
 describe("a session of a version without token families", () => {
   let harness: RedisHarness;
@@ -19,12 +19,12 @@ describe("a session of a version without token families", () => {
     await world.close();
   });
 
-  function keyOf({ sessionId }: Ticket): string {
+  function keyOf({ sessionId }: SessionCredential): string {
     return harness.keys.session(PARTITION, sessionId);
   }
 
   /** Replaces the token as a version of before does: with a LOGIN, as far as its fields tell. */
-  async function rotateAsBefore(session: Ticket): Promise<Ticket> {
+  async function rotateAsBefore(session: SessionCredential): Promise<SessionCredential> {
     const tokenDigest = freshDigest();
     await harness.redis.hset(keyOf(session), "token", tokenDigest);
     return { ...session, tokenDigest };

@@ -1,6 +1,6 @@
 import { afterAll } from "vitest";
 
-import { storeUnderTest } from "../../kit/wrapped-store.js";
+import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 /** Makes the tests that this file imports from test/api/rpc use another store, until the file ends. */
 export function useStore(create: typeof storeUnderTest.create): void {

@@ -6,13 +6,13 @@ import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../kit/eventually.js";
-import { ManualClock } from "../../kit/manual-clock.js";
-import { dump, restore } from "../../kit/redis-dump.js";
-import { startRedisEndpoint } from "../../kit/redis-endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis-harness.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis-server.js";
-import { PARTITION, type Ticket, World } from "../contract/world.js";
+import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
+import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
+import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import { eventually } from "../../kit/time/eventually.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
+import { PARTITION, type SessionCredential, World } from "../contract/world.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -23,7 +23,7 @@ afterEach(async () => {
 async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
   const server = await startRedisServer({ config });
   cleanups.push(async () => {
-    await server.stop();
+    await server.close();
   });
   return server;
 }
@@ -45,7 +45,7 @@ async function startReplica(
   function follow(): void {
     log.pull(PARTITION, undefined, 1).catch(() => undefined);
   }
-  const unsubscribe = log.onNudge(follow);
+  const unsubscribe = log.onNotification(follow);
   const timer = options.pubSub === false ? undefined : setInterval(follow, 50);
   async function stop(): Promise<void> {
     unsubscribe();
@@ -77,10 +77,10 @@ describe("older data restored while no replica ran, F-23", () => {
     const before = await startReplica(url, namespace);
     const third = await revokeTimes(before.world, 3);
     await revokeTimes(before.world, 2);
-    const older = await dump(before.harness.redis, namespace);
+    const older = await dumpKeys(before.harness.redis, namespace);
     const last = await revokeTimes(before.world, 10);
     await before.stop();
-    await restore(before.harness.redis, older);
+    await restoreKeys(before.harness.redis, older);
 
     const after = await startReplica(url, namespace);
     await revokeTimes(after.world, 12);
@@ -115,10 +115,10 @@ describe("older data restored while no replica ran, F-23", () => {
     // As it is where the other one went on for a while.
     const { keys, redis } = other.harness;
     await redis.hincrby(keys.head(PARTITION), "now", 5_000);
-    const older = await dump(other.harness.redis, namespace);
+    const older = await dumpKeys(other.harness.redis, namespace);
     const last = await revokeTimes(other.world, 10);
     await other.stop();
-    await restore(other.harness.redis, older);
+    await restoreKeys(other.harness.redis, older);
 
     await frozen.world.elapse(3_001);
     await frozen.world.head();
@@ -185,7 +185,7 @@ describe("a name that led to the wrong Redis for a moment", () => {
     real: RedisServer;
     turnTo: (server: RedisServer) => void;
     last: Revision;
-    login: Ticket;
+    login: SessionCredential;
   }> {
     const [real, wrong] = await Promise.all([startServer(), startServer()]);
     const endpoint = await startRedisEndpoint();

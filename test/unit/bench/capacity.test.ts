@@ -1,10 +1,13 @@
 import { describe, expect, it } from "vitest";
 
-import { type Constants, readConstants, SYMBOLS } from "../../../bench/capacity/constants.js";
-import { redisBytes, sizeDeployment } from "../../../bench/capacity/formulas.js";
-import { simulate, type Tree } from "../../../bench/capacity/simulate.js";
-import { fitSlope } from "../../../bench/fleet/slope.js";
-import { median } from "../../../bench/runner/statistics.js";
+import {
+  type Constants,
+  readConstants,
+  SYMBOLS,
+} from "../../../bench/runner/manual/capacity/constants.js";
+import { redisBytes, sizeDeployment } from "../../../bench/runner/manual/capacity/formulas.js";
+import { simulate, type Tree } from "../../../bench/runner/manual/capacity/simulate.js";
+import { fitSlope, median } from "../../../bench/runner/statistics.js";
 
 describe("the simulated fan-out", () => {
   const costs = { alone: { p50: 3, p99: 3 }, message: 1, receive: 2, sync: 1, pulls: 0 };

@@ -1,4 +1,4 @@
-import { connect } from "#server/cli/operator/connection.js";
+import { connect } from "#server/cli/common/connection.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import {
@@ -10,8 +10,8 @@ import {
 import { closedLoop } from "../../../bench/load/closed-loop.js";
 import { validateRequests } from "../../../bench/load/requests.js";
 import { seedSessions } from "../../../bench/runner/seed.js";
-import { createAuthority } from "../../kit/authority.js";
-import { ROOT } from "../../kit/child.js";
+import { createAuthority } from "../../kit/deployment/authority.js";
+import { ROOT } from "../../kit/process/child.js";
 
 function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
   return () => {
@@ -71,7 +71,7 @@ describe("the outcome check of a load test", () => {
   it("distinguishes valid tokens, malformed tokens and failed calls on a real authority", async () => {
     const authority = await createAuthority({
       listen: { host: "127.0.0.1", port: 0 },
-      configurationPath: `${ROOT}test/kit/patient.yaml`,
+      configurationPath: `${ROOT}test/kit/deployment/patient.yaml`,
     });
     const connection = connect({ target: authority.address });
     onTestFinished(async () => {

@@ -5,9 +5,14 @@ import { SDK_VERSION } from "#client/options/client-options.js";
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../kit/manual-clock.js";
-import { batch, createBench, ended, SESSION_ID, TOKEN } from "./support/client-bench.js";
-import { emptySync, everywhere, failed, FakeTransport } from "./support/fake-transport.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
+import { batch, createBench, ended, SESSION_ID, TOKEN } from "./support/client-harness.js";
+import {
+  allPartitionsAt,
+  authorityError,
+  emptySync,
+  FakeTransport,
+} from "./support/fake-transport.js";
 
 describe("a client", () => {
   it("starts no stream, Sync or timer before it is used", async () => {
@@ -30,7 +35,7 @@ describe("a client", () => {
     client.follow(TOKEN);
 
     await client.close();
-    transport.lastStream.listener.onEnd(failed("unreachable"));
+    transport.lastStream.listener.onEnd(authorityError("unreachable"));
     await client.close();
 
     expect(clock.timerCount).toBe(0);
@@ -69,10 +74,10 @@ describe("onRevoked", () => {
       throw new Error("mine");
     });
     const stop = bench.client.onRevoked(({ eventId }) => heard.push(eventId));
-    bench.transport.say(batch(0, 1, ended(1)));
+    bench.transport.emit(batch(0, 1, ended(1)));
     stop();
     const other = { kind: "session", sessionId: "07bbbbbbbbbbbbbbbbbbbbbb" } as const;
-    bench.transport.say(batch(1, 2, { ...ended(2), target: other }));
+    bench.transport.emit(batch(1, 2, { ...ended(2), target: other }));
 
     expect(heard).toEqual([ended(1).eventId]);
     expect(bench.client.status().tombstones).toBe(2);
@@ -91,8 +96,8 @@ describe("an application's logger or listener", () => {
       await Promise.resolve();
       throw new Error("mine");
     });
-    transport.say(batch(0, 1, ended(1)));
-    transport.lastStream.listener.onEnd(failed("unreachable"));
+    transport.emit(batch(0, 1, ended(1)));
+    transport.lastStream.listener.onEnd(authorityError("unreachable"));
     await clock.advanceAsync(2_000);
 
     // An unhandled rejection would fail the run.
@@ -120,7 +125,7 @@ describe("ready", () => {
     await clock.advanceAsync(1);
     expect(isReady).toBe(false);
 
-    transport.lastSync.reply.resolve({ ...emptySync(everywhere(0)), maxStalenessMs: 0 });
+    transport.lastSync.reply.resolve({ ...emptySync(allPartitionsAt(0)), maxStalenessMs: 0 });
     await waiting;
 
     expect(client.status().state).toBe("jeopardy");

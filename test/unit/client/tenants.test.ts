@@ -1,8 +1,8 @@
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../kit/manual-clock.js";
-import { SESSION_ID, TOKEN, yes } from "./support/client-bench.js";
+import { ManualClock } from "../../kit/time/manual-clock.js";
+import { SESSION_ID, TOKEN, yes } from "./support/client-harness.js";
 import { FakeTransport } from "./support/fake-transport.js";
 import { session } from "./support/fixtures.js";
 

@@ -5,8 +5,7 @@ import { describe, expect, it } from "vitest";
 
 import { CHECKS } from "../../guarantee/harness/checks/checks.js";
 import { gatherEvidence } from "../../guarantee/harness/checks/evidence.js";
-import type { Episode } from "../../guarantee/harness/episode.js";
-import type { Fault } from "../../guarantee/harness/faults/fault.js";
+import type { Episode, Fault } from "../../guarantee/harness/faults/fault.js";
 import type {
   Recorded,
   Returned,

@@ -14,7 +14,7 @@ import {
   writeRecord,
 } from "../../../scripts/release/record.js";
 import { readVersion, setVersion } from "../../../scripts/release/version.js";
-import { ROOT, startChild } from "../../kit/child.js";
+import { ROOT, startChild } from "../../kit/process/child.js";
 
 let folder: string;
 

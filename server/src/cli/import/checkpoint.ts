@@ -3,7 +3,7 @@ import { existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 
 import { z } from "zod";
 
-import { describeFileError } from "../../base/small-file.js";
+import { describeFileError } from "../../base/files.js";
 import { readTextFile } from "../../base/text.js";
 
 const FILE_BYTES_MAX = 1_048_576;

@@ -1,12 +1,12 @@
 import type { Redis } from "ioredis";
 
 import { connectOnce, UnreachablePrimaryError } from "../../store/redis/connection/connect-once.js";
-import { createPlainClient } from "../../store/redis/connection/connection.js";
+import { createPlainClient } from "../../store/redis/connection/create-client.js";
 import { DatabaseError } from "../../store/redis/connection/database.js";
-import { failureReason, meaningOf } from "../../store/redis/connection/failure-reason.js";
+import { explainReason, failureReason } from "../../store/redis/connection/failure-reason.js";
 import type { RedisCredentials } from "../../store/redis/connection/login.js";
 import type { RedisTarget } from "../../store/redis/connection/redis-url.js";
-import { primariesOf, type ScriptClient } from "../../store/redis/scripts/scripts.js";
+import { primariesOf, type ScriptClient } from "../../store/redis/scripts/script-loader.js";
 import { type ForeignKeys, type ReadRecords, RecordReader } from "./record-reader.js";
 
 /**
@@ -35,7 +35,7 @@ export class ForeignRedisError extends Error {
     const meaning =
       error instanceof DatabaseError
         ? "cannot select the database in --from; check the database number, and that the Redis user has the +select permission"
-        : inTermsOfFlags(meaningOf(reason));
+        : inTermsOfFlags(explainReason(reason));
     const node =
       error instanceof UnreachablePrimaryError ? `cannot reach ${error.primaries}: ` : "";
     super(`Cannot read from the source Redis: ${node}${reason}: ${meaning}`);

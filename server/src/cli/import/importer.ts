@@ -1,8 +1,7 @@
 import { ForeignSession, ImportOutcome, type ImportResult } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 
-import { systemClock } from "../../base/clock.js";
-import { sleep } from "../../base/sleep.js";
+import { sleep, systemClock } from "../../base/clock.js";
 import type { Progress } from "./checkpoint.js";
 import type { ForeignPage } from "./foreign-redis.js";
 import { type Mapping, mapRecord } from "./mapping.js";

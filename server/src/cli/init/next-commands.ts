@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { delimiter, isAbsolute, join, relative, sep } from "node:path";
 
-import { quoteForShell } from "../../base/shell-word.js";
+import { quoteForShell } from "../../base/sanitize.js";
 import type { SetupOptions } from "./plan-setup.js";
 
 /** How this process was started. */

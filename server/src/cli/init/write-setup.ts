@@ -12,7 +12,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { describeFileError } from "../../base/small-file.js";
+import { describeFileError } from "../../base/files.js";
 
 /** A file or directory to create. */
 export interface Entry {

@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { on } from "node:events";
 import { fileURLToPath } from "node:url";
 
-import { machineNowMs } from "../../base/machine-clock.js";
+import { machineNowMs } from "../../base/clock.js";
 import type {
   AnswerMessage,
   Held,

@@ -1,7 +1,6 @@
 import { createSessionClient, type SessionClient, type Validation } from "@coatcheck/client";
 
-import { machineNowMs } from "../../base/machine-clock.js";
-import { sleep } from "../../base/sleep.js";
+import { machineNowMs, sleep } from "../../base/clock.js";
 import type {
   AnswerMessage,
   CallMessage,

@@ -1,12 +1,11 @@
 import { createSessionClient, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 
-import { machineNowMs } from "../../base/machine-clock.js";
-import { RENEWAL_LOGGER } from "../../base/renewal.js";
+import { machineNowMs } from "../../base/clock.js";
+import { RENEWAL_LOGGER } from "../../configuration/renewal.js";
 import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
-import { inTurn } from "./in-turn.js";
 import type { Unknown } from "./instance-process.js";
 import type { ServiceOptions } from "./messages.js";
-import type { Revocation } from "./round.js";
+import { inTurn, type Revocation } from "./round.js";
 
 /** The sessions to create. */
 export interface IssuerOptions {

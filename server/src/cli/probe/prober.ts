@@ -1,12 +1,18 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "../../base/machine-clock.js";
-import { GrantedBound } from "./granted-bound.js";
-import { inTurn } from "./in-turn.js";
+import { machineNowMs } from "../../base/clock.js";
 import { InstanceProcess, type Unknown } from "./instance-process.js";
 import { Issuer, type IssuerOptions } from "./issuer.js";
 import type { Held } from "./messages.js";
-import { judgeRound, measure, type Measurement, type Revocation, type Round } from "./round.js";
+import {
+  GrantedBound,
+  inTurn,
+  judgeRound,
+  measure,
+  type Measurement,
+  type Revocation,
+  type Round,
+} from "./round.js";
 
 /*
  * Measures the revocation guarantee in a live deployment. Each round creates a session, has every

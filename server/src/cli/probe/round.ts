@@ -1,6 +1,30 @@
 import type { Unknown } from "./instance-process.js";
 import type { Sighting } from "./messages.js";
 
+/** The time within which every authority instance learns of an incident mode change, in ms. */
+const HEARD_WITHIN_MS = 500;
+
+/**
+ * Tracks the staleness bound L, which the authority may change at any time. A higher bound applies
+ * immediately. A lower bound applies only after all leases granted under the old bound have
+ * expired.
+ */
+export class GrantedBound {
+  #boundMs = 0;
+  #lowerSinceMs: number | undefined;
+
+  /** Records the bound that the authority granted at `nowMs`, and returns the bound in effect. */
+  record(grantedMs: number, nowMs: number): number {
+    if (grantedMs < this.#boundMs) {
+      this.#lowerSinceMs ??= nowMs;
+      if (nowMs - this.#lowerSinceMs <= this.#boundMs + HEARD_WITHIN_MS) return this.#boundMs;
+    }
+    this.#boundMs = grantedMs;
+    this.#lowerSinceMs = undefined;
+    return grantedMs;
+  }
+}
+
 /**
  * The results of a round: every cache was within the bound, at least one exceeded it, or at least
  * one could not be measured.
@@ -73,4 +97,11 @@ export function measure(
     latencyMs: Math.max(0, acceptedAtMs - sentAtMs),
     isAccepting: memory === "accepts",
   };
+}
+
+/** Selects an item round-robin: the index wraps around at the end of the list. */
+export function inTurn<Item>(items: readonly Item[], index: number): Item {
+  const item = items[index % items.length];
+  if (item === undefined) throw new RangeError("Cannot select an item from an empty list");
+  return item;
 }

@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from "@coatcheck/client";
 
+import type { ListenAddress } from "../../base/address.js";
 import { systemClock } from "../../base/clock.js";
-import type { ListenAddress } from "../../base/listen-address.js";
 import { silentLog } from "../../base/log.js";
 import { startMetricsServer } from "../../telemetry/metrics-server.js";
 import { ProbeMetrics } from "./probe-metrics.js";

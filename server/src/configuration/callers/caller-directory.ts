@@ -54,11 +54,11 @@ export class CallerDirectory {
    * caller, or more than one.
    */
   findByPeer({ uris, dnsNames }: PeerNames): Caller | undefined {
-    const named = new Set<Caller>();
-    for (const uri of uris) add(named, this.#byUri.get(uri));
-    for (const name of dnsNames) add(named, this.#byDnsName.get(name));
-    const [caller] = named;
-    return named.size === 1 ? caller : undefined;
+    const matches = new Set<Caller>();
+    for (const uri of uris) add(matches, this.#byUri.get(uri));
+    for (const name of dnsNames) add(matches, this.#byDnsName.get(name));
+    const [caller] = matches;
+    return matches.size === 1 ? caller : undefined;
   }
 
   /** Returns the caller whose service key this is. */

@@ -1,5 +1,5 @@
 /**
- * The roles of callers. `rpc/auth/methods.ts` lists the roles that each method needs.
+ * The roles of callers. `rpc/auth/method-table.ts` lists the roles that each method needs.
  * `private-reader` grants no method, but lets a caller of GetSession set `include_private`.
  */
 export const ROLES = [
@@ -35,7 +35,7 @@ export const LOCAL_CALLER: Caller = {
 };
 
 /** True if the caller may access the tenant. */
-export function mayTouch({ tenants }: Caller, tenantId: string): boolean {
+export function mayAccessTenant({ tenants }: Caller, tenantId: string): boolean {
   return tenants === undefined || tenants.has(tenantId);
 }
 
@@ -44,9 +44,12 @@ export function mayTouch({ tenants }: Caller, tenantId: string): boolean {
  * if the caller may access all tenants and names none, and an empty list if it names a tenant that
  * it may not access.
  */
-export function tenantIdsOf(caller: Caller, named = ""): readonly string[] | undefined {
-  if (named !== "") {
-    return mayTouch(caller, named) ? [named] : [];
+export function allowedTenantIds(
+  caller: Caller,
+  requestedTenantId = "",
+): readonly string[] | undefined {
+  if (requestedTenantId !== "") {
+    return mayAccessTenant(caller, requestedTenantId) ? [requestedTenantId] : [];
   }
   return caller.tenants === undefined ? undefined : [...caller.tenants];
 }

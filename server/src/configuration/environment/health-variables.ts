@@ -1,4 +1,4 @@
-import { cleanValue } from "../spellings.js";
+import { cleanValue } from "../values.js";
 
 /*
  * The variables that the container's health check reads. The check runs every few seconds, so this

@@ -2,15 +2,15 @@ import { existsSync } from "node:fs";
 
 import { z } from "zod";
 
+import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/address.js";
 import { parseDuration } from "../../base/duration.js";
-import { type ListenAddress, parseAddress, withDefaultHost } from "../../base/listen-address.js";
-import { MAX_STALENESS_MS } from "../../session/staleness.js";
+import { MAX_STALENESS_MS } from "../../session/policy.js";
 import { LOG_LEVELS, type LogLevel } from "../../telemetry/logging.js";
 import type { OtlpSettings } from "../../telemetry/otlp-export.js";
 import type { TlsFiles } from "../../transport/certificate-files.js";
-import { lackingProtection } from "../../transport/exposure.js";
+import { missingProtections } from "../../transport/exposure.js";
 import type { RedisCredentialFiles } from "../redis-credentials.js";
-import { cleanValue, parseBoolean, quoteValue } from "../spellings.js";
+import { cleanValue, parseBoolean, quoteValue } from "../values.js";
 import { readOtlp } from "./read-otlp.js";
 import { readRedisLogin, REDIS_LOGIN_VARIABLES, type RedisLoginVariable } from "./redis-login.js";
 import { readRedisSafety, type RedisSafety } from "./redis-safety.js";
@@ -76,7 +76,8 @@ export class EnvironmentError extends Error {
 
 // Matches the authority's own variables. It excludes COATCHECK_TEST_ variables, which authorities
 // inherit from the test suite, and the connection settings of the command line.
-const OURS = /^COATCHECK_(?!TEST_|(TARGET|SERVICE_KEY|SERVICE_KEY_FILE|CA|CERT|CERT_KEY)$)/;
+const AUTHORITY_VARIABLE =
+  /^COATCHECK_(?!TEST_|(TARGET|SERVICE_KEY|SERVICE_KEY_FILE|CA|CERT|CERT_KEY)$)/;
 const NAMESPACE = /^[A-Za-z0-9_.-]{1,32}:$/;
 
 const flag = z.string().transform(parseBoolean).pipe(z.boolean()).default(false);
@@ -123,7 +124,7 @@ const schema = z.strictObject({
 
 /** Reads the environment. Throws an `EnvironmentError` for the first mistake. */
 export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): EnvironmentSettings {
-  const given = readOurs(environment);
+  const given = readAuthorityVariables(environment);
   const result = schema.safeParse(given);
   if (!result.success) {
     throw explain(result.error.issues, given);
@@ -131,7 +132,7 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
   const variables = result.data;
   const listen = parseListen("COATCHECK_LISTEN", variables.COATCHECK_LISTEN);
   const tls = readTls(variables);
-  const lacks = lackingProtection({
+  const missing = missingProtections({
     listen,
     storeKind: variables.COATCHECK_REDIS_URL === undefined ? "memory" : "redis",
     hasTls: tls !== undefined,
@@ -139,13 +140,13 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
     hasCallers: true,
     dangerousPlaintext: variables.COATCHECK_DANGEROUS_PLAINTEXT,
   });
-  if (lacks.tls) {
+  if (missing.tls) {
     throw new EnvironmentError(
       `Cannot set COATCHECK_LISTEN to ${variables.COATCHECK_LISTEN}: a non-loopback address needs TLS. ` +
         "Set COATCHECK_TLS_CERT and COATCHECK_TLS_KEY, or COATCHECK_DANGEROUS_PLAINTEXT=1 on a trusted network",
     );
   }
-  if (lacks.store) {
+  if (missing.store) {
     throw new EnvironmentError(
       `Cannot set COATCHECK_LISTEN to ${variables.COATCHECK_LISTEN}: the memory store can only ` +
         "be used on a loopback address. Set COATCHECK_REDIS_URL to store sessions in Redis",
@@ -172,7 +173,7 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
       throw new EnvironmentError(message);
     }),
     redisSafety: readRedisSafety(variables, (name, bound) => {
-      throw refusal(name, given[name], bound);
+      throw invalidValue(name, given[name], bound);
     }),
     configurationPath: variables.COATCHECK_CONFIG,
     given,
@@ -187,13 +188,18 @@ export function readEnvironmentWarnings(): readonly string[] {
 /**
  * Reads the COATCHECK_ variables, and strips the white space and quotes that an env file can leave.
  */
-function readOurs(environment: NodeJS.ProcessEnv): Record<string, string> {
+function readAuthorityVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   const given: Record<string, string> = {};
   for (const [written, value] of Object.entries(environment)) {
     // The first name of an env file can begin with a byte-order mark.
     const name = written.trim();
     const isShadowed = name !== written && name in environment;
-    if (value === undefined || isShadowed || !OURS.test(name) || isServiceLink(name, value))
+    if (
+      value === undefined ||
+      isShadowed ||
+      !AUTHORITY_VARIABLE.test(name) ||
+      isServiceLink(name, value)
+    )
       continue;
     if (value.includes("-----BEGIN")) {
       throw new EnvironmentError(
@@ -215,7 +221,7 @@ function isPathVariable(name: string): boolean {
   return fields[name] === path;
 }
 
-function refusal(name: string, value = "", bound = boundOf(name)): EnvironmentError {
+function invalidValue(name: string, value = "", bound = boundOf(name)): EnvironmentError {
   return new EnvironmentError(`Cannot set ${name} to ${quoteValue(value)}: it must be ${bound}`);
 }
 
@@ -290,12 +296,12 @@ function explain(
     );
   }
   const name = String(issue?.path[0]);
-  return refusal(name, given[name]);
+  return invalidValue(name, given[name]);
 }
 
 function parseListen(name: string, text: string): ListenAddress {
   const address = parseAddress(text);
-  if (address === undefined) throw refusal(name, text, boundOf("COATCHECK_LISTEN"));
+  if (address === undefined) throw invalidValue(name, text, boundOf("COATCHECK_LISTEN"));
   return address;
 }
 
@@ -304,14 +310,14 @@ function readEndpoint(
   variables: z.output<typeof schema>,
 ): ListenAddress | undefined {
   const text = variables[name];
-  return text === undefined ? undefined : parseMetricsListen(name, text);
+  return text === undefined ? undefined : parseHttpListen(name, text);
 }
 
 /**
  * Parses the address of a metrics or health endpoint. `name` identifies the setting in errors. A
  * port without a host means 127.0.0.1, so that it is exposed to the network only on request.
  */
-export function parseMetricsListen(name: string, text: string): ListenAddress {
+export function parseHttpListen(name: string, text: string): ListenAddress {
   return parseListen(name, withDefaultHost(text));
 }
 
@@ -329,7 +335,7 @@ function parseRedisUrl(text: string | undefined): string | undefined {
 function parseStaleness(text: string): number {
   const millis = /^\d{1,6}$/.test(text) ? Number(text) : parseDuration(text);
   if (!(millis >= MAX_STALENESS_MS.min && millis <= MAX_STALENESS_MS.max)) {
-    throw refusal("COATCHECK_MAX_STALENESS", text);
+    throw invalidValue("COATCHECK_MAX_STALENESS", text);
   }
   return millis;
 }

@@ -1,5 +1,5 @@
 import { formatDuration } from "../../base/duration.js";
-import { MAX_STALENESS_MS } from "../../session/staleness.js";
+import { MAX_STALENESS_MS } from "../../session/policy.js";
 import { LOG_LEVELS } from "../../telemetry/logging.js";
 import { DEFAULT_ADDRESS } from "./health-variables.js";
 import { REDIS_LOGIN_VARIABLES } from "./redis-login.js";

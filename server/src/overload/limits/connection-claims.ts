@@ -1,6 +1,6 @@
 import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
 import { RpcError } from "../../rpc/wire/status.js";
-import { isObject, transportOf } from "../../transport/internals/http2-stream.js";
+import { http2StreamOf, isObject } from "../../transport/internals/grpc-call.js";
 import type { Connections } from "./connections.js";
 
 /** The retry delay for a rejected caller, in ms. One of its connections must close first. */
@@ -19,7 +19,7 @@ export class ConnectionClaims {
 
   /** Attributes a call's connection to its caller. Throws RATE_LIMITED if it has too many. */
   claim(call: object, caller: Caller): void {
-    const session = transportOf(call)?.session;
+    const session = http2StreamOf(call)?.session;
     if (!isObject(session)) return;
     // Without configured callers, the connection stays counted under its address.
     const owner = caller === LOCAL_CALLER ? undefined : `caller ${caller.name}`;

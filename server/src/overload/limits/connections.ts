@@ -31,26 +31,26 @@ interface Connection {
   /** The HTTP/2 session, or undefined until it has started. */
   session: ServerHttp2Session | undefined;
   /** The connection's sequence number, in order of opening. */
-  readonly place: number;
+  readonly sequence: number;
 }
 
 // Shared by all authority instances in the process. Each HTTP/2 session belongs to only one.
 const connectionOf = new WeakMap<object, Connection>();
 
 /** Destroys the socket of an HTTP/2 session, discarding any unsent data. */
-export function cutConnection(session: object): void {
+export function destroyConnection(session: object): void {
   connectionOf.get(session)?.socket.destroy();
 }
 
 /** A connection's endpoints, by which an HTTP/2 session is matched to its TCP socket. */
-type Ends = Pick<Socket, "localAddress" | "localPort" | "remoteAddress" | "remotePort">;
+type Endpoints = Pick<Socket, "localAddress" | "localPort" | "remoteAddress" | "remotePort">;
 
 /** Tracks the connections of one authority instance. */
 export class Connections {
   /** The number of connections closed, by the limit that they exceeded. */
   readonly closed = { connections_max: 0, connections_per_caller_max: 0 };
   readonly #limits: ConnectionLimits;
-  readonly #byEnds = new Map<string, Connection>();
+  readonly #byEndpoints = new Map<string, Connection>();
   /** The connections without an authenticated call, by address, oldest first. */
   readonly #unclaimed = new Map<string, Set<Connection>>();
   readonly #claimed = new Map<string, number>();
@@ -68,16 +68,16 @@ export class Connections {
 
   /** Starts counting a new connection, before its TLS handshake. */
   accept(socket: Socket): void {
-    const ends = endsOf(socket);
+    const endpoints = endpointKey(socket);
     const connection = newConnection(socket, this.#opened);
     this.#opened += 1;
     this.#size += 1;
-    this.#byEnds.set(ends, connection);
-    const ofAddress = this.#unclaimed.get(connection.owner) ?? new Set();
-    this.#unclaimed.set(connection.owner, ofAddress.add(connection));
+    this.#byEndpoints.set(endpoints, connection);
+    const fromAddress = this.#unclaimed.get(connection.owner) ?? new Set();
+    this.#unclaimed.set(connection.owner, fromAddress.add(connection));
     socket.once("close", () => {
       this.#size -= 1;
-      if (this.#byEnds.get(ends) === connection) this.#byEnds.delete(ends);
+      if (this.#byEndpoints.get(endpoints) === connection) this.#byEndpoints.delete(endpoints);
       if (connection.isClaimed) this.#unclaim(connection.owner);
       else this.#forgetUnclaimed(connection);
     });
@@ -87,9 +87,9 @@ export class Connections {
    * If the limit is exceeded, closes the oldest unclaimed connection of the address that has the
    * most. If all others are claimed, that is the new connection itself.
    */
-  makeRoom(): void {
+  enforceLimit(): void {
     if (this.#size <= this.#limits.connectionsMax) return;
-    const oldest = this.#oldestOfMost();
+    const oldest = this.#evictionCandidate();
     if (oldest === undefined) return;
     this.#forgetUnclaimed(oldest);
     this.closed.connections_max += 1;
@@ -97,15 +97,15 @@ export class Connections {
   }
 
   /** Associates a new HTTP/2 session with its connection. */
-  begin(session: ServerHttp2Session): void {
-    const connection = this.#byEnds.get(endsOf(session.socket));
+  attachSession(session: ServerHttp2Session): void {
+    const connection = this.#byEndpoints.get(endpointKey(session.socket));
     // A peer that has already disconnected has no address and cannot make calls.
     if (connection === undefined) return;
     connection.session = session;
     connectionOf.set(session, connection);
   }
 
-  /** Returns the connection of an HTTP/2 session that was passed to `begin`. */
+  /** Returns the connection of an HTTP/2 session that was passed to `attachSession`. */
   of(session: object | undefined): Connection | undefined {
     return session && connectionOf.get(session);
   }
@@ -132,24 +132,24 @@ export class Connections {
     return true;
   }
 
-  #oldestOfMost(): Connection | undefined {
+  #evictionCandidate(): Connection | undefined {
     let most = 0;
     let oldest: Connection | undefined;
-    for (const ofAddress of this.#unclaimed.values()) {
-      const [first] = ofAddress;
-      if (first === undefined || ofAddress.size < most) continue;
-      const isOlder = oldest === undefined || first.place < oldest.place;
-      if (ofAddress.size > most || isOlder) oldest = first;
-      most = ofAddress.size;
+    for (const fromAddress of this.#unclaimed.values()) {
+      const [first] = fromAddress;
+      if (first === undefined || fromAddress.size < most) continue;
+      const isOlder = oldest === undefined || first.sequence < oldest.sequence;
+      if (fromAddress.size > most || isOlder) oldest = first;
+      most = fromAddress.size;
     }
     return oldest;
   }
 
   /** Must be called before `connection.owner` changes from the address to the caller. */
   #forgetUnclaimed(connection: Connection): void {
-    const ofAddress = this.#unclaimed.get(connection.owner);
-    ofAddress?.delete(connection);
-    if (ofAddress?.size === 0) this.#unclaimed.delete(connection.owner);
+    const fromAddress = this.#unclaimed.get(connection.owner);
+    fromAddress?.delete(connection);
+    if (fromAddress?.size === 0) this.#unclaimed.delete(connection.owner);
   }
 
   #unclaim(owner: string): void {
@@ -159,11 +159,11 @@ export class Connections {
   }
 }
 
-function newConnection(socket: Socket, place: number): Connection {
+function newConnection(socket: Socket, sequence: number): Connection {
   const owner = `address ${socket.remoteAddress ?? "unknown"}`;
-  return { owner, isClaimed: false, socket, session: undefined, place };
+  return { owner, isClaimed: false, socket, session: undefined, sequence };
 }
 
-function endsOf({ localAddress, localPort, remoteAddress, remotePort }: Ends): string {
+function endpointKey({ localAddress, localPort, remoteAddress, remotePort }: Endpoints): string {
   return `${localAddress}:${localPort} ${remoteAddress}:${remotePort}`;
 }

@@ -31,7 +31,7 @@ type HeldBytesLimit =
   | "held_bytes_max";
 
 /** The connection and the caller that bytes are held for. */
-export interface HeldFor {
+export interface TransferOwner {
   /** The connection, compared by object identity. */
   readonly connection: object;
   /** The key under which the connection's caller is counted. */
@@ -39,7 +39,7 @@ export interface HeldFor {
 }
 
 /** A request or response that occupies memory until the peer has sent or read it. */
-export interface Holding {
+export interface Reservation {
   bytes: number;
   /** The time at which the wait for the peer began or was last restarted. */
   sinceMs: number;
@@ -47,8 +47,8 @@ export interface Holding {
   isHeld: boolean;
   readonly scopes: readonly Scope[];
   /** The holding's node in each scope's list. */
-  places: readonly Node<Holding>[];
-  readonly heldFor: HeldFor;
+  nodes: readonly Node<Reservation>[];
+  readonly owner: TransferOwner;
   /** Aborts the call to free its memory. */
   readonly drop: () => void;
 }
@@ -63,7 +63,7 @@ interface Scope {
    * Set makes far more per-call objects survive a young-generation garbage collection
    * (docs/internals/decisions.md).
    */
-  readonly holdings: Yallist<Holding>;
+  readonly waiting: Yallist<Reservation>;
 }
 
 /** Counts the bytes in transit, and drops transfers that exceed a size limit or the timeout. */
@@ -94,48 +94,56 @@ export class HeldBytes {
   }
 
   /** Counts bytes until they are released or dropped. `drop` may be called before this returns. */
-  hold(heldFor: HeldFor, bytes: number, drop: () => void): Holding {
-    const scopes = this.#scopesOf(heldFor);
+  hold(owner: TransferOwner, bytes: number, drop: () => void): Reservation {
+    const scopes = this.#scopesOf(owner);
     const sinceMs = this.#clock.monotonicMs();
-    const holding: Holding = { bytes: 0, sinceMs, isHeld: true, scopes, heldFor, drop, places: [] };
-    beginWait(holding);
-    this.grow(holding, bytes);
-    this.#arm();
-    return holding;
+    const reservation: Reservation = {
+      bytes: 0,
+      sinceMs,
+      isHeld: true,
+      scopes,
+      owner,
+      drop,
+      nodes: [],
+    };
+    beginWait(reservation);
+    this.grow(reservation, bytes);
+    this.#armTimer();
+    return reservation;
   }
 
   /** Adds newly received bytes to an incomplete request. */
-  grow(holding: Holding, bytes: number): void {
-    if (!holding.isHeld) return;
-    holding.bytes += bytes;
-    for (const scope of holding.scopes) scope.bytes += bytes;
-    for (const scope of holding.scopes) this.#enforce(scope);
+  grow(reservation: Reservation, bytes: number): void {
+    if (!reservation.isHeld) return;
+    reservation.bytes += bytes;
+    for (const scope of reservation.scopes) scope.bytes += bytes;
+    for (const scope of reservation.scopes) this.#enforce(scope);
   }
 
-  /** Marks a request as complete and subtracts `less` bytes. It still counts but is not dropped. */
-  keep(holding: Holding, less: number): void {
-    if (!holding.isHeld) return;
-    holding.bytes -= less;
-    for (const scope of holding.scopes) scope.bytes -= less;
-    endWait(holding);
+  /** Marks a request as complete and subtracts `overheadBytes` bytes. It still counts but is not dropped. */
+  markComplete(reservation: Reservation, overheadBytes: number): void {
+    if (!reservation.isHeld) return;
+    reservation.bytes -= overheadBytes;
+    for (const scope of reservation.scopes) scope.bytes -= overheadBytes;
+    endWait(reservation);
   }
 
   /** Subtracts response bytes that the client has read, and restarts the timeout. */
-  taken(holding: Holding, bytes: number): void {
-    if (!holding.isHeld) return;
-    holding.bytes -= bytes;
-    holding.sinceMs = this.#clock.monotonicMs();
-    for (const scope of holding.scopes) scope.bytes -= bytes;
-    endWait(holding);
-    beginWait(holding);
+  markSent(reservation: Reservation, bytes: number): void {
+    if (!reservation.isHeld) return;
+    reservation.bytes -= bytes;
+    reservation.sinceMs = this.#clock.monotonicMs();
+    for (const scope of reservation.scopes) scope.bytes -= bytes;
+    endWait(reservation);
+    beginWait(reservation);
   }
 
   /** Stops counting a transfer. It is idempotent. */
-  release(holding: Holding, { connection, caller }: HeldFor): void {
-    if (!holding.isHeld) return;
-    holding.isHeld = false;
-    endWait(holding);
-    for (const scope of holding.scopes) scope.bytes -= holding.bytes;
+  release(reservation: Reservation, { connection, caller }: TransferOwner): void {
+    if (!reservation.isHeld) return;
+    reservation.isHeld = false;
+    endWait(reservation);
+    for (const scope of reservation.scopes) scope.bytes -= reservation.bytes;
     if (isEmpty(this.#connections.get(connection))) this.#connections.delete(connection);
     if (isEmpty(this.#callers.get(caller))) this.#callers.delete(caller);
   }
@@ -146,29 +154,29 @@ export class HeldBytes {
     this.#timer = undefined;
   }
 
-  #scopesOf({ connection, caller }: HeldFor): readonly Scope[] {
+  #scopesOf({ connection, caller }: TransferOwner): readonly Scope[] {
     const { heldBytesPerConnectionMax, heldBytesPerCallerMax } = this.#limits;
-    let ofConnection = this.#connections.get(connection);
-    if (ofConnection === undefined) {
-      ofConnection = newScope("held_bytes_per_connection_max", heldBytesPerConnectionMax);
-      this.#connections.set(connection, ofConnection);
+    let connectionScope = this.#connections.get(connection);
+    if (connectionScope === undefined) {
+      connectionScope = newScope("held_bytes_per_connection_max", heldBytesPerConnectionMax);
+      this.#connections.set(connection, connectionScope);
     }
-    let ofCaller = this.#callers.get(caller);
-    if (ofCaller === undefined) {
-      ofCaller = newScope("held_bytes_per_caller_max", heldBytesPerCallerMax);
-      this.#callers.set(caller, ofCaller);
+    let callerScope = this.#callers.get(caller);
+    if (callerScope === undefined) {
+      callerScope = newScope("held_bytes_per_caller_max", heldBytesPerCallerMax);
+      this.#callers.set(caller, callerScope);
     }
-    return [ofConnection, ofCaller, this.#all];
+    return [connectionScope, callerScope, this.#all];
   }
 
-  #drop(holding: Holding): void {
-    this.release(holding, holding.heldFor);
-    holding.drop();
+  #drop(reservation: Reservation): void {
+    this.release(reservation, reservation.owner);
+    reservation.drop();
   }
 
   #enforce(scope: Scope): void {
     while (scope.bytes > scope.bytesMax) {
-      const [longest] = scope.holdings;
+      const [longest] = scope.waiting;
       if (longest === undefined) return;
       this.dropped[scope.limit] += 1;
       this.#drop(longest);
@@ -176,46 +184,46 @@ export class HeldBytes {
   }
 
   /** Arms a single timer for the transfer that has waited longest. */
-  #arm(): void {
+  #armTimer(): void {
     if (this.#timer !== undefined) return;
-    const [longest] = this.#all.holdings;
+    const [longest] = this.#all.waiting;
     if (longest === undefined) return;
     const leftMs = longest.sinceMs + this.#limits.transferWaitMaxMs - this.#clock.monotonicMs();
     this.#timer = this.#clock.setTimer(leftMs, () => {
       this.#timer = undefined;
-      this.#dropOld();
-      this.#arm();
+      this.#dropExpired();
+      this.#armTimer();
     });
   }
 
-  #dropOld(): void {
-    const latestMs = this.#clock.monotonicMs() - this.#limits.transferWaitMaxMs;
+  #dropExpired(): void {
+    const cutoffMs = this.#clock.monotonicMs() - this.#limits.transferWaitMaxMs;
     for (;;) {
-      const [holding] = this.#all.holdings;
-      if (holding === undefined || holding.sinceMs > latestMs) return;
+      const [reservation] = this.#all.waiting;
+      if (reservation === undefined || reservation.sinceMs > cutoffMs) return;
       this.dropped.transfer_wait_max += 1;
-      this.#drop(holding);
+      this.#drop(reservation);
     }
   }
 }
 
 /** Appends a holding to the wait list of each of its scopes. */
-function beginWait(holding: Holding): void {
-  holding.places = holding.scopes.map(({ holdings }) => {
-    const place = new Node(holding);
-    holdings.pushNode(place);
-    return place;
+function beginWait(reservation: Reservation): void {
+  reservation.nodes = reservation.scopes.map(({ waiting }) => {
+    const node = new Node(reservation);
+    waiting.pushNode(node);
+    return node;
   });
 }
 
-function endWait({ places }: Holding): void {
-  for (const place of places) place.list?.removeNode(place);
+function endWait({ nodes }: Reservation): void {
+  for (const node of nodes) node.list?.removeNode(node);
 }
 
 function newScope(limit: HeldBytesLimit, bytesMax: number): Scope {
-  return { limit, bytesMax, bytes: 0, holdings: new Yallist() };
+  return { limit, bytesMax, bytes: 0, waiting: new Yallist() };
 }
 
 function isEmpty(scope: Scope | undefined): boolean {
-  return scope?.holdings.length === 0 && scope.bytes === 0;
+  return scope?.waiting.length === 0 && scope.bytes === 0;
 }

@@ -2,9 +2,9 @@ import { randomBytes } from "node:crypto";
 
 import { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
 
-import { isAddress } from "../../rpc/auth/caller-key.js";
 import { RpcError } from "../../rpc/wire/status.js";
 import { hashParts } from "../../session/partition.js";
+import { isAddressKey } from "./caller-key.js";
 
 /*
  * Limits how fast callers may create sessions, change sessions and present unknown tokens (S-39). A
@@ -137,9 +137,9 @@ export class RateLimits {
   /** Rejects with RATE_LIMITED if the quota of changes for this window is used up. */
   async admitChange({ caller, tenantId }: ChangeAttempt): Promise<void> {
     if (tenantId !== "") {
-      await this.#look("changesPerTenantMax", this.#slotOf(caller, tenantId));
+      await this.#requireQuota("changesPerTenantMax", this.#slotOf(caller, tenantId));
     }
-    await this.#look("changesPerCallerMax", this.#keyOf(caller));
+    await this.#requireQuota("changesPerCallerMax", this.#keyOf(caller));
   }
 
   /** Counts a change that was made. */
@@ -173,7 +173,7 @@ export class RateLimits {
   }
 
   #keyOf(caller: string): string | number {
-    return isAddress(caller) ? this.#slotOf(caller) : caller;
+    return isAddressKey(caller) ? this.#slotOf(caller) : caller;
   }
 
   #slotOf(...parts: readonly string[]): number {
@@ -190,7 +190,7 @@ export class RateLimits {
   }
 
   /** Rejects if the limit has been reached, without counting the call. */
-  async #look(name: RateName, key: string | number): Promise<void> {
+  async #requireQuota(name: RateName, key: string | number): Promise<void> {
     const used = await this.#limiters[name]?.get(key);
     if (used && used.remainingPoints <= 0) this.#refuse(name, used);
   }

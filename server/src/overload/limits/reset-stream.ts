@@ -1,7 +1,27 @@
 import { constants } from "node:http2";
 
 import type { Clock } from "../../base/clock.js";
-import { cutConnection } from "./connections.js";
+import { http2StreamOf } from "../../transport/internals/grpc-call.js";
+import { destroyConnection } from "./connections.js";
+
+// A client that is reading receives the status within one round trip.
+const STATUS_GRACE_MS = 1000;
+
+/** Resets a call's HTTP/2 stream if the client has not read the final status within a second. */
+export function resetIfStuck(call: object, clock: Clock): void {
+  const stream = http2StreamOf(call);
+  if (stream === undefined || stream.closed) {
+    return;
+  }
+  const timer = clock.setTimer(STATUS_GRACE_MS, () => {
+    if (!stream.closed) {
+      resetStream(stream, clock);
+    }
+  });
+  stream.once("close", () => {
+    timer.cancel();
+  });
+}
 
 /** The members of an HTTP/2 stream that a reset needs. */
 interface ResettableStream {
@@ -26,7 +46,7 @@ export function resetStream(stream: ResettableStream, clock: Clock): void {
   const timer = clock.setTimer(RESET_MS, () => {
     // After a stall of the event loop, timers run before Node has tried to send the reset.
     setImmediate(() => {
-      if (!stream.destroyed) cutConnection(session);
+      if (!stream.destroyed) destroyConnection(session);
     });
   });
   stream.once("close", () => {

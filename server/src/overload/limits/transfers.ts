@@ -1,7 +1,7 @@
 import type { ServerHttp2Stream } from "node:http2";
 
 import type { Clock } from "../../base/clock.js";
-import type { HeldBytes, HeldFor, Holding } from "./held-bytes.js";
+import type { HeldBytes, Reservation, TransferOwner } from "./held-bytes.js";
 import { MessageFrames } from "./message-frames.js";
 import { resetStream } from "./reset-stream.js";
 
@@ -15,21 +15,21 @@ import { resetStream } from "./reset-stream.js";
  */
 
 /** The chunk size for responses, which matches the default HTTP/2 flow-control window. */
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
 /** The approximate memory overhead of a call whose request is incomplete, rounded up. */
 const CALL_BYTES = 16 * 1024;
 
-const NOTHING: Buffer = Buffer.alloc(0);
+const EMPTY: Buffer = Buffer.alloc(0);
 
 /** The dependencies of `Transfer`. */
-interface TransferParts {
-  readonly held: HeldBytes;
+interface TransferContext {
+  readonly heldBytes: HeldBytes;
   readonly clock: Clock;
 }
 
-type Written = (error?: Error | null) => void;
-type Write = (bytes: Buffer, written: Written) => boolean;
+type WriteCallback = (error?: Error | null) => void;
+type Write = (bytes: Buffer, onWritten: WriteCallback) => boolean;
 type Push = (bytes: Buffer | null, encoding?: BufferEncoding) => boolean;
 
 // A handler can reach only the call's stream, so the transfer is stored on it. A property is
@@ -52,8 +52,8 @@ export function transferOf(stream: object | undefined): Transfer | undefined {
  * Replaces a stream's `write`. Like `pushCounted`, it is shared by all streams, because closures
  * and listeners for each call would cost more than the counting.
  */
-function writeCounted(this: object, message: Buffer, written?: Written): boolean {
-  transferOf(this)?.write(message, written);
+function writeCounted(this: object, message: Buffer, onWritten?: WriteCallback): boolean {
+  transferOf(this)?.write(message, onWritten);
   return true;
 }
 
@@ -64,22 +64,22 @@ function pushCounted(this: object, bytes: Buffer | null, encoding?: BufferEncodi
 
 /** Counts the bytes of one call: its request, and one response message at a time. */
 export class Transfer {
-  readonly #parts: TransferParts;
-  readonly #heldFor: HeldFor;
+  readonly #context: TransferContext;
+  readonly #owner: TransferOwner;
   readonly #stream: ServerHttp2Stream;
-  #request: Holding | undefined;
-  #isWhole = false;
-  #isWorkedOn = false;
-  #reply: Holding | undefined;
+  #request: Reservation | undefined;
+  #isRequestComplete = false;
+  #isProcessing = false;
+  #reply: Reservation | undefined;
   /** The part of the response message that has not been passed to Node yet. */
-  #rest: Buffer = NOTHING;
+  #unsent: Buffer = EMPTY;
   /** The stream's original methods. */
   #push: Push | undefined;
   #write: Write | undefined;
 
-  constructor(parts: TransferParts, heldFor: HeldFor, stream: ServerHttp2Stream) {
-    this.#parts = parts;
-    this.#heldFor = heldFor;
+  constructor(context: TransferContext, owner: TransferOwner, stream: ServerHttp2Stream) {
+    this.#context = context;
+    this.#owner = owner;
     this.#stream = stream;
     (stream as CountedStream)[TRANSFER] = this;
     stream.on("close", () => {
@@ -108,7 +108,7 @@ export class Transfer {
       if (this.#stream.closed) return;
       frames.read(chunk);
       if (frames.partialBytes > chunk.length && this.#request !== undefined) {
-        this.#parts.held.grow(this.#request, chunk.length);
+        this.#context.heldBytes.grow(this.#request, chunk.length);
         return;
       }
       this.#release(this.#request);
@@ -118,27 +118,27 @@ export class Transfer {
 
   /** Counts data received from the peer. `null` marks the end of the request. */
   receive(bytes: Buffer | null, encoding: BufferEncoding | undefined): boolean {
-    const { held } = this.#parts;
+    const { heldBytes } = this.#context;
     // A cancelled stream signals its end a second time, which must be ignored.
-    if (this.#request !== undefined && !this.#isWhole) {
-      this.#isWhole = bytes === null;
-      if (bytes === null) held.keep(this.#request, CALL_BYTES);
-      else held.grow(this.#request, bytes.length);
+    if (this.#request !== undefined && !this.#isRequestComplete) {
+      this.#isRequestComplete = bytes === null;
+      if (bytes === null) heldBytes.markComplete(this.#request, CALL_BYTES);
+      else heldBytes.grow(this.#request, bytes.length);
     }
     return this.#push?.call(this.#stream, bytes, encoding) ?? false;
   }
 
   /**
-   * Keeps counting the request until `finishRequest`, even if the peer cancels it, because the
+   * Keeps counting the request until `releaseRequest`, even if the peer cancels it, because the
    * handler still uses the memory.
    */
-  workOnRequest(): void {
-    this.#isWorkedOn = true;
+  retainRequest(): void {
+    this.#isProcessing = true;
   }
 
   /** Stops counting the request. */
-  finishRequest(): void {
-    this.#isWorkedOn = false;
+  releaseRequest(): void {
+    this.#isProcessing = false;
     this.#release(this.#request);
   }
 
@@ -150,49 +150,53 @@ export class Transfer {
   }
 
   /**
-   * Writes a message and calls `written` once it is sent. Only then does grpc-js write the next.
+   * Writes a message and calls `onWritten` once it is sent. Only then does grpc-js write the next.
    */
-  write(message: Buffer, written: Written | undefined): void {
-    this.#rest = message;
+  write(message: Buffer, onWritten: WriteCallback | undefined): void {
+    this.#unsent = message;
     this.#reply = this.#hold(message.length);
-    this.#writeNext(this.#reply, written);
+    this.#writeNext(this.#reply, onWritten);
   }
 
   /** Counts bytes that wait behind the response being written, until that response is sent. */
   countBacklog(bytes: number): void {
-    if (this.#reply !== undefined) this.#parts.held.grow(this.#reply, bytes);
+    if (this.#reply !== undefined) this.#context.heldBytes.grow(this.#reply, bytes);
   }
 
-  #writeNext(holding: Holding, written: Written | undefined, error?: Error | null): void {
+  #writeNext(
+    reservation: Reservation,
+    onWritten: WriteCallback | undefined,
+    error?: Error | null,
+  ): void {
     const stream = this.#stream;
-    if (error || this.#rest.length === 0 || stream.destroyed || stream.writableEnded) {
-      this.#release(holding);
-      written?.(error);
+    if (error || this.#unsent.length === 0 || stream.destroyed || stream.writableEnded) {
+      this.#release(reservation);
+      onWritten?.(error);
       return;
     }
-    const isLast = this.#rest.length <= PIECE_BYTES;
-    const piece = isLast ? this.#rest : this.#rest.subarray(0, PIECE_BYTES);
-    this.#rest = isLast ? NOTHING : this.#rest.subarray(PIECE_BYTES);
-    this.#write?.call(stream, piece, (failure) => {
-      if (!isLast) this.#parts.held.taken(holding, piece.length);
-      this.#writeNext(holding, written, failure);
+    const isLast = this.#unsent.length <= CHUNK_BYTES;
+    const chunk = isLast ? this.#unsent : this.#unsent.subarray(0, CHUNK_BYTES);
+    this.#unsent = isLast ? EMPTY : this.#unsent.subarray(CHUNK_BYTES);
+    this.#write?.call(stream, chunk, (failure) => {
+      if (!isLast) this.#context.heldBytes.markSent(reservation, chunk.length);
+      this.#writeNext(reservation, onWritten, failure);
     });
   }
 
-  #hold(bytes: number): Holding {
-    return this.#parts.held.hold(this.#heldFor, bytes, () => {
+  #hold(bytes: number): Reservation {
+    return this.#context.heldBytes.hold(this.#owner, bytes, () => {
       this.#releaseAll();
-      resetStream(this.#stream, this.#parts.clock);
+      resetStream(this.#stream, this.#context.clock);
     });
   }
 
-  #release(holding: Holding | undefined): void {
-    if (holding !== undefined) this.#parts.held.release(holding, this.#heldFor);
+  #release(reservation: Reservation | undefined): void {
+    if (reservation !== undefined) this.#context.heldBytes.release(reservation, this.#owner);
   }
 
   #releaseAll(): void {
-    this.#rest = NOTHING;
-    if (!this.#isWorkedOn) this.#release(this.#request);
+    this.#unsent = EMPTY;
+    if (!this.#isProcessing) this.#release(this.#request);
     this.#release(this.#reply);
   }
 }

@@ -76,7 +76,7 @@ export class Backpressure {
   readonly #clock: Clock;
   readonly #streamLimits = new Map<ServerHttp2Session, StreamLimit>();
   /** The limits that each sample checks for a raise. */
-  readonly #tight = new Set<StreamLimit>();
+  readonly #lowered = new Set<StreamLimit>();
   #outstanding = 0;
   /** The number of samples since the last one that saw a flood. */
   #calmSamples = Infinity;
@@ -103,7 +103,7 @@ export class Backpressure {
     const { stream, kind } = call;
     // grpc-js has not added its listener yet, and an unhandled error would end the process.
     stream.on("error", ignore);
-    if (isOver(stream)) return;
+    if (isClosed(stream)) return;
     const session = stream.session as ServerHttp2Session;
     const limit = this.#streamLimits.get(session) ?? this.open(session);
     limit.callerKey = call.callerKey;
@@ -121,7 +121,7 @@ export class Backpressure {
     reads.timeoutMs = timeoutMs;
     if (reads.takePrepaid()) {
       this.queue.addPrepaid(() => {
-        if (!isOver(stream)) call.start();
+        if (!isClosed(stream)) call.start();
       });
       return;
     }
@@ -134,10 +134,10 @@ export class Backpressure {
       cost: 1,
       start: (waitedMs) => {
         reads.waitedMs = waitedMs;
-        return !isOver(stream) && startLate(call, waitedMs, timeoutMs);
+        return !isClosed(stream) && startLate(call, waitedMs, timeoutMs);
       },
       refuse: () => {
-        if (!isOver(stream)) call.refuse();
+        if (!isClosed(stream)) call.refuse();
       },
     });
   }
@@ -148,9 +148,9 @@ export class Backpressure {
     const ownRatio = Math.max(this.queue.delayMs, eventLoopMs) / queueDelayTargetMs;
     this.budget.adapt(Math.max(ownRatio, storeMs / (storeWaitMaxMs * STORE_FRACTION)));
     this.#calmSamples += 1;
-    for (const limit of this.#tight) {
+    for (const limit of this.#lowered) {
       this.#advertise(limit, false);
-      if (!limit.isTight) this.#tight.delete(limit);
+      if (!limit.isLowered) this.#lowered.delete(limit);
     }
   }
 
@@ -177,7 +177,7 @@ export class Backpressure {
     const isFlood = this.#outstanding >= FLOOD_CALLS;
     if (isFlood && this.#calmSamples > 0) this.#onFlood();
     this.#advertise(limit, kind === "budgeted" && (isFlood || limit.isFull));
-    if (limit.isTight) this.#tight.add(limit);
+    if (limit.isLowered) this.#lowered.add(limit);
   }
 
   /**
@@ -246,7 +246,7 @@ function timeoutOf({ headers }: ArrivingCall): number {
 }
 
 /** True if the client has cancelled the call, or the call was reset. */
-function isOver(stream: ServerHttp2Stream): boolean {
+function isClosed(stream: ServerHttp2Stream): boolean {
   return stream.closed || stream.destroyed;
 }
 

@@ -17,7 +17,7 @@ import type { CallQueue } from "./call-queue.js";
 const SLOTS_MAX = 32;
 
 /** A batch grows beyond the connection's slots up to this size. Larger ones save little more. */
-const GROWN_MAX = 6;
+const BATCH_SIZE_MAX = 6;
 
 /** Batching starts at this multiple of `queue_delay_target`. Below it, the CPU is not the limit. */
 const WAIT_MIN_FACTOR = 0.5;
@@ -33,7 +33,7 @@ const GROW_FRACTION = 0.65;
 const SHRINK_FRACTION = 0.85;
 
 /** What the connections of an instance share. */
-export interface BatchingParts {
+export interface BatchingContext {
   readonly queue: Pick<CallQueue, "add" | "isCrowded">;
   readonly queueDelayTargetMs: number;
 }
@@ -57,14 +57,14 @@ export class BatchedReads {
   timeoutMs = Infinity;
   /** Retained, because a closed session drops its socket, which must still read the peer's FIN. */
   readonly #handle: SocketHandle | null | undefined;
-  readonly #parts: BatchingParts;
+  readonly #context: BatchingContext;
   /** The number of calls that may skip the queue, because the connection has waited for them. */
   #prepaid = 0;
   #isPaused = false;
 
-  constructor(session: ServerHttp2Session, parts: BatchingParts) {
+  constructor(session: ServerHttp2Session, context: BatchingContext) {
     this.#handle = (session.socket as { _handle?: SocketHandle | null } | undefined)?._handle;
-    this.#parts = parts;
+    this.#context = context;
   }
 
   /** Returns true, and counts the call, if it belongs to the batch whose turn has come. */
@@ -88,7 +88,7 @@ export class BatchedReads {
     this.#handle?.readStop?.();
     if (this.#isPaused) return;
     this.#isPaused = true;
-    this.#parts.queue.add(queueKey, {
+    this.#context.queue.add(queueKey, {
       cost: this.size,
       start: (waitedMs) => {
         this.waitedMs = waitedMs;
@@ -108,12 +108,12 @@ export class BatchedReads {
   }
 
   #nextSize(slots: number): number {
-    const { queue, queueDelayTargetMs } = this.#parts;
+    const { queue, queueDelayTargetMs } = this.#context;
     if (slots > SLOTS_MAX || this.waitedMs <= queueDelayTargetMs * WAIT_MIN_FACTOR) return 0;
     const used = this.waitedMs / Math.min(this.timeoutMs, queueDelayTargetMs * TIME_MAX_FACTOR);
     let size = Math.max(this.size, slots);
     if (used > SHRINK_FRACTION) size = Math.max(size - 1, slots);
     else if ((used * (size + 1)) / size <= GROW_FRACTION && !queue.isCrowded) size += 1;
-    return size < 2 ? 0 : Math.max(slots, Math.min(size, GROWN_MAX));
+    return size < 2 ? 0 : Math.max(slots, Math.min(size, BATCH_SIZE_MAX));
   }
 }

@@ -93,9 +93,9 @@ export class CallQueue {
 
   /** Queues a call. If the queue is full, the caller with the most calls loses its oldest. */
   add(callerKey: string, call: WaitingCall): void {
-    const ofCaller = this.#waiting.get(callerKey) ?? { calls: new Yallist(), debt: 0 };
-    ofCaller.calls.push({ call, arrivedAtMs: this.#clock.monotonicMs() });
-    this.#waiting.set(callerKey, ofCaller);
+    const callerQueue = this.#waiting.get(callerKey) ?? { calls: new Yallist(), debt: 0 };
+    callerQueue.calls.push({ call, arrivedAtMs: this.#clock.monotonicMs() });
+    this.#waiting.set(callerKey, callerQueue);
     this.#size += call.cost;
     this.#schedule();
     while (this.#size > WAITING_MAX) {
@@ -127,15 +127,17 @@ export class CallQueue {
     for (const start of this.#prepaid.splice(0)) start();
     const nowMs = this.#clock.monotonicMs();
     // Each caller moves behind the others, where the iteration visits it again.
-    for (const [callerKey, ofCaller] of this.#waiting) {
+    for (const [callerKey, callerQueue] of this.#waiting) {
       if (this.#startedInTurn >= CALLS_PER_TURN) break;
       this.#waiting.delete(callerKey);
-      this.#waiting.set(callerKey, ofCaller);
-      ofCaller.debt -= 1;
-      const entry = ofCaller.debt > 0 ? undefined : this.#take(callerKey, ofCaller);
+      this.#waiting.set(callerKey, callerQueue);
+      callerQueue.debt -= 1;
+      const entry = callerQueue.debt > 0 ? undefined : this.#take(callerKey, callerQueue);
       if (entry === undefined) continue;
-      ofCaller.debt = entry.call.start(nowMs - entry.arrivedAtMs) ? entry.call.cost : DROPPED_COST;
-      this.#startedInTurn += ofCaller.debt;
+      callerQueue.debt = entry.call.start(nowMs - entry.arrivedAtMs)
+        ? entry.call.cost
+        : DROPPED_COST;
+      this.#startedInTurn += callerQueue.debt;
     }
     this.#startedInTurn = 0;
     this.#isScheduled = false;

@@ -129,9 +129,9 @@ export class ConcurrencyBudget {
     if (!this.#isEnabled) return;
     const demands = new Map<string, number[]>();
     for (const { callerKey, outstanding } of this.#active.keys()) {
-      const ofCaller = demands.get(callerKey) ?? [];
-      ofCaller.push(outstanding * HEADROOM);
-      demands.set(callerKey, ofCaller);
+      const callerDemands = demands.get(callerKey) ?? [];
+      callerDemands.push(outstanding * HEADROOM);
+      demands.set(callerKey, callerDemands);
     }
     const totals = [...demands.values()].map((each) => Math.min(this.#callerMax, sum(each)));
     const perCaller = Math.min(this.#callerMax, fairShare(this.#size, totals));

@@ -1,6 +1,6 @@
 import type { ServerHttp2Session } from "node:http2";
 
-import { BatchedReads, type BatchingParts } from "./batched-reads.js";
+import { BatchedReads, type BatchingContext } from "./batched-reads.js";
 import type { Consumer } from "./concurrency-budget.js";
 import { RefusedStreams } from "./refused-streams.js";
 
@@ -38,7 +38,7 @@ export class StreamLimit implements Consumer {
   #advertised: number;
 
   /** `max` is `streams_per_connection_max`, which the connection's first SETTINGS frame had. */
-  constructor(session: ServerHttp2Session, max: number, batching: BatchingParts) {
+  constructor(session: ServerHttp2Session, max: number, batching: BatchingContext) {
     this.reads = new BatchedReads(session, batching);
     this.#session = session;
     this.#refused = new RefusedStreams(session);
@@ -64,7 +64,7 @@ export class StreamLimit implements Consumer {
   }
 
   /** True if the limit may still have to be raised, even if no further call arrives. */
-  get isTight(): boolean {
+  get isLowered(): boolean {
     const isLow = this.#advertised < this.#max || this.#advertised <= this.open["long-lived"];
     return isLow && !this.#session.destroyed;
   }

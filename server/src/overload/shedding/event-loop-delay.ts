@@ -12,13 +12,13 @@ const SAMPLE_MS = 100;
 const SAMPLES = 5;
 
 /** Tracks a persistent delay: the minimum of the last five samples, or 0 until there are five. */
-export class StandingDelay {
+export class SustainedDelay {
   readonly #samples: number[] = [];
-  #leastMs = 0;
+  #minMs = 0;
 
   /** The minimum of the recent samples, in ms. */
-  get leastMs(): number {
-    return this.#leastMs;
+  get minMs(): number {
+    return this.#minMs;
   }
 
   /** Adds a sample, in ms. */
@@ -28,7 +28,7 @@ export class StandingDelay {
       this.#samples.shift();
     }
     // Computed here rather than in the getter, which runs on every call.
-    this.#leastMs = this.#samples.length < SAMPLES ? 0 : Math.min(...this.#samples);
+    this.#minMs = this.#samples.length < SAMPLES ? 0 : Math.min(...this.#samples);
   }
 }
 
@@ -36,7 +36,7 @@ export class StandingDelay {
 export class EventLoopDelay {
   readonly #clock: Clock;
   readonly #onSample: (latenessMs: number) => void;
-  readonly #lateness = new StandingDelay();
+  readonly #lateness = new SustainedDelay();
   #timer: Timer | undefined;
 
   /** `onSample` is called with each sample. */
@@ -46,8 +46,8 @@ export class EventLoopDelay {
   }
 
   /** The minimum timer delay over the last half second, in ms. */
-  get standingMs(): number {
-    return this.#lateness.leastMs;
+  get sustainedMs(): number {
+    return this.#lateness.minMs;
   }
 
   /** Starts sampling. */

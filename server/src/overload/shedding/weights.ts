@@ -1,5 +1,5 @@
-import { methodAt } from "../../rpc/auth/methods.js";
-import { sizeOf } from "../../rpc/validation/decode-errors.js";
+import { methodByPath } from "../../rpc/auth/method-table.js";
+import { requestSize } from "../../rpc/validation/decode-errors.js";
 
 /*
  * Computes the weight of each call: its cost to Redis, this process and the socket, relative to one
@@ -18,7 +18,7 @@ import { sizeOf } from "../../rpc/validation/decode-errors.js";
 export const PAGE_SIZE_DEFAULT = 50;
 
 /** The request size in bytes that has the same weight as one validation. */
-const BYTES_OF_ONE = 4096;
+const BYTES_PER_WEIGHT = 4096;
 
 /** The weight of a full batch, the heaviest valid call. Larger requests fail validation. */
 const WEIGHT_MAX = 256;
@@ -27,19 +27,21 @@ const WEIGHT_MAX = 256;
 const HISTORY_WEIGHT = 10;
 
 /** Returns a call's weight, an integer from 1 to 256, given its gRPC path and its request. */
-export function weigh(path: string, request: unknown): number {
-  const row = methodAt(path)?.weight ?? 1;
+export function callWeight(path: string, request: unknown): number {
+  const row = methodByPath(path)?.weight ?? 1;
   if (typeof request !== "object" || request === null) {
     return 1;
   }
   const weight =
     typeof row === "number" ? row : row.each * countOf(Reflect.get(request, row.of), row.otherwise);
-  const heavier = Math.ceil(Math.max(weight + readsOf(request), sizeOf(request) / BYTES_OF_ONE));
+  const heavier = Math.ceil(
+    Math.max(weight + extraReadWeight(request), requestSize(request) / BYTES_PER_WEIGHT),
+  );
   return Math.min(Math.max(1, heavier), WEIGHT_MAX);
 }
 
 /** Returns the weight of the optional extra reads that a request asks for. */
-function readsOf(request: object): number {
+function extraReadWeight(request: object): number {
   const isRestoring = (Reflect.get(request, "restoreVersion") ?? 0n) !== 0n;
   if (isRestoring || Reflect.get(request, "includeHistory") === true) return HISTORY_WEIGHT;
   // A validation for any tenant reads the session first.

@@ -31,7 +31,7 @@ export interface FrameRequest {
  * - `unread`: the cursor is older than the ring buffer, so `readLog` must be called first.
  * - `reset`: the cursor cannot be resumed and must continue at `at`.
  */
-export type FrameAnswer =
+export type FrameResult =
   | { readonly kind: "idle" }
   | { readonly kind: "frame"; readonly frame: EventFrame }
   | { readonly kind: "unread" }

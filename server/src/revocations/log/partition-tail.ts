@@ -7,8 +7,8 @@ import {
   assembleFrame,
   entriesAfter,
   type EventFrame,
-  type FrameAnswer,
   type FrameRequest,
+  type FrameResult,
   type LogPage,
 } from "./event-frame.js";
 import { EventRing, type RingEntry } from "./event-ring.js";
@@ -33,7 +33,7 @@ import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-op
  */
 
 /** The dependencies that a tail receives from its hub. */
-interface TailEnvironment {
+interface TailContext {
   readonly log: RevocationLog;
   readonly clock: Clock;
   readonly codec: WatchCodec;
@@ -57,7 +57,7 @@ export interface TailCounters {
 /** Buffers one partition's newest events in memory and reads older ones from the store. */
 export class PartitionTail {
   readonly partition: number;
-  readonly #environment: TailEnvironment;
+  readonly #environment: TailContext;
   readonly #reader: LogReader;
   readonly #puller: Puller;
   #frames = new FrameCache();
@@ -65,7 +65,7 @@ export class PartitionTail {
   #logHead: Revision | undefined;
   #pulledAtMs = -Infinity;
 
-  constructor(partition: number, environment: TailEnvironment) {
+  constructor(partition: number, environment: TailContext) {
     this.partition = partition;
     this.#environment = environment;
     this.#reader = new LogReader(partition, {
@@ -97,18 +97,18 @@ export class PartitionTail {
   }
 
   /** Asks for a pull that starts after this call. */
-  request(): void {
+  requestPull(): void {
     this.#puller.request();
   }
 
   /** Returns the log's head from a pull that starts after this call. Rejects if that pull fails. */
-  headAfterNow(): Promise<Revision> {
-    return this.#puller.headAfterNow();
+  freshHead(): Promise<Revision> {
+    return this.#puller.freshHead();
   }
 
   /** Abandons a pull that has been pending for `silentMs`. Its late result is ignored. */
-  abandonSilentPull(silentMs: number): void {
-    this.#puller.abandonSilentPull(silentMs);
+  abandonStalledPull(silentMs: number): void {
+    this.#puller.abandonStalledPull(silentMs);
   }
 
   /**
@@ -116,7 +116,7 @@ export class PartitionTail {
    *
    * @public Called as a `TailView`.
    */
-  frame(request: FrameRequest): FrameAnswer {
+  frame(request: FrameRequest): FrameResult {
     const ring = this.#ring;
     if (ring === undefined || compareRevisions(request.scanned, ring.head) >= 0) {
       return { kind: "idle" };
@@ -139,7 +139,7 @@ export class PartitionTail {
     this.#puller.stop();
   }
 
-  #frameFromLog(request: FrameRequest): FrameAnswer {
+  #frameFromLog(request: FrameRequest): FrameResult {
     const page = this.#reader.cached(request.scanned);
     if (page === undefined) {
       return { kind: "unread" };

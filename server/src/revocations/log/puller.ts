@@ -22,7 +22,7 @@ export interface PullUpdate {
 }
 
 /** The dependencies of `Puller`. */
-interface PullerEnvironment {
+interface PullerContext {
   readonly clock: Clock;
   /** The minimum interval between pulls that only Syncs requested, in ms. */
   readonly spacingMs: number;
@@ -42,13 +42,13 @@ interface Waiter {
 /** Runs the pulls that `pull-queue.ts` schedules for a partition and resolves their waiters. */
 export class Puller {
   readonly #partition: number;
-  readonly #environment: PullerEnvironment;
+  readonly #environment: PullerContext;
   readonly #alarm: Alarm;
   #queue: PullQueue = NO_PULLS;
   // Keyed by pull number. There are at most two entries: the pull in flight and the next one.
   readonly #waiters = new Map<number, Waiter>();
 
-  constructor(partition: number, environment: PullerEnvironment) {
+  constructor(partition: number, environment: PullerContext) {
     this.#partition = partition;
     this.#environment = environment;
     this.#alarm = new Alarm(environment.clock, () => {
@@ -62,7 +62,7 @@ export class Puller {
   }
 
   /** Returns the log's head from a pull that starts after this call. Rejects if that pull fails. */
-  headAfterNow(): Promise<Revision> {
+  freshHead(): Promise<Revision> {
     const pull = answeringPull(this.#queue);
     if (pull === undefined) {
       return Promise.reject(this.#unavailable("the authority instance is shutting down"));
@@ -74,7 +74,7 @@ export class Puller {
   }
 
   /** Abandons a pull that has been pending for `silentMs`. Its late result is ignored. */
-  abandonSilentPull(silentMs: number): void {
+  abandonStalledPull(silentMs: number): void {
     const pull = pullUnderWay(this.#queue);
     if (
       pull !== undefined &&

@@ -22,7 +22,7 @@ import type { WatchOptions } from "./watch-options.js";
  */
 
 /** The dependencies of `RevocationHub`. */
-interface RevocationHubEnvironment {
+interface HubContext {
   readonly log: RevocationLog;
   readonly clock: Clock;
   readonly codec: WatchCodec;
@@ -40,12 +40,12 @@ export class RevocationHub {
     restarts: 0,
     resets: { "too-old": 0, "history-forked": 0 },
   };
-  readonly #environment: RevocationHubEnvironment;
+  readonly #environment: HubContext;
   readonly #listeners = new Set<() => void>();
   #pullTimer: Timer | undefined;
   #unsubscribe: (() => void) | undefined;
 
-  constructor(environment: RevocationHubEnvironment) {
+  constructor(environment: HubContext) {
     this.#environment = environment;
     const tail = { ...environment, counters: this.counters, onUpdate: this.#publish.bind(this) };
     this.tails = Array.from(
@@ -59,8 +59,8 @@ export class RevocationHub {
     if (this.#unsubscribe !== undefined) {
       return;
     }
-    this.#unsubscribe = this.#environment.log.onNudge((partition) => {
-      this.tails[partition]?.request();
+    this.#unsubscribe = this.#environment.log.onNotification((partition) => {
+      this.tails[partition]?.requestPull();
     });
     this.#pullAll();
   }
@@ -75,7 +75,7 @@ export class RevocationHub {
   }
 
   /** Lists the ms since each partition's last successful pull; Infinity before the first. */
-  readiness(): readonly number[] {
+  pullAgesMs(): readonly number[] {
     return this.tails.map(({ ageMs }) => ageMs);
   }
 
@@ -103,9 +103,9 @@ export class RevocationHub {
    * Reads each partition's head with a pull that starts after this call. A partition is omitted if
    * its pull fails or takes longer than `timeoutMs`.
    */
-  async headsAfterNow(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
+  async freshHeads(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
     return await gather(
-      this.tails.map(async (tail) => await tail.headAfterNow()),
+      this.tails.map(async (tail) => await tail.freshHead()),
       { clock: this.#environment.clock, timeoutMs },
     );
   }
@@ -120,8 +120,8 @@ export class RevocationHub {
 
   #pullAll(): void {
     for (const tail of this.tails) {
-      tail.abandonSilentPull(this.#environment.options.maxStalenessMs);
-      tail.request();
+      tail.abandonStalledPull(this.#environment.options.maxStalenessMs);
+      tail.requestPull();
     }
     const { clock, options } = this.#environment;
     this.#pullTimer = clock.setTimer(options.pullIntervalMs, () => {

@@ -1,18 +1,19 @@
 import { PARTITION_COUNT } from "../../session/partition.js";
 import { compareRevisions } from "../../session/revision.js";
-import type { FrameAnswer, FrameRequest } from "../log/event-frame.js";
+import type { FrameRequest, FrameResult } from "../log/event-frame.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import { FRAME_BYTES_MAX, FRAME_EVENTS_MAX } from "../log/watch-options.js";
-import type { BatchPart, StreamMessage } from "./stream-message.js";
 import {
+  announcedPosition,
+  type BatchPart,
   type CursorChange,
   type FollowingCursor,
   hasJoined,
   joinTail,
   type PartitionCursor,
   type RingView,
+  type StreamMessage,
   type StreamState,
-  announcedPosition,
 } from "./stream-state.js";
 
 /*
@@ -40,7 +41,7 @@ import {
 export interface TailView {
   readonly ring: RingView;
   /** Returns the next range of the log from memory. */
-  frame(request: FrameRequest): FrameAnswer;
+  frame(request: FrameRequest): FrameResult;
 }
 
 /**
@@ -91,7 +92,7 @@ function send(message: StreamMessage): NextStep {
   return { kind: "say", message, changes: NO_CHANGES };
 }
 
-function goaway({ departure }: StreamState): StreamMessage | undefined {
+function goaway({ closePlan: departure }: StreamState): StreamMessage | undefined {
   return departure.kind === "asking" ? { kind: "goaway", withinMs: departure.withinMs } : undefined;
 }
 
@@ -125,7 +126,7 @@ function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: numbe
   let bytes = 0;
   let readAtMs = Infinity;
   for (let turn = 0; turn < PARTITION_COUNT; turn += 1) {
-    const partition = (state.turn + turn) % PARTITION_COUNT;
+    const partition = (state.nextPartition + turn) % PARTITION_COUNT;
     const cursor = state.cursors[partition];
     const tail = tails[partition];
     if (cursor === undefined || tail === undefined || isAtRest(cursor, tail)) continue;

@@ -1,5 +1,5 @@
 import { plannedEndMs, type StreamState } from "./stream-state.js";
-import type { CloseCause } from "./watcher-state.js";
+import type { CloseCause } from "./watcher-types.js";
 
 /*
  * Computes the deadlines at which a stream is closed or asked to reconnect, regardless of pending
@@ -8,7 +8,7 @@ import type { CloseCause } from "./watcher-state.js";
 
 /** Returns the stream's earliest deadline, or Infinity if it has none. */
 export function nextDeadlineMs(state: StreamState): number {
-  const { departure } = state;
+  const { closePlan: departure } = state;
   return Math.min(
     departure.kind === "staying" ? departure.ageAtMs : departure.endsAtMs,
     slowAtMs(state),
@@ -18,7 +18,7 @@ export function nextDeadlineMs(state: StreamState): number {
 
 /** Returns the close cause of an expired deadline, or `aged` if the client must reconnect. */
 export function passedDeadline(state: StreamState, nowMs: number): CloseCause | "aged" | undefined {
-  const { departure } = state;
+  const { closePlan: departure } = state;
   if (plannedEndMs(departure) <= nowMs) {
     return "drained";
   }

@@ -2,9 +2,8 @@ import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { EventRing } from "../log/event-ring.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
-import type { ResetReason } from "../log/watch-codec.js";
-import type { StreamMessage } from "./stream-message.js";
-import type { CloseCause } from "./watcher-state.js";
+import type { EventRange, ResetReason } from "../log/watch-codec.js";
+import type { CloseCause } from "./watcher-types.js";
 
 /*
  * The server-side state of one stream, and its transitions.
@@ -84,7 +83,7 @@ type StreamPhase =
  * - `asking`: a GoAway with `withinMs` still has to be sent. The stream closes at `endsAtMs`.
  * - `leaving`: the GoAway has been sent. The stream closes at `endsAtMs`.
  */
-type Departure =
+type ClosePlan =
   | { readonly kind: "staying"; readonly ageAtMs: number }
   | { readonly kind: "asking"; readonly withinMs: number; readonly endsAtMs: number }
   | { readonly kind: "leaving"; readonly endsAtMs: number };
@@ -97,11 +96,11 @@ export interface StreamState {
   /** The cursors, indexed by partition. */
   readonly cursors: PartitionCursor[];
   phase: StreamPhase;
-  departure: Departure;
+  closePlan: ClosePlan;
   /** The time at which the next Progress message is due. */
   progressAtMs: number;
   /** The partition to scan first for new events. */
-  turn: number;
+  nextPartition: number;
 }
 
 /** A partition whose cursor has to be replaced. */
@@ -133,9 +132,9 @@ export function createStreamState(start: {
       aheadSinceMs: undefined,
     })),
     phase: { kind: "opening" },
-    departure: { kind: "staying", ageAtMs: start.ageAtMs },
+    closePlan: { kind: "staying", ageAtMs: start.ageAtMs },
     progressAtMs: Infinity,
-    turn: 0,
+    nextPartition: 0,
   };
 }
 
@@ -228,7 +227,7 @@ export function finishWriting(state: StreamState, nowMs: number): void {
     case "batch":
       for (const { through } of message.parts) {
         markAnnounced(state, through);
-        state.turn = (through.partition + 1) % PARTITION_COUNT;
+        state.nextPartition = (through.partition + 1) % PARTITION_COUNT;
       }
       return;
     case "progress":
@@ -243,8 +242,8 @@ export function finishWriting(state: StreamState, nowMs: number): void {
       }
       return;
     case "goaway":
-      if (state.departure.kind === "asking") {
-        state.departure = { kind: "leaving", endsAtMs: state.departure.endsAtMs };
+      if (state.closePlan.kind === "asking") {
+        state.closePlan = { kind: "leaving", endsAtMs: state.closePlan.endsAtMs };
       }
   }
 }
@@ -269,10 +268,10 @@ export function finishReading(
  */
 export function askToReconnect(state: StreamState, withinMs: number, nowMs: number): boolean {
   const endsAtMs = nowMs + withinMs;
-  if (state.phase.kind === "closed" || endsAtMs >= plannedEndMs(state.departure)) {
+  if (state.phase.kind === "closed" || endsAtMs >= plannedEndMs(state.closePlan)) {
     return false;
   }
-  state.departure = { kind: "asking", withinMs, endsAtMs };
+  state.closePlan = { kind: "asking", withinMs, endsAtMs };
   return true;
 }
 
@@ -286,8 +285,8 @@ export function closeStream(state: StreamState, cause: CloseCause): boolean {
 }
 
 /** Returns the time of the stream's planned close, or Infinity if none is planned. */
-export function plannedEndMs(departure: Departure): number {
-  return departure.kind === "staying" ? Infinity : departure.endsAtMs;
+export function plannedEndMs(closePlan: ClosePlan): number {
+  return closePlan.kind === "staying" ? Infinity : closePlan.endsAtMs;
 }
 
 const READY: StreamPhase = { kind: "ready" };
@@ -309,4 +308,29 @@ function markAnnounced(state: StreamState, through: Revision): void {
           scanned: through,
           readAfterMs: cursor?.kind === "following" ? cursor.readAfterMs : undefined,
         };
+}
+
+/**
+ * One message of a stream, before it is encoded.
+ *
+ * - `opened`: the first message, with the revisions at which the stream starts.
+ * - `batch`: the next events of one or more partitions. They are already encoded, once for all
+ *   streams at the same revision.
+ * - `progress`: for each partition, a range that has no events for this client.
+ * - `reset`: partitions that could not be resumed, all for one reason. They continue at `at`.
+ * - `goaway`: asks the client to open a new stream within `withinMs`.
+ */
+export type StreamMessage =
+  | { readonly kind: "opened"; readonly position: readonly Revision[] }
+  | { readonly kind: "batch"; readonly parts: readonly BatchPart[] }
+  | { readonly kind: "progress"; readonly ranges: readonly EventRange[] }
+  | { readonly kind: "reset"; readonly at: readonly Revision[]; readonly reason: ResetReason }
+  | { readonly kind: "goaway"; readonly withinMs: number };
+
+/** Events of one partition, with the range that they cover. */
+export interface BatchPart {
+  readonly through: Revision;
+  readonly bytes: Uint8Array;
+  /** The number of events. */
+  readonly events: number;
 }

@@ -1,16 +1,25 @@
 import type { Revision } from "../../session/revision.js";
-import { sharingCodec } from "./sharing-codec.js";
+import { memoizingCodec } from "./memoizing-codec.js";
 import { StreamPacer } from "./stream-pacer.js";
-import { TooManyWatchersError, WatchDrainingError } from "./watch-error.js";
-import type { WatchSink } from "./watch-sink.js";
 import {
+  clientKey,
   type CloseCause,
-  instanceKey,
   type WatcherIdentity,
   type WatcherState,
+  type WatchSink,
   type WatchStart,
-} from "./watcher-state.js";
+} from "./watcher-types.js";
 import { Watcher, type WatcherEnvironment } from "./watcher.js";
+
+/** The authority instance has reached its limit of watch streams. */
+export class TooManyWatchersError extends Error {
+  override readonly name = "TooManyWatchersError";
+}
+
+/** The authority instance is shutting down and accepts no new streams. */
+export class WatchDrainingError extends Error {
+  override readonly name = "WatchDrainingError";
+}
 
 /** One watcher, as operators see it. */
 interface WatcherSummary {
@@ -58,7 +67,7 @@ export class WatcherRegistry {
   constructor(environment: WatcherEnvironment) {
     const { clock, codec, options } = environment;
     const pacer = new StreamPacer(clock, options.streamsPerTurnMin, () => this.size);
-    this.#environment = { ...environment, codec: sharingCodec(codec), pacer };
+    this.#environment = { ...environment, codec: memoizingCodec(codec), pacer };
   }
 
   /** The number of watchers now. */
@@ -107,7 +116,7 @@ export class WatcherRegistry {
     this.counters.opened += 1;
     const { opened: number } = this.counters;
     this.#watchers.set(watcher, { number, openedAtMs: this.#environment.clock.monotonicMs() });
-    const key = instanceKey(start.identity);
+    const key = clientKey(start.identity);
     this.#streaming.set(key, (this.#streaming.get(key) ?? 0) + 1);
     try {
       return await watcher.run();
@@ -117,7 +126,7 @@ export class WatcherRegistry {
   }
 
   /**
-   * True if the SDK client with this `instanceKey` has an open stream on this authority instance.
+   * True if the SDK client with this `clientKey` has an open stream on this authority instance.
    */
   isStreaming(key: string): boolean {
     return this.#streaming.has(key);
@@ -166,7 +175,7 @@ export class WatcherRegistry {
       this.counters.closed[state.cause] += 1;
     }
     this.#watchers.delete(watcher);
-    const key = instanceKey(watcher.identity);
+    const key = clientKey(watcher.identity);
     const left = (this.#streaming.get(key) ?? 1) - 1;
     if (left === 0) this.#streaming.delete(key);
     else this.#streaming.set(key, left);

@@ -8,9 +8,9 @@ import type { WatchCodec } from "../log/watch-codec.js";
 import type { WatchOptions } from "../log/watch-options.js";
 import { nextMessage, type NextStep } from "./next-message.js";
 import { nextDeadlineMs, passedDeadline } from "./stream-deadlines.js";
-import type { StreamMessage } from "./stream-message.js";
 import type { StreamPacer } from "./stream-pacer.js";
 import {
+  announcedPosition,
   askToReconnect,
   changeCursors,
   closeStream,
@@ -20,11 +20,16 @@ import {
   finishWriting,
   joinAtStart,
   startWriting,
+  type StreamMessage,
   type StreamState,
-  announcedPosition,
 } from "./stream-state.js";
-import type { WatchSink } from "./watch-sink.js";
-import type { CloseCause, WatcherIdentity, WatcherState, WatchStart } from "./watcher-state.js";
+import type {
+  CloseCause,
+  WatcherIdentity,
+  WatcherState,
+  WatchSink,
+  WatchStart,
+} from "./watcher-types.js";
 
 /*
  * Serves one subscriber of the revocation log.
@@ -120,7 +125,7 @@ export class Watcher {
       this.#wake();
     });
     try {
-      const heads = await hub.headsAfterNow(options.maxStalenessMs / 6);
+      const heads = await hub.freshHeads(options.maxStalenessMs / 6);
       if (heads.size === 0) {
         throw new StoreUnavailableError(
           "Cannot open a watch stream: no partition could be read in time",

@@ -17,7 +17,7 @@ import type { ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import type { IncidentMode } from "../../store/incident.js";
 import type { Store } from "../../store/store.js";
-import type { CallEnvironment } from "../pipeline/call-environment.js";
+import type { PipelineContext } from "../pipeline/pipeline-context.js";
 import { unary } from "../pipeline/unary.js";
 import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
@@ -67,7 +67,7 @@ interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
 /** Creates the handlers of `AdminService`. Each delegates to a file in this folder. */
 export function createAdminService(
   environment: AdminEnvironment,
-  calls: CallEnvironment,
+  calls: PipelineContext,
 ): Required<AdminServiceServer> {
   const { store, counters, waits, rates, retentionMs } = environment;
   const revoking = { store: store.sessions, counters, waits };

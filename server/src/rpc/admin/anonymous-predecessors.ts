@@ -13,13 +13,13 @@ const CHAIN_MAX = 1000;
  */
 export async function anonymousPredecessors(
   store: Pick<SessionStore, "read">,
-  { facts }: SessionRecord,
+  { data: facts }: SessionRecord,
 ): Promise<string[]> {
   const chain: string[] = [];
   let sessionId = Session.decode(facts).replacesSessionId;
   while (sessionId !== "" && chain.length < CHAIN_MAX) {
     const record = await store.read(sessionId);
-    const session = record === undefined ? Session.create() : Session.decode(record.facts);
+    const session = record === undefined ? Session.create() : Session.decode(record.data);
     if (session.subject !== "") break;
     chain.push(sessionId);
     sessionId = session.replacesSessionId;

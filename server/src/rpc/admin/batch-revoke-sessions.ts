@@ -8,15 +8,15 @@ import { randomBase62 } from "../../base/random.js";
 import { toWireRevision } from "../../session/codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
 import { laterRevision, type Revision } from "../../session/revision.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { RevokeResult } from "../../store/commands/revoke-session.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { inEveryPartition } from "../pipeline/every-partition.js";
-import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import type { RevokeResult } from "../../store/commands/revoke-sessions.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import { preconditionOf } from "../auth/authorization.js";
+import { inEveryPartition } from "../common/every-partition.js";
+import { refuseReusedId, requestRecord } from "../common/idempotency.js";
+import { causeEffect, causeOf } from "../common/revocation.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
-import { BATCH_REVOKE_RULES } from "../validation/termination-rules.js";
-import { causeEffect, causeOf } from "../wire/revocation-cause.js";
+import { BATCH_REVOKE_RULES } from "../validation/revoke-rules.js";
 import type { RevokingEnvironment } from "./revoke-all-sessions.js";
 
 /** The revocation results for one partition. */
@@ -37,7 +37,7 @@ interface Ended {
 export async function batchRevokeSessions(
   { store, counters, waits }: RevokingEnvironment,
   request: BatchRevokeSessionsRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<BatchRevokeSessionsResponse> {
   enforceRules(BATCH_REVOKE_RULES, request);
   const sessionIds = [...new Set(request.sessionIds)];
@@ -51,7 +51,7 @@ export async function batchRevokeSessions(
         presentedDigest: undefined,
         precondition: preconditionOf(context.caller, request),
         cause,
-        tellsCaches: true,
+        notifiesCaches: true,
         request: requestRecord({
           method: "BatchRevokeSessions",
           scope: [sessionId],
@@ -61,10 +61,8 @@ export async function batchRevokeSessions(
         eventId: randomBase62(22),
         audit: context.origin,
       });
-      const result = refuseReusedId(
-        ended.revoked === 0 ? await step : await afterFirstEffect(step),
-      );
-      if (result.kind === "told") counters.countEvents(1);
+      const result = refuseReusedId(ended.revoked === 0 ? await step : await afterFirstWrite(step));
+      if (result.kind === "caches-notified") counters.countEvents(1);
       if ("revision" in result) ended = add(ended, result);
     }
     return ended;
@@ -82,7 +80,7 @@ export async function batchRevokeSessions(
     alreadyRevoked,
     notFound: sessionIds.length - revoked - alreadyRevoked,
     revisions: revisions.map(toWireRevision),
-    ...(await waits.reach(request.propagation, { revisions, leaseMaxMs }, context)),
+    ...(await waits.waitFor(request.propagation, { revisions, leaseMaxMs }, context)),
   };
 }
 

@@ -11,13 +11,12 @@ import type { RateLimits } from "../../overload/limits/rate-limits.js";
 import { millisToTimestamp, toWireRevision } from "../../session/codec/convert.js";
 import { subjectPartition } from "../../session/partition.js";
 import { compareRevisions, type Revision } from "../../session/revision.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { RevocationCause } from "../../store/commands/revocation-cause.js";
-import type { RevokeScopeResult } from "../../store/commands/revoke-scope.js";
+import type { RevocationCause, RevokeScopeResult } from "../../store/commands/revoke-sessions.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
-import { AGEING_MARGIN_MS } from "../../store/reaping.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
+import { AGEING_MARGIN_MS } from "../../store/reaper.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import { refuseReusedId, requestRecord } from "../common/idempotency.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { indexesOfLogin } from "../provider/provider-index.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { ERASE_SUBJECT_RULES } from "../validation/privacy-rules.js";
@@ -50,7 +49,7 @@ export interface ErasingEnvironment extends RevokingEnvironment {
 /** An erasure whose revocation is stored. */
 interface Erasure extends RevokingEnvironment {
   readonly request: EraseSubjectRequest;
-  readonly context: CallContext;
+  readonly context: AdmittedCall;
   readonly revision: Revision;
   readonly tally: { erased: number; readonly newer: Set<string> };
 }
@@ -74,7 +73,7 @@ const PAGE_TOKEN = /^(\d{1,16}-\d{1,16})\.(sessions|archive)\.(\d{1,16}-[a-z]?(\
 export async function eraseSubject(
   environment: ErasingEnvironment,
   request: EraseSubjectRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<EraseSubjectResponse> {
   enforceRules(ERASE_SUBJECT_RULES, request);
   // Without an id, every page would store a new cutoff and start over.
@@ -96,7 +95,7 @@ export async function eraseSubject(
   }
   const tally = { erased: 0, newer: new Set<string>() };
   const erasure = { ...environment, request, context, revision, tally };
-  const next = await afterFirstEffect(erasePage(erasure, from));
+  const next = await afterFirstWrite(erasePage(erasure, from));
   const completeAtMs = environment.nowMs() + environment.retentionMs() + AGEING_MARGIN_MS;
   const stage = next === undefined ? request.propagation : Propagation.COMMITTED;
   return {
@@ -106,7 +105,7 @@ export async function eraseSubject(
     completeAt: next ? undefined : millisToTimestamp(Math.ceil(completeAtMs / 1000) * 1000),
     revision: toWireRevision(revision),
     nextPageToken: next === undefined ? "" : [cutoff, next.scan, next.after ?? ""].join("."),
-    ...(await environment.waits.reach(stage, { revisions: [revision], leaseMaxMs }, context)),
+    ...(await environment.waits.waitFor(stage, { revisions: [revision], leaseMaxMs }, context)),
   };
 }
 
@@ -126,7 +125,7 @@ function causeOf({ reasonAdmin }: EraseSubjectRequest): RevocationCause {
 async function revokeSubject(
   { store, rates }: ErasingEnvironment,
   request: EraseSubjectRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<Extract<RevokeScopeResult, { kind: "revoked" }>> {
   const { tenantId, subject, requestId, reasonAdmin } = request;
   const call = { method: "EraseSubject", scope: [tenantId], requestId };
@@ -196,7 +195,7 @@ async function eraseStep(erasure: Erasure, { scan, after }: Cursor): Promise<Cur
 async function eraseOwn(erasure: Erasure, record: SessionRecord): Promise<void> {
   const { store, request, tally } = erasure;
   const { sessionId } = record;
-  const { tenantId, subject, provider } = Session.decode(record.facts);
+  const { tenantId, subject, provider } = Session.decode(record.data);
   // Another user's attributes may contain the bytes that the archive was scanned for.
   if (tenantId !== request.tenantId || subject !== request.subject) return;
   if (compareRevisions(record.issued, erasure.revision) >= 0) {

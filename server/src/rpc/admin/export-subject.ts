@@ -8,12 +8,12 @@ import {
 
 import type { Keyring } from "../../session/cipher.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
-import { openFacts, privatePart } from "../../session/codec/encrypted-facts.js";
+import { decryptSessionData, privateDataOf } from "../../session/codec/encrypted-data.js";
 import { sessionOf } from "../../session/codec/session-codec.js";
 import { parseSessionId } from "../../session/token.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { Store } from "../../store/store.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { EXPORT_SUBJECT_RULES } from "../validation/privacy-rules.js";
 import { anonymousPredecessors } from "./anonymous-predecessors.js";
@@ -31,7 +31,7 @@ const STEPS_MAX = 64;
 const PAGE_BYTES = 1_000_000;
 
 const AUDIT_PAGE_SIZE = 500;
-const WHOLE = { history: true, privateFacts: true };
+const WHOLE = { history: true, privateData: true };
 
 /** A store that returns session data without decrypting it, and the keys. */
 interface Exporting {
@@ -51,7 +51,7 @@ interface ScanCursor {
 export async function exportSubject(
   environment: Exporting,
   request: ExportSubjectRequest,
-  context: Pick<CallContext, "check">,
+  context: Pick<AdmittedCall, "check">,
 ): Promise<ExportSubjectResponse> {
   enforceRules(EXPORT_SUBJECT_RULES, request);
   const { tenantId, subject, pageToken } = request;
@@ -71,7 +71,7 @@ export async function exportSubject(
 async function readSessions(
   { store: { sessions: store }, keyring }: Exporting,
   { tenantId, subject, pageToken }: ExportSubjectRequest,
-  context: Pick<CallContext, "check">,
+  context: Pick<AdmittedCall, "check">,
 ): Promise<ExportSubjectResponse> {
   const cursor = parsePageToken(pageToken);
   const records: SessionRecord[] = [];
@@ -103,24 +103,24 @@ async function readSessions(
 
 function sizeOf(records: readonly SessionRecord[]): number {
   const versions = records.flatMap((record) => [record, ...(record.history ?? [])]);
-  return versions.reduce((sum, { facts }) => sum + facts.length, 0);
+  return versions.reduce((sum, { data: facts }) => sum + facts.length, 0);
 }
 
 function toExported(keyring: Keyring, record: SessionRecord): ExportedSession {
   const { sessionId } = record;
   let unreadable = false;
-  function open(stored: Parameters<typeof openFacts>[1]): Buffer {
-    const facts = openFacts(keyring, stored);
+  function open(stored: Parameters<typeof decryptSessionData>[1]): Buffer {
+    const facts = decryptSessionData(keyring, stored);
     unreadable ||= facts === undefined;
-    return facts ?? stored.facts;
+    return facts ?? stored.data;
   }
-  const session = sessionOf({ ...record, facts: open(record) });
-  const entries = (record.history ?? []).map(({ version, updatedAtMs, facts }) => ({
+  const session = sessionOf({ ...record, data: open(record) });
+  const entries = (record.history ?? []).map(({ version, updatedAtMs, data: facts }) => ({
     version: BigInt(version),
     updatedAt: millisToTimestamp(updatedAtMs),
-    attributes: Session.decode(open({ sessionId, facts })).attributes,
+    attributes: Session.decode(open({ sessionId, data: facts })).attributes,
   }));
-  const part = privatePart(record);
+  const part = privateDataOf(record);
   const privateAttributeNames = part ? [...Session.decode(open(part)).attributes.keys()] : [];
   const recordedUses = BigInt(record.recordedUses);
   return { session, history: { entries }, recordedUses, privateAttributeNames, unreadable };

@@ -7,13 +7,13 @@ import {
 
 import type { Keyring } from "../../session/cipher.js";
 import { ceilMillis } from "../../session/codec/convert.js";
-import { openFacts } from "../../session/codec/encrypted-facts.js";
+import { decryptSessionData } from "../../session/codec/encrypted-data.js";
 import { encodeFilter, matchesFilter } from "../../session/codec/search-filter.js";
 import { sessionOf } from "../../session/codec/session-codec.js";
 import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { FIND_RULES } from "../validation/admin-rules.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 
@@ -52,7 +52,7 @@ interface SearchCursor {
 export async function findSessions(
   { store, keyring }: { readonly store: Pick<SessionStore, "find">; readonly keyring: Keyring },
   request: FindSessionsRequest,
-  context: Pick<CallContext, "check">,
+  context: Pick<AdmittedCall, "check">,
 ): Promise<FindSessionsResponse> {
   enforceRules(FIND_RULES, request);
   const { tenantId, createdBefore } = request;
@@ -60,7 +60,7 @@ export async function findSessions(
     tenantId: tenantId === "" ? undefined : tenantId,
     state: STATES[request.state],
     createdBeforeMs: createdBefore && ceilMillis(createdBefore),
-    factsWith: encodeFilter(request),
+    dataContains: encodeFilter(request),
   };
   const wanted = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const sessions: Session[] = [];
@@ -72,13 +72,13 @@ export async function findSessions(
   for (let step = 0; step < STEPS_MAX && cursor.partition < end; step += 1) {
     context.check();
     const { partition } = cursor;
-    const found = await store.find({ ...cursor, filter, most: wanted - sessions.length });
+    const found = await store.find({ ...cursor, filter, limit: wanted - sessions.length });
     const read = found.records.map((record) => {
-      bytes += record.facts.length;
+      bytes += record.data.length;
       // Return a session even if it cannot be decrypted, because revoking it needs no key.
-      const facts = openFacts(keyring, record);
+      const facts = decryptSessionData(keyring, record);
       if (facts === undefined) unreadable.add(record.sessionId);
-      return sessionOf({ ...record, facts: facts ?? record.facts });
+      return sessionOf({ ...record, data: facts ?? record.data });
     });
     sessions.push(...read.filter((session) => matchesFilter(session, request)));
     cursor =

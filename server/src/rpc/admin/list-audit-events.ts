@@ -16,7 +16,7 @@ import {
   type AuditQuery,
   type AuditTrail,
 } from "../../store/audit-trail.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { LIST_AUDIT_RULES } from "../validation/admin-rules.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 
@@ -70,7 +70,7 @@ interface Listed extends Cursor {
 export async function listAuditEvents(
   trail: Pick<AuditTrail, "read">,
   request: ListAuditEventsRequest,
-  context: Pick<CallContext, "check">,
+  context: Pick<AdmittedCall, "check">,
 ): Promise<ListAuditEventsResponse> {
   enforceRules(LIST_AUDIT_RULES, request);
   const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
@@ -97,9 +97,9 @@ export async function listAuditEvents(
     context.check();
     const { partition, stream, source, end = startOf(start, source) } = next;
     const page = await trail.read({ ...query, partition, stream, before: end });
-    const { entries, through, looked } = page;
+    const { entries, through, scanned: looked } = page;
     lookedAt += looked;
-    listed.push(...entries.map((entry) => ({ ...entry.place, source, entry })));
+    listed.push(...entries.map((entry) => ({ ...entry.offset, source, entry })));
     readings =
       through === undefined ? others : [...others, { ...next, end: { ...through, source } }];
   }
@@ -154,7 +154,7 @@ function toPage(
 function toWireAuditEvent(entry: AuditEntry): AuditEvent {
   return {
     eventId: entry.eventId,
-    at: millisToTimestamp(entry.place.atMs),
+    at: millisToTimestamp(entry.offset.atMs),
     method: entry.method,
     caller: entry.caller,
     origin: entry.origin ?? "",

@@ -2,8 +2,11 @@ import type { ListWatchersRequest, ListWatchersResponse, Watcher } from "@coatch
 
 import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
 import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
-import { instanceKey, type WatcherIdentity } from "../../revocations/stream/watcher-state.js";
-import type { SyncedInstance, SyncedInstances } from "../../revocations/sync/synced-instances.js";
+import { clientKey, type WatcherIdentity } from "../../revocations/stream/watcher-types.js";
+import type {
+  SyncClient,
+  SyncClientRegistry,
+} from "../../revocations/sync/sync-client-registry.js";
 import { millisToDuration, toWireRevision } from "../../session/codec/convert.js";
 import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../validation/admin-rules.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
@@ -11,7 +14,7 @@ import { enforceRules, invalidField } from "../validation/field-rules.js";
 /** The dependencies of the ListWatchers handler. */
 export interface WatchersEnvironment {
   readonly watchers: WatcherRegistry;
-  readonly instances: SyncedInstances;
+  readonly instances: SyncClientRegistry;
   readonly hub: RevocationHub;
 }
 
@@ -46,11 +49,11 @@ export function listWatchers(
 }
 
 function linesOf({ watchers, instances, hub }: WatchersEnvironment): Line[] {
-  const synced = new Map(instances.list().map((one) => [instanceKey(one.identity), one]));
+  const synced = new Map(instances.list().map((one) => [clientKey(one.identity), one]));
   const streams = watchers.list().map(({ number, identity, position, lagEvents }): Line => ({
     place: `1 ${String(number).padStart(PLACE_DIGITS, "0")}`,
     toWire: () => ({
-      ...describe(identity, synced.get(instanceKey(identity))),
+      ...describe(identity, synced.get(clientKey(identity))),
       position: position.map(toWireRevision),
       lagEvents: BigInt(lagEvents),
       streaming: true,
@@ -73,7 +76,7 @@ function linesOf({ watchers, instances, hub }: WatchersEnvironment): Line[] {
 
 function describe(
   identity: WatcherIdentity,
-  instance: SyncedInstance | undefined,
+  instance: SyncClient | undefined,
 ): Omit<Watcher, "position" | "lagEvents" | "streaming"> {
   return {
     caller: identity.caller,

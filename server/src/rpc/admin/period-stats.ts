@@ -13,11 +13,11 @@ import {
   type Counts,
   DAY_MS,
   HOUR_MS,
-  LASTED_BUCKETS,
+  LIFETIME_BUCKETS,
   type PartitionStatistics,
 } from "../../store/statistics.js";
 import type { Store } from "../../store/store.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 
 /*
  * Sums the statistics of all partitions for GetStats. Each subject belongs to one partition, so
@@ -34,7 +34,7 @@ const HOURS = DAY_MS / HOUR_MS;
 export async function readPeriod(
   store: Pick<Store, "readStatistics" | "now">,
   { tenantId, days }: GetStatsRequest,
-  context: Pick<CallContext, "check">,
+  context: Pick<AdmittedCall, "check">,
 ): Promise<Pick<Required<GetStatsResponse>, "activeSessions" | "period" | "days">> {
   const firstDay = Math.floor(store.now() / DAY_MS) - days + 1;
   const parts: PartitionStatistics[] = [];
@@ -55,7 +55,8 @@ export async function readPeriod(
       from: millisToTimestamp((firstDay + from) * DAY_MS),
       peakSessions: BigInt(Math.max(0, ...peaks.slice(from * HOURS, until * HOURS))),
       uniqueSubjects: BigInt(subjects),
-      partial: tenantId !== "" && read.some((day) => day.isCrowded && day.counts.size === 0),
+      partial:
+        tenantId !== "" && read.some((day) => day.hasTooManyTenants && day.counts.size === 0),
     };
   }
   return {
@@ -89,7 +90,7 @@ function toWireCounts(
   function count(name: string): bigint {
     return BigInt(counts.get(name) ?? 0);
   }
-  const timed = sum(LASTED_BUCKETS.map((name) => counts.get(name)));
+  const timed = sum(LIFETIME_BUCKETS.map((name) => counts.get(name)));
   const averageMs = Math.round((1_000 * (counts.get("lasted") ?? 0)) / timed);
   return {
     created: count("created"),
@@ -104,7 +105,7 @@ function toWireCounts(
     expiredIdle: count("ended:expired-idle"),
     expiredAbsolute: count("ended:expired-absolute"),
     averageDuration: timed === 0 ? undefined : millisToDuration(averageMs),
-    durations: LASTED_BUCKETS.map((name, bucket) => {
+    durations: LIFETIME_BUCKETS.map((name, bucket) => {
       const seconds = AGE_BOUNDS_SECONDS[bucket];
       const upTo = seconds === undefined ? undefined : millisToDuration(1_000 * seconds);
       return { upTo, count: count(name) };

@@ -1,9 +1,9 @@
 import type { ReapSessionsRequest, ReapSessionsResponse } from "@coatcheck/proto";
 
 import { PARTITION_COUNT } from "../../session/partition.js";
-import { reapRound } from "../../store/reaping.js";
+import { reapRound } from "../../store/reaper.js";
 import type { Store } from "../../store/store.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { REAP_RULES } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
 
@@ -11,7 +11,7 @@ import { enforceRules } from "../validation/field-rules.js";
 export async function reapSessions(
   store: Store,
   request: ReapSessionsRequest,
-  context: Pick<CallContext, "check">,
+  context: Pick<AdmittedCall, "check">,
 ): Promise<ReapSessionsResponse> {
   enforceRules(REAP_RULES, request);
   const before = new Map((await store.measure()).map((size) => [size.partition, size]));

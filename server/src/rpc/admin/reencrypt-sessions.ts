@@ -1,11 +1,11 @@
 import type { ReencryptSessionsRequest, ReencryptSessionsResponse } from "@coatcheck/proto";
 
 import type { Keyring } from "../../session/cipher.js";
-import { privatePart, resealFacts } from "../../session/codec/encrypted-facts.js";
+import { privateDataOf, reencryptSessionData } from "../../session/codec/encrypted-data.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
-import type { EarlierFacts } from "../../store/commands/session-record.js";
+import type { EarlierVersion } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { REENCRYPT_RULES } from "../validation/admin-rules.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { formatPageToken, parsePageToken } from "./find-sessions.js";
@@ -22,7 +22,7 @@ const PAGE_SESSIONS = 32;
 /** The maximum number of attempts to rewrite a session that is being updated concurrently. */
 const REWRITE_ATTEMPTS_MAX = 3;
 
-const ALL = { tenantId: undefined, state: undefined, createdBeforeMs: undefined, factsWith: [] };
+const ALL = { tenantId: undefined, state: undefined, createdBeforeMs: undefined, dataContains: [] };
 
 /** The keys, and a store that returns session data without decrypting it. */
 interface Reencrypting {
@@ -34,7 +34,7 @@ interface Reencrypting {
 export async function reencryptSessions(
   environment: Reencrypting,
   request: ReencryptSessionsRequest,
-  context: Pick<CallContext, "check">,
+  context: Pick<AdmittedCall, "check">,
 ): Promise<ReencryptSessionsResponse> {
   enforceRules(REENCRYPT_RULES, request);
   // An authority instance with an outdated configuration would undo the work of the others.
@@ -47,7 +47,7 @@ export async function reencryptSessions(
     );
   }
   const cursor = parsePageToken(request.pageToken);
-  const found = await environment.store.find({ ...cursor, filter: ALL, most: PAGE_SESSIONS });
+  const found = await environment.store.find({ ...cursor, filter: ALL, limit: PAGE_SESSIONS });
   const counts = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
   for (const { sessionId } of found.records) {
     context.check();
@@ -64,24 +64,24 @@ export async function reencryptSessions(
 
 async function reencrypt({ store, keyring }: Reencrypting, sessionId: string) {
   for (let attempt = 0; attempt < REWRITE_ATTEMPTS_MAX; attempt += 1) {
-    const record = await store.read(sessionId, undefined, { history: true, privateFacts: true });
+    const record = await store.read(sessionId, undefined, { history: true, privateData: true });
     if (record === undefined) return "unchanged";
-    const facts = resealFacts(keyring, record);
+    const facts = reencryptSessionData(keyring, record);
     if (facts === undefined) return "unreadable";
-    const part = privatePart(record);
-    const privateFacts = part && resealFacts(keyring, part);
-    let isChanged = facts !== record.facts;
-    isChanged ||= privateFacts !== undefined && privateFacts !== record.privateFacts;
-    let isWhole = part === undefined || privateFacts !== undefined;
-    const history: EarlierFacts[] = [];
+    const part = privateDataOf(record);
+    const privateData = part && reencryptSessionData(keyring, part);
+    let isChanged = facts !== record.data;
+    isChanged ||= privateData !== undefined && privateData !== record.privateData;
+    let isWhole = part === undefined || privateData !== undefined;
+    const history: EarlierVersion[] = [];
     for (const entry of record.history ?? []) {
       // A history version whose key is lost must not prevent re-encrypting the rest.
-      const resealed = resealFacts(keyring, { sessionId, facts: entry.facts });
+      const resealed = reencryptSessionData(keyring, { sessionId, data: entry.data });
       isWhole &&= resealed !== undefined;
-      isChanged ||= resealed !== undefined && resealed !== entry.facts;
-      history.push({ ...entry, facts: resealed ?? entry.facts });
+      isChanged ||= resealed !== undefined && resealed !== entry.data;
+      history.push({ ...entry, data: resealed ?? entry.data });
     }
-    const command = { sessionId, expectedVersion: record.version, facts, privateFacts, history };
+    const command = { sessionId, expectedVersion: record.version, data: facts, privateData, history };
     const result = isChanged ? await store.rewrite(command) : "unchanged";
     if (result !== "overtaken") return isWhole ? result : "unreadable";
   }

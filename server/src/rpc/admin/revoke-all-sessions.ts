@@ -7,12 +7,12 @@ import {
 import { toWireRevision } from "../../session/codec/convert.js";
 import type { RevocationReason } from "../../session/outcome.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { cutEverywhere } from "../pipeline/every-partition.js";
-import type { RevocationWaits } from "../pipeline/revocation-waits.js";
+import { revokeInEveryPartition } from "../common/every-partition.js";
+import type { PropagationWaiter } from "../common/propagation.js";
+import { causeEffect, causeOf } from "../common/revocation.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { REVOKE_ALL_RULES } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
-import { causeEffect, causeOf } from "../wire/revocation-cause.js";
 
 /** The dependencies of the admin handlers that revoke sessions. */
 export interface RevokingEnvironment {
@@ -21,18 +21,18 @@ export interface RevokingEnvironment {
     countEvents(events: number): void;
     countEnded(reason: RevocationReason, sessions: number): void;
   };
-  readonly waits: RevocationWaits;
+  readonly waits: PropagationWaiter;
 }
 
 /** Ends every session of every tenant, by one cutoff in each partition. */
 export async function revokeAllSessions(
   { store, counters, waits }: RevokingEnvironment,
   request: RevokeAllSessionsRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RevokeAllSessionsResponse> {
   enforceRules(REVOKE_ALL_RULES, request);
   const caused = { ...request, initiatingEntity: InitiatingEntity.ADMIN };
-  const cut = await cutEverywhere(store, {
+  const cut = await revokeInEveryPartition(store, {
     scopeIn: () => ({ kind: "all" }),
     cause: causeOf(caused),
     call: {
@@ -46,6 +46,6 @@ export async function revokeAllSessions(
   counters.countEvents(cut.revisions.length);
   return {
     revisions: cut.revisions.map(toWireRevision),
-    ...(await waits.reach(request.propagation, cut, context)),
+    ...(await waits.waitFor(request.propagation, cut, context)),
   };
 }

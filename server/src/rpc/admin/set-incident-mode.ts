@@ -1,19 +1,19 @@
 import type { SetIncidentModeRequest, SetIncidentModeResponse } from "@coatcheck/proto";
 
 import { randomBase62 } from "../../base/random.js";
-import { INCIDENT_HEARD_WITHIN_MS } from "../../revocations/log/incident-board.js";
+import { INCIDENT_MODE_MAX_AGE_MS } from "../../revocations/log/incident-tracker.js";
 import { ceilMillis, millisToTimestamp } from "../../session/codec/convert.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../../store/incident.js";
 import type { Store } from "../../store/store.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { inEveryPartition } from "../pipeline/every-partition.js";
+import { inEveryPartition } from "../common/every-partition.js";
+import { effectiveWithinMs, toEffectiveWithin } from "../common/propagation.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { incidentRules } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
-import { effectiveWithinMs, toEffectiveWithin } from "../wire/effective-within.js";
 
 /** The dependencies of the SetIncidentMode handler. */
 export interface IncidentEnvironment {
-  readonly store: Pick<Store, "setIncident" | "replacedForMs">;
+  readonly store: Pick<Store, "setIncident" | "stalePrimaryWindowMs">;
   /** The configured staleness bound L, which applies outside incident mode, in ms. */
   readonly maxStalenessMs: number;
 }
@@ -27,7 +27,7 @@ export interface IncidentEnvironment {
 export async function setIncidentMode(
   environment: IncidentEnvironment,
   request: SetIncidentModeRequest,
-  { origin }: CallContext,
+  { origin }: AdmittedCall,
 ): Promise<SetIncidentModeResponse> {
   const { store, maxStalenessMs } = environment;
   enforceRules(incidentRules(maxStalenessMs), request);
@@ -42,7 +42,8 @@ export async function setIncidentMode(
   const set = await setEverywhere(store, { ...mode, audit: origin, reasonAdmin: describe(mode) });
   const ends = set.flatMap(({ endsAtMs }) => (endsAtMs === undefined ? [] : [endsAtMs]));
   const leaseMaxMs = Math.max(...set.map((one) => one.leaseMaxMs));
-  const heardMs = effectiveWithinMs(leaseMaxMs, store.replacedForMs()) + INCIDENT_HEARD_WITHIN_MS;
+  const heardMs =
+    effectiveWithinMs(leaseMaxMs, store.stalePrimaryWindowMs()) + INCIDENT_MODE_MAX_AGE_MS;
   return {
     endsAt: ends.length === 0 ? undefined : millisToTimestamp(Math.max(...ends)),
     effectiveWithin: toEffectiveWithin(heardMs),

@@ -3,7 +3,7 @@ import type { Metadata, ServerUnaryCall } from "@grpc/grpc-js";
 import type { CallerDirectory } from "../../configuration/callers/caller-directory.js";
 import { type Caller, LOCAL_CALLER } from "../../configuration/callers/caller.js";
 import { parsePeerNames, type PeerNames } from "../../configuration/callers/peer-names.js";
-import { isObject, transportOf } from "../../transport/internals/http2-stream.js";
+import { http2StreamOf, isObject } from "../../transport/internals/grpc-call.js";
 import { NotStartedError, RpcError } from "../wire/status.js";
 
 /*
@@ -69,7 +69,7 @@ export class Authentication {
   }
 
   #namesOf(call: IncomingCall): PeerNames {
-    const transport = transportOf(call);
+    const transport = http2StreamOf(call);
     if (transport === undefined) {
       return parsePeerNames(undefined);
     }

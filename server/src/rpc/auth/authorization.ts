@@ -1,10 +1,17 @@
-import { type Caller, mayTouch } from "../../configuration/callers/caller.js";
+import type { Added } from "@coatcheck/proto";
+
+import {
+  allowedTenantIds,
+  type Caller,
+  mayAccessTenant,
+} from "../../configuration/callers/caller.js";
+import type { Precondition } from "../../store/commands/common.js";
 import { RpcError } from "../wire/status.js";
-import { methodAt, type TenantScope } from "./methods.js";
+import { methodByPath, type TenantScope } from "./method-table.js";
 
 /** Throws `CALLER_NOT_ALLOWED` if the caller's roles or tenants do not allow this call. */
 export function authorize(caller: Caller, path: string, request: unknown): void {
-  const row = methodAt(path);
+  const row = methodByPath(path);
   if (row?.roles.some((role) => caller.roles.has(role)) !== true) {
     throw notAllowed(
       row === undefined
@@ -22,7 +29,7 @@ export function authorize(caller: Caller, path: string, request: unknown): void 
 
 /** Throws `CALLER_NOT_ALLOWED` if the caller may not access the tenant. */
 export function requireTenant(caller: Caller, tenantId: string): void {
-  if (!mayTouch(caller, tenantId)) {
+  if (!mayAccessTenant(caller, tenantId)) {
     throw notAllowed(
       "The request must name a tenant that the caller may access; correct the tenant or the " +
         "caller's configuration before retrying",
@@ -82,4 +89,26 @@ function fieldOf(request: unknown, name: string): unknown {
 
 function notAllowed(message: string): RpcError {
   return new RpcError("CALLER_NOT_ALLOWED", message);
+}
+
+/** The request fields that state who must own the session. */
+interface Named extends Added<{
+  /** If empty, the session may belong to any tenant that the caller can access. */
+  readonly tenantId: string;
+}> {
+  /** The request rules allow a subject only together with a tenant. */
+  readonly subject?: string | undefined;
+}
+
+/**
+ * Builds the ownership check for a request that identifies a session by id or token. The session
+ * must belong to a tenant that the caller may access and, if the request names a tenant, to that
+ * one. Returns undefined if any session qualifies.
+ */
+export function preconditionOf(
+  caller: Caller,
+  { tenantId, subject }: Named,
+): Precondition | undefined {
+  const tenantIds = allowedTenantIds(caller, tenantId);
+  return tenantIds && { tenantIds, subject };
 }

@@ -4,12 +4,17 @@ import {
   RotateSessionRequest,
 } from "@coatcheck/proto";
 
-import { exchangeMapping, foreignDigest, foreignSecret, VOID } from "../../session/foreign-id.js";
+import {
+  exchangeMapping,
+  foreignDigest,
+  foreignSecret,
+  VOID_MAPPING,
+} from "../../session/foreign-id.js";
 import { partitionOf } from "../../session/partition.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { refuse, type RequestedRotation } from "../session/requested-rotation.js";
 import { rotateInPlace } from "../session/rotate-in-place.js";
-import type { SessionEnvironment } from "../session/session-environment.js";
+import type { SessionContext } from "../session/session-context.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { EXCHANGE_RULES } from "../validation/migration-rules.js";
 
@@ -20,15 +25,18 @@ import { EXCHANGE_RULES } from "../validation/migration-rules.js";
  * response arrives, and all of them must get the same token.
  */
 export async function exchangeSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: ExchangeSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<ExchangeSessionResponse> {
   enforceRules(EXCHANGE_RULES, request);
   const mapping = exchangeMapping(request);
-  const sessionId = (await environment.store.keepTicket(mapping)) ?? VOID;
-  if (sessionId === VOID) {
-    await environment.rates.countMiss({ caller: context.callerKey, sessionId: mapping.ticket });
+  const sessionId = (await environment.store.upsertImportMapping(mapping)) ?? VOID_MAPPING;
+  if (sessionId === VOID_MAPPING) {
+    await environment.rateLimits.countMiss({
+      caller: context.callerKey,
+      sessionId: mapping.mappingKey,
+    });
     return { sessionId, rotation: refuse("not-found", undefined) };
   }
   const { tenantId, requestId } = request;

@@ -18,12 +18,13 @@ import {
   exchangeMapping,
   foreignDigest,
   type ForeignId,
-  VOID,
+  VOID_MAPPING,
 } from "../../session/foreign-id.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import { mintSessionId } from "../../session/token.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
+import { CREATION_ALLOWANCE_MS, termsOf } from "../session/effective-policy.js";
 import {
   checkAttributes,
   countCreation,
@@ -37,9 +38,8 @@ import { revokeSession } from "../session/revoke-session.js";
 import {
   policyNameOf,
   refuseWhileStopped,
-  type SessionEnvironment,
-} from "../session/session-environment.js";
-import { CREATION_ALLOWANCE_MS, termsOf } from "../session/terms.js";
+  type SessionContext,
+} from "../session/session-context.js";
 import { enforceRules, type RuleTable } from "../validation/field-rules.js";
 import { IMPORT_ITEM_RULES } from "../validation/migration-rules.js";
 
@@ -67,10 +67,10 @@ const FOREIGN_LIFE_MAX_MS = 400 * DAY_MS;
 
 /** One ImportSessions call, with the validation rules of CreateSession. */
 interface ImportCall {
-  readonly environment: SessionEnvironment;
+  readonly environment: SessionContext;
   readonly rules: RuleTable<CreateSessionRequest>;
   readonly request: ImportSessionsRequest;
-  readonly context: CallContext;
+  readonly context: AdmittedCall;
 }
 
 /** The data needed to import one session. */
@@ -79,7 +79,7 @@ interface Import extends ImportCall {
   readonly session: CreateSessionRequest;
   readonly idleExpiresAt: Timestamp | undefined;
   /** The partition and key of the creation mapping. */
-  readonly mapping: { readonly partition: number; readonly ticket: string };
+  readonly mapping: { readonly partition: number; readonly mappingKey: string };
   readonly keepMs: number;
 }
 
@@ -102,24 +102,24 @@ export async function importSession(call: ImportCall, item: ForeignSession): Pro
   if (leftMs <= 0) return answer(ImportOutcome.EXPIRED);
 
   const id = { tenantId, foreignId };
-  const ticket = creationMappingKey(id, given.subject);
-  const session = { ...given, tenantId, policy: policyNameOf(given.policy), requestId: ticket };
+  const mappingKey = creationMappingKey(id, given.subject);
+  const session = { ...given, tenantId, policy: policyNameOf(given.policy), requestId: mappingKey };
   enforceRules(call.rules, session);
-  const mapping = { partition: partitionFor(session), ticket };
+  const mapping = { partition: partitionFor(session), mappingKey };
   const keepMs = Math.min(leftMs, FOREIGN_LIFE_MAX_MS) + MAPPING_MARGIN_MS;
   const one = { ...call, id, session, idleExpiresAt, mapping, keepMs };
   if (request.dryRun) return await preview(one);
 
-  const known = await environment.store.keepTicket({ ...mapping, keepMs });
+  const known = await environment.store.upsertImportMapping({ ...mapping, keepMs });
   const found = known === undefined ? await create(one) : await lookUp(one, known);
-  return await afterFirstEffect(publish(one, found));
+  return await afterFirstWrite(publish(one, found));
 }
 
 async function preview(one: Import): Promise<ImportResult> {
   const { store } = one.environment;
-  const known = await store.keepTicket(one.mapping);
-  const published = await store.keepTicket(exchangeMapping(one.id));
-  if (known === VOID) return answer(ImportOutcome.ENDED);
+  const known = await store.upsertImportMapping(one.mapping);
+  const published = await store.upsertImportMapping(exchangeMapping(one.id));
+  if (known === VOID_MAPPING) return answer(ImportOutcome.ENDED);
   if (published !== undefined) {
     return published === known ? (await lookUp(one, known)).result : answer(ImportOutcome.ENDED);
   }
@@ -148,7 +148,7 @@ async function create(one: Import): Promise<Found> {
   const { tenantId, subject } = session;
   refuseWhileStopped(environment);
   const policy = admitTerms(one);
-  await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
+  await environment.rateLimits.admitCreate({ caller: context.callerKey, tenantId, subject });
   const unusedMs = Math.max(0, policy.idleTimeoutMs - msUntil(one, one.idleExpiresAt));
   const result = await storeNewSession(
     environment,
@@ -160,7 +160,7 @@ async function create(one: Import): Promise<Found> {
       tokenDigest: foreignDigest(one.id),
       recoveryToken: undefined,
       request: undefined,
-      imported: { ticket: mapping.ticket, keepMs, unusedMs },
+      imported: { mappingKey: mapping.mappingKey, keepMs, unusedMs },
       audit: { ...context.origin, origin: session.origin },
     },
     context,
@@ -169,8 +169,14 @@ async function create(one: Import): Promise<Found> {
   if (result.kind === "limit-reached" || result.kind === "device-full") {
     // Void the mapping so that later imports also skip this session. Otherwise it could be imported
     // after "log out everywhere" frees capacity.
-    const held = await environment.store.keepTicket({ ...mapping, keepMs, sessionId: VOID });
-    return held === VOID ? { result: answer(ImportOutcome.OVER_LIMIT) } : await lookUp(one, held);
+    const held = await environment.store.upsertImportMapping({
+      ...mapping,
+      keepMs,
+      sessionId: VOID_MAPPING,
+    });
+    return held === VOID_MAPPING
+      ? { result: answer(ImportOutcome.OVER_LIMIT) }
+      : await lookUp(one, held);
   }
   const created = refuseUnlessCreated(result);
   countCreation(environment, created);
@@ -178,12 +184,12 @@ async function create(one: Import): Promise<Found> {
   return { result: { ...imported, shortened: isShortened(one, policy) }, record: created.record };
 }
 
-async function recordOf({ store }: SessionEnvironment, sessionId: string) {
-  if (sessionId === VOID) return undefined;
+async function recordOf({ store }: SessionContext, sessionId: string) {
+  if (sessionId === VOID_MAPPING) return undefined;
   return await store.read(sessionId, undefined, { decrypt: false });
 }
 
-async function lookUp({ environment }: Import, sessionId = VOID): Promise<Found> {
+async function lookUp({ environment }: Import, sessionId = VOID_MAPPING): Promise<Found> {
   const record = await recordOf(environment, sessionId);
   const outcome = record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED;
   return { result: answer(outcome, sessionId), record };
@@ -199,22 +205,22 @@ async function publish(one: Import, { result, record }: Found): Promise<ImportRe
   const { sessionId } = result;
   const command = { ...exchangeMapping(one.id), keepMs };
   const imported = record && {
-    ...{ ticket: mapping.ticket, keepMs, sessionId },
+    ...{ mappingKey: mapping.mappingKey, keepMs, sessionId },
     ...{ tenantId: session.tenantId, clientId: session.clientId, subject: session.subject },
     ...{ issued: record.issued, createdAtMs: record.createdAtMs },
   };
   // A repeated import only extends the mapping, so that the store does not journal it again.
   const isNew = result.outcome === ImportOutcome.IMPORTED;
   const published =
-    (isNew ? undefined : await environment.store.keepTicket(command)) ??
-    (await environment.store.keepTicket({ ...command, sessionId, imported }));
+    (isNew ? undefined : await environment.store.upsertImportMapping(command)) ??
+    (await environment.store.upsertImportMapping({ ...command, sessionId, imported }));
   if (published === sessionId) return result;
   await end(one, published);
   await end(one, sessionId);
   return answer(ImportOutcome.ENDED);
 }
 
-async function end({ environment, context }: Import, sessionId = VOID): Promise<void> {
+async function end({ environment, context }: Import, sessionId = VOID_MAPPING): Promise<void> {
   // Skip a session whose record is gone. Revoking it would append a log event on every import.
   if ((await recordOf(environment, sessionId)) === undefined) return;
   const request = RevokeSessionRequest.create({
@@ -234,6 +240,6 @@ function msUntil({ environment }: ImportCall, at: Timestamp | undefined): number
   return Math.floor(floorMillis(at) - environment.clock.wallMs() - CREATION_ALLOWANCE_MS);
 }
 
-function answer(outcome: ImportOutcome, sessionId = VOID): ImportResult {
+function answer(outcome: ImportOutcome, sessionId = VOID_MAPPING): ImportResult {
   return { outcome, sessionId, error: undefined, shortened: false };
 }

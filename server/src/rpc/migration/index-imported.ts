@@ -7,11 +7,11 @@ import {
 } from "@coatcheck/proto";
 
 import { sessionOf } from "../../session/codec/session-codec.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { admitLogin, indexSession } from "../provider/provider-login.js";
 import { refuse } from "../session/requested-rotation.js";
-import type { SessionEnvironment } from "../session/session-environment.js";
+import type { SessionContext } from "../session/session-context.js";
 import { exchangeSession } from "./exchange-session.js";
 import { importSession } from "./import-sessions.js";
 
@@ -31,7 +31,7 @@ export async function importAndIndex(
   if (result.outcome !== ImportOutcome.IMPORTED && result.outcome !== ImportOutcome.PRESENT) {
     return result;
   }
-  const record = await afterFirstEffect(
+  const record = await afterFirstWrite(
     environment.store.read(result.sessionId, undefined, { decrypt: false }),
   );
   const isLive = await indexSession(environment, record && sessionOf(record), context);
@@ -43,9 +43,9 @@ export async function importAndIndex(
  * have stopped before that step.
  */
 export async function exchangeAndIndex(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: ExchangeSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<ExchangeSessionResponse> {
   const response = await exchangeSession(environment, request, context);
   const isLive = await indexSession(environment, response.rotation?.session, context);

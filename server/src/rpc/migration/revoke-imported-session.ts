@@ -6,10 +6,10 @@ import {
   RevokeSessionRequest,
 } from "@coatcheck/proto";
 
-import { exchangeMapping, VOID } from "../../session/foreign-id.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import { exchangeMapping, VOID_MAPPING } from "../../session/foreign-id.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { revokeSession } from "../session/revoke-session.js";
-import type { SessionEnvironment } from "../session/session-environment.js";
+import type { SessionContext } from "../session/session-context.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { REVOKE_IMPORTED_RULES } from "../validation/migration-rules.js";
 
@@ -25,19 +25,23 @@ const LOGOUT_KEPT_MAX_MS = 3_600_000;
  * stores a void mapping so that an import in progress cannot revive the session.
  */
 export async function revokeImportedSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: RevokeImportedSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RevokeImportedSessionResponse> {
   enforceRules(REVOKE_IMPORTED_RULES, request);
-  const { store, rates } = environment;
+  const { store, rateLimits: rates } = environment;
   const mapping = exchangeMapping(request);
-  let sessionId = await store.keepTicket(mapping);
+  let sessionId = await store.upsertImportMapping(mapping);
   if (sessionId === undefined) {
     await rates.admitUnknownSession(context.callerKey, 1);
-    sessionId = await store.keepTicket({ ...mapping, sessionId: VOID, keepMs: LOGOUT_KEPT_MAX_MS });
+    sessionId = await store.upsertImportMapping({
+      ...mapping,
+      sessionId: VOID_MAPPING,
+      keepMs: LOGOUT_KEPT_MAX_MS,
+    });
   }
-  if (sessionId === undefined || sessionId === VOID) {
+  if (sessionId === undefined || sessionId === VOID_MAPPING) {
     return { sessionId: "", revocation: undefined };
   }
   const logout = RevokeSessionRequest.create({

@@ -1,10 +1,10 @@
 import type { Caller } from "../../configuration/callers/caller.js";
 import type { ConnectionClaims } from "../../overload/limits/connection-claims.js";
-import type { Overload } from "../../overload/shedding/overload.js";
-import { weigh } from "../../overload/shedding/weights.js";
+import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
+import { callWeight } from "../../overload/shedding/weights.js";
 import type { Authentication, IncomingCall } from "../auth/authentication.js";
 import { authorize } from "../auth/authorization.js";
-import { refuseUnreadable } from "../validation/decode-errors.js";
+import { refuseUndecodable } from "../validation/decode-errors.js";
 
 /*
  * The checks that a call passes before its handler runs, in order. Each one either lets the call
@@ -36,19 +36,19 @@ import { refuseUnreadable } from "../validation/decode-errors.js";
  */
 
 /** The dependencies of admission control. */
-interface AdmissionParts {
+interface AdmissionContext {
   readonly authentication: Authentication;
   readonly connections: Pick<ConnectionClaims, "claim">;
-  readonly overload: Overload;
+  readonly overload: LoadShedder;
 }
 
 /** Runs the admission checks in a fixed order and throws if a call must be rejected. */
 export class AdmissionControl {
   readonly #authentication: Authentication;
-  readonly #connections: AdmissionParts["connections"];
-  readonly #overload: Overload;
+  readonly #connections: AdmissionContext["connections"];
+  readonly #overload: LoadShedder;
 
-  constructor({ authentication, connections, overload }: AdmissionParts) {
+  constructor({ authentication, connections, overload }: AdmissionContext) {
     this.#authentication = authentication;
     this.#connections = connections;
     this.#overload = overload;
@@ -56,8 +56,8 @@ export class AdmissionControl {
 
   /** Rejects an undecodable request, then authenticates, authorizes and returns the caller. */
   admit(call: IncomingCall, request: unknown): Caller {
-    refuseUnreadable(request);
-    return this.readmit(call, request);
+    refuseUndecodable(request);
+    return this.authorizeCall(call, request);
   }
 
   /** Authenticates the caller and attributes the connection to it. */
@@ -68,7 +68,7 @@ export class AdmissionControl {
   }
 
   /** Authenticates and authorizes a call. Open streams repeat this after a configuration change. */
-  readmit(call: IncomingCall, request: unknown): Caller {
+  authorizeCall(call: IncomingCall, request: unknown): Caller {
     const caller = this.identify(call);
     authorize(caller, call.getPath(), request);
     return caller;
@@ -76,7 +76,7 @@ export class AdmissionControl {
 
   /** Checks the load and returns the call's weight. The call is in flight until `leave`. */
   enter(path: string, request: unknown, callerKey: string): number {
-    const weight = weigh(path, request);
+    const weight = callWeight(path, request);
     this.#overload.enter(path, callerKey, weight);
     return weight;
   }

@@ -1,8 +1,8 @@
 import { constants, type ServerHttp2Stream } from "node:http2";
 
 import type { MetadataLimit } from "../../overload/limits/metadata-limit.js";
-import type { Overload } from "../../overload/shedding/overload.js";
-import { methodAt } from "../auth/methods.js";
+import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
+import { methodByPath } from "../auth/method-table.js";
 import { type RpcError, toRpcError, toServiceError } from "../wire/status.js";
 import type { CallMeter } from "./call-meter.js";
 
@@ -40,7 +40,7 @@ export function refuseLargeMetadata(
 
 /** Returns a function that rejects a call for which the call queue has no capacity. */
 export function shedQueued(
-  overload: Pick<Overload, "shed">,
+  overload: Pick<LoadShedder, "shed">,
   meter: CallMeter,
 ): (stream: ServerHttp2Stream, path: string) => void {
   return (stream, path) => {
@@ -56,7 +56,7 @@ function refuse(
 ): void {
   const { code, details, metadata } = toServiceError(rpcError);
   // Record metrics only for known methods, because the caller controls the path.
-  if (methodAt(path) !== undefined) {
+  if (methodByPath(path) !== undefined) {
     meter.finished({ method: path.slice(1), durationMs: 0, code, reason: rpcError.reason });
   }
   stream.on("error", () => undefined);

@@ -1,12 +1,12 @@
 import { type ServerInterceptor, ServerInterceptingCall } from "@grpc/grpc-js";
 
-import { resetIfStuck } from "../../overload/limits/stuck-stream.js";
+import { callerKey } from "../../overload/limits/caller-key.js";
+import { resetIfStuck } from "../../overload/limits/reset-stream.js";
 import type { IncomingCall } from "../auth/authentication.js";
-import { callerKey } from "../auth/caller-key.js";
-import { methodAt, SHEDDING_CLASS_OF } from "../auth/methods.js";
+import { methodByPath, SHEDDING_CLASS_OF } from "../auth/method-table.js";
 import { toRpcError, toServiceError } from "../wire/status.js";
-import type { CallEnvironment } from "./call-environment.js";
 import { measureCall } from "./call-meter.js";
+import type { PipelineContext } from "./pipeline-context.js";
 
 /*
  * Rejects callers without a valid service key as soon as their metadata arrives, before any of the
@@ -28,10 +28,10 @@ import { measureCall } from "./call-meter.js";
  * Creates an interceptor that rejects a call before its message is read if the caller is unknown or
  * there is no capacity for the call.
  */
-export function refuseUnauthenticated(environment: CallEnvironment): ServerInterceptor {
+export function refuseUnauthenticated(environment: PipelineContext): ServerInterceptor {
   return (method, call) => {
     // Health and reflection are not in the method table and need no authentication.
-    if (methodAt(method.path) === undefined) {
+    if (methodByPath(method.path) === undefined) {
       return new ServerInterceptingCall(call);
     }
     return new ServerInterceptingCall(call, {
@@ -56,7 +56,7 @@ export function refuseUnauthenticated(environment: CallEnvironment): ServerInter
             } catch (error) {
               const rpcError = toRpcError(error);
               measureCall(environment, incoming)(rpcError);
-              environment.denied.note(incoming, undefined, rpcError);
+              environment.deniedCalls.recordCall(incoming, undefined, rpcError);
               const { code, details, metadata: trailers } = toServiceError(rpcError);
               call.sendStatus({ code, details, metadata: trailers });
               resetIfStuck(incoming, environment.clock);

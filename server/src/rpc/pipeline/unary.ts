@@ -1,12 +1,11 @@
 import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
 
 import { transferOf } from "../../overload/limits/transfers.js";
-import { transportOf } from "../../transport/internals/http2-stream.js";
-import { toServiceError } from "../wire/status.js";
-import { type CallContext, UnaryContext } from "./call-context.js";
-import type { CallEnvironment } from "./call-environment.js";
+import { http2StreamOf } from "../../transport/internals/grpc-call.js";
+import { toLoggedRpcError, toServiceError } from "../wire/status.js";
+import { type AdmittedCall, AdmittedUnaryCall } from "./admitted-call.js";
 import { measureCall } from "./call-meter.js";
-import { explain } from "./explain.js";
+import type { PipelineContext } from "./pipeline-context.js";
 
 /*
  * Wraps the handler of every unary method. A plain grpc-js handler has three pitfalls: a rejected
@@ -20,11 +19,11 @@ import { explain } from "./explain.js";
  */
 
 /** The handler of one method. It may reject with any value; `status.ts` maps that to a status. */
-type UnaryWork<Request, Response> = (request: Request, context: CallContext) => Promise<Response>;
+type UnaryWork<Request, Response> = (request: Request, context: AdmittedCall) => Promise<Response>;
 
 /** Wraps `work` as a grpc-js handler for a unary method. */
 export function unary<Request, Response>(
-  environment: CallEnvironment,
+  environment: PipelineContext,
   work: UnaryWork<Request, Response>,
 ): handleUnaryCall<Request, Response> {
   return (call, callback) => {
@@ -36,10 +35,10 @@ export function unary<Request, Response>(
         callback(null, response);
       },
       (error: unknown) => {
-        const rpcError = explain(error, call.getPath(), environment.log);
+        const rpcError = toLoggedRpcError(error, call.getPath(), environment.log);
         finished(rpcError);
         environment.tracer?.end(call, rpcError);
-        environment.denied.note(call, call.request, rpcError);
+        environment.deniedCalls.recordCall(call, call.request, rpcError);
         callback(toServiceError(rpcError));
       },
     );
@@ -47,23 +46,23 @@ export function unary<Request, Response>(
 }
 
 async function start<Request, Response>(
-  { clock, admission, tracer }: CallEnvironment,
+  { clock, admission, tracer }: PipelineContext,
   work: UnaryWork<Request, Response>,
   call: ServerUnaryCall<Request, Response>,
 ): Promise<Response> {
   const caller = admission.admit(call, call.request);
   // Start the trace only after admission, so that an unauthenticated peer cannot start one (S-60).
   const span = tracer?.start(call);
-  const context = new UnaryContext(call, clock, caller);
+  const context = new AdmittedUnaryCall(call, clock, caller);
   context.enter(admission);
-  const transfer = transferOf(transportOf(call));
-  transfer?.workOnRequest();
+  const transfer = transferOf(http2StreamOf(call));
+  transfer?.retainRequest();
   try {
     context.check();
     if (span !== undefined) return await span.run(() => work(call.request, context));
     return await work(call.request, context);
   } finally {
-    transfer?.finishRequest();
+    transfer?.releaseRequest();
     context.leave();
   }
 }

@@ -4,7 +4,7 @@ import type { RateLimits } from "../../overload/limits/rate-limits.js";
 import { floorMillis } from "../../session/codec/convert.js";
 import type { RevocationReason } from "../../session/outcome.js";
 import { hashParts, keyDigest, PARTITION_COUNT } from "../../session/partition.js";
-import type { ProviderIndex } from "../../store/commands/index-provider.js";
+import type { ProviderIndex } from "../../store/commands/external-ids.js";
 import type { SessionStore } from "../../store/session-store.js";
 
 /*
@@ -37,7 +37,7 @@ export interface LogoutIndex extends ProviderIndex {
 /** The dependencies of provider logins and logouts. */
 export interface ProviderEnvironment {
   readonly store: SessionStore;
-  readonly rates: RateLimits;
+  readonly rateLimits: RateLimits;
   readonly counters: {
     countEvents(events: number): void;
     countEnded(reason: RevocationReason, sessions: number): void;

@@ -5,11 +5,11 @@ import { type ProviderLogin, type RotateSessionRequest, Session } from "@coatche
 import { randomBase62 } from "../../base/random.js";
 import { floorMillis } from "../../session/codec/convert.js";
 import { parseToken } from "../../session/token.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { ProviderIndex } from "../../store/commands/index-provider.js";
-import type { RevocationCause } from "../../store/commands/revocation-cause.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import type { ProviderIndex } from "../../store/commands/external-ids.js";
+import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import { preconditionOf } from "../auth/authorization.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { RpcError } from "../wire/status.js";
 import { indexesOfLogin, issuedAtMsOf, type ProviderEnvironment } from "./provider-index.js";
 
@@ -59,7 +59,7 @@ interface TenantLogin {
  */
 export async function withProviderLogin<Response extends { readonly session: Session | undefined }>(
   environment: ProviderEnvironment,
-  login: TenantLogin & { readonly context: CallContext },
+  login: TenantLogin & { readonly context: AdmittedCall },
   logIn: () => Promise<Response>,
 ): Promise<Response> {
   if (!(await admitLogin(environment, login))) throw providerLoggedOut();
@@ -75,13 +75,13 @@ export async function withProviderLogin<Response extends { readonly session: Ses
 export async function tenantOfRotation(
   { store }: ProviderEnvironment,
   request: RotateSessionRequest,
-  { caller }: CallContext,
+  { caller }: AdmittedCall,
 ): Promise<string | undefined> {
   const presented = parseToken(request.token);
   const record =
     presented &&
     (await store.read(presented.sessionId, preconditionOf(caller, request), { decrypt: false }));
-  return record && Session.decode(record.facts).tenantId;
+  return record && Session.decode(record.data).tenantId;
 }
 
 /** Runs step 1. Returns false if a logout covers the login, and rejects if an index is full. */
@@ -109,7 +109,7 @@ export async function admitLogin(
 export async function indexSession(
   { store, counters }: ProviderEnvironment,
   session: Session | undefined,
-  { origin }: CallContext,
+  { origin }: AdmittedCall,
 ): Promise<boolean> {
   if (session?.provider === undefined) return true;
   const { sessionId, tenantId, provider } = session;
@@ -118,8 +118,8 @@ export async function indexSession(
   const added = indexesOfLogin(tenantId, provider).map((index) =>
     store.indexProvider({ ...index, ...add }),
   );
-  if (!(await afterFirstEffect(Promise.all(added))).some((one) => one.isLoggedOut)) return true;
-  const result = await afterFirstEffect(
+  if (!(await afterFirstWrite(Promise.all(added))).some((one) => one.isLoggedOut)) return true;
+  const result = await afterFirstWrite(
     store.revoke({
       sessionId,
       presentedDigest: undefined,

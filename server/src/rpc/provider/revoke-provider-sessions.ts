@@ -8,10 +8,10 @@ import { randomBase62 } from "../../base/random.js";
 import { toWireRevision } from "../../session/codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import { causeOf } from "../common/revocation.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
-import { causeOf } from "../wire/revocation-cause.js";
 import { LOGOUT_RULES } from "./logout-rules.js";
 import { indexesOfLogout, type LogoutIndex, type ProviderEnvironment } from "./provider-index.js";
 
@@ -22,7 +22,7 @@ const LOGOUT_KEPT_MS = 3_600_000;
 interface Logout {
   readonly environment: ProviderEnvironment;
   readonly request: RevokeProviderSessionsRequest;
-  readonly context: CallContext;
+  readonly context: AdmittedCall;
   /** The revision of each matching session's revocation, by session id. */
   readonly revoked: Map<string, Revision>;
 }
@@ -34,7 +34,7 @@ interface Logout {
 export async function revokeProviderSessions(
   environment: ProviderEnvironment,
   request: RevokeProviderSessionsRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RevokeProviderSessionsResponse> {
   enforceRules(LOGOUT_RULES, request);
   const { tenantId, logout: claims = ProviderLogin.create() } = request;
@@ -43,9 +43,9 @@ export async function revokeProviderSessions(
   const logout = { environment, request, context, revoked };
   // A logout that matches nothing still takes memory, even if Redis is full.
   if (await matchesNothing(logout, indexes)) {
-    await environment.rates.admitEmptyRevocation(context.callerKey);
+    await environment.rateLimits.admitEmptyRevocation(context.callerKey);
   }
-  await afterFirstEffect(completeAll(indexes.map((index) => applyTo(logout, index))));
+  await afterFirstWrite(completeAll(indexes.map((index) => applyTo(logout, index))));
   return {
     sessions: [...revoked].map(([sessionId, at]) => ({ sessionId, revision: toWireRevision(at) })),
   };
@@ -90,12 +90,12 @@ async function revoke(
     presentedDigest: undefined,
     precondition: { tenantIds: [request.tenantId] },
     cause,
-    tellsCaches: true,
+    notifiesCaches: true,
     request: undefined,
     eventId: randomBase62(22),
     audit: context.origin,
   });
-  if (result.kind === "revoked" || result.kind === "told") counters.countEvents(1);
+  if (result.kind === "revoked" || result.kind === "caches-notified") counters.countEvents(1);
   if (result.kind === "revoked") counters.countEnded(cause.reason, 1);
   if (result.kind !== "revoked" && result.kind !== "already-revoked") return false;
   revoked.set(result.recoveredAs ?? sessionId, result.revision);

@@ -7,11 +7,11 @@ import {
 } from "@coatcheck/proto";
 import type { handleServerStreamingCall, handleUnaryCall, UntypedHandleCall } from "@grpc/grpc-js";
 
-import type { CallEnvironment } from "../pipeline/call-environment.js";
-import { stream } from "../pipeline/stream.js";
+import type { PipelineContext } from "../pipeline/pipeline-context.js";
+import { stream } from "../pipeline/server-stream.js";
 import { unary } from "../pipeline/unary.js";
 import { RefusalLog } from "./refusal-log.js";
-import type { RevocationEnvironment } from "./revocation-environment.js";
+import type { RevocationContext } from "./revocation-context.js";
 import { syncRevocations } from "./sync-revocations.js";
 import { watchRevocations } from "./watch-revocations.js";
 
@@ -32,7 +32,7 @@ interface RevocationHandlers {
  * The service definition for grpc-js. It passes already encoded messages through, so that a message
  * for a thousand watchers is encoded only once.
  */
-export const RevocationServiceDefinition = {
+export const revocationServiceDefinition = {
   watchRevocations: {
     ...RevocationServiceService.watchRevocations,
     responseSerialize: (message: WatchRevocationsResponse | Buffer): Buffer =>
@@ -49,10 +49,10 @@ export const RevocationServiceDefinition = {
   },
 };
 
-/** Creates the handlers of RevocationService; register them with `RevocationServiceDefinition`. */
+/** Creates the handlers of RevocationService; register them with `revocationServiceDefinition`. */
 export function createRevocationService(
-  environment: RevocationEnvironment,
-  calls: CallEnvironment,
+  environment: RevocationContext,
+  calls: PipelineContext,
 ): RevocationHandlers {
   const refusals = new RefusalLog(calls.clock, calls.log);
   return {

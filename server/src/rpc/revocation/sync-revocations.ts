@@ -1,24 +1,24 @@
 import type { SyncRevocationsRequest } from "@coatcheck/proto";
 
 import type { Caller } from "../../configuration/callers/caller.js";
-import { answerSync, type SyncAnswer } from "../../revocations/sync/answer-sync.js";
+import { buildSyncResult, type SyncResult } from "../../revocations/sync/sync-result.js";
 import type { Revision } from "../../session/revision.js";
 import { enforceRules } from "../validation/field-rules.js";
-import { SYNC_RULES } from "../validation/revocation-rules.js";
-import { encodeSyncAnswer } from "../wire/event-codec.js";
-import { parseReceiver } from "./receiver.js";
-import type { RevocationEnvironment } from "./revocation-environment.js";
+import { SYNC_RULES } from "../validation/watch-rules.js";
+import { encodeSyncResponse } from "../wire/event-codec.js";
+import type { RevocationContext } from "./revocation-context.js";
+import { parseSubscription } from "./subscription.js";
 
 /** Handles SyncRevocations and returns the encoded response. */
 export async function syncRevocations(
-  environment: RevocationEnvironment,
+  environment: RevocationContext,
   request: SyncRevocationsRequest,
   caller: Caller,
 ): Promise<Buffer> {
   const { hub, clock, maxStalenessMs, counters, incidents, instances } = environment;
   enforceRules(SYNC_RULES, request);
   const deploymentId = await environment.deploymentId();
-  const receiver = parseReceiver(request, {
+  const receiver = parseSubscription(request, {
     clock,
     deploymentId,
     heads: hub.heads(),
@@ -27,10 +27,10 @@ export async function syncRevocations(
   // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
   // that timeout unchanged, so the configured bound is used in that case.
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
-  const answer = await answerSync({ hub, clock, maxStalenessMs: boundMs }, receiver);
+  const answer = await buildSyncResult({ hub, clock, maxStalenessMs: boundMs }, receiver);
   counters.syncs += 1;
   counters.staleAccepts += Number(request.staleAccepts);
-  instances.note({
+  instances.record({
     identity: receiver.identity,
     position: reached(answer),
     staleAllowed: request.staleAllowed,
@@ -38,7 +38,7 @@ export async function syncRevocations(
   });
   const coverage = request.tenantIds.length === 0 ? receiver.filter.coverage : undefined;
   // Read the bound again, because the pulls for this response may have changed the incident mode.
-  return encodeSyncAnswer(answer, {
+  return encodeSyncResponse(answer, {
     deploymentId,
     coverage,
     maxStalenessMs: incidents.maxStalenessMs,
@@ -46,6 +46,6 @@ export async function syncRevocations(
 }
 
 /** Returns the client's log position after it has applied the response. */
-function reached({ ranges }: SyncAnswer): readonly Revision[] {
+function reached({ ranges }: SyncResult): readonly Revision[] {
   return ranges.map(({ through }) => through);
 }

@@ -1,24 +1,27 @@
 import type { WatchRevocationsRequest } from "@coatcheck/proto";
 
-import { STREAM_RETRY_MS } from "../../overload/limits/held-streams.js";
-import { TooManyWatchersError, WatchDrainingError } from "../../revocations/stream/watch-error.js";
-import type { CloseCause } from "../../revocations/stream/watcher-state.js";
-import type { StreamContext } from "../pipeline/stream.js";
+import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
+import {
+  TooManyWatchersError,
+  WatchDrainingError,
+} from "../../revocations/stream/watcher-registry.js";
+import type { CloseCause } from "../../revocations/stream/watcher-types.js";
+import type { AdmittedStream } from "../pipeline/server-stream.js";
 import { RpcError } from "../wire/status.js";
-import { parseReceiver } from "./receiver.js";
-import type { RevocationEnvironment } from "./revocation-environment.js";
+import type { RevocationContext } from "./revocation-context.js";
+import { parseSubscription } from "./subscription.js";
 
 /** Serves a WatchRevocations stream. It always ends with an error, because the log has no end. */
 export async function watchRevocations(
-  environment: RevocationEnvironment,
+  environment: RevocationContext,
   request: WatchRevocationsRequest,
-  { sink, caller, streamKey }: StreamContext,
+  { sink, caller, streamKey }: AdmittedStream,
 ): Promise<void> {
   const { watchers, hub, clock } = environment;
   try {
     watchers.admit();
     const deploymentId = await environment.deploymentId();
-    const receiver = parseReceiver(request, {
+    const receiver = parseSubscription(request, {
       clock,
       deploymentId,
       heads: hub.heads(),

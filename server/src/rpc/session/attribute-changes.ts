@@ -1,7 +1,7 @@
+import { type DeniedNames, findDeniedName } from "../../session/denied-names.js";
 import { ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, DEFAULT_POLICY } from "../../session/policy.js";
-import { refuseDeniedNames } from "../validation/attribute-names.js";
 import { invalidField, utf8Bytes } from "../validation/field-rules.js";
-import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
+import { policyNameOf, type SessionContext } from "./session-context.js";
 
 /*
  * Applies a request's changes to attributes, under the current limits of the session's policy.
@@ -34,7 +34,7 @@ interface Limits {
 
 /** Returns the attributes after the change, or throws if they break a rule. */
 export function changeAttributes(
-  { policies, deniedAttributes }: SessionEnvironment,
+  { policies, deniedAttributes }: SessionContext,
   change: Change,
 ): Map<string, string> {
   const policy = policies.get(policyNameOf(change.policy)) ?? DEFAULT_POLICY;
@@ -51,7 +51,7 @@ export function changeAttributes(
 
 /** Returns the private attributes after the change, or throws if they break a rule. */
 export function changePrivateAttributes(
-  { policies }: SessionEnvironment,
+  { policies }: SessionContext,
   change: Change,
 ): Map<string, string> {
   const policy = policies.get(policyNameOf(change.policy)) ?? DEFAULT_POLICY;
@@ -101,4 +101,25 @@ function bytesOf(attributes: Attributes): number {
   let bytes = 0;
   for (const [key, value] of attributes) bytes += utf8Bytes(key) + utf8Bytes(value);
   return bytes;
+}
+
+/**
+ * Rejects attributes whose names suggest that they hold a secret (S-13). The error quotes the
+ * configured denied name, but nothing from the request.
+ */
+export function refuseDeniedNames(
+  field: string,
+  attributes: ReadonlyMap<string, string>,
+  denied: DeniedNames,
+): void {
+  for (const name of attributes.keys()) {
+    const found = findDeniedName(name, denied);
+    if (found !== undefined) {
+      throw invalidField(
+        field,
+        "limited to names that denied_attributes allows",
+        `one name ends in ${JSON.stringify(found)}, which suggests a secret; do not store secrets in a session`,
+      );
+    }
+  }
 }

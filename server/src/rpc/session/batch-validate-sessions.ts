@@ -2,15 +2,15 @@ import { type BatchValidateSessionsRequest, type ValidateSessionRequest } from "
 
 import type { Caller } from "../../configuration/callers/caller.js";
 import { partitionOf } from "../../session/partition.js";
-import type { AuditOrigin } from "../../store/commands/audit-origin.js";
+import type { AuditOrigin } from "../../store/commands/common.js";
 import type { ValidateCommand } from "../../store/commands/validate-session.js";
-import { inSteps } from "../../store/in-steps.js";
+import { inSteps } from "../../store/steps.js";
 import { requireTenant } from "../auth/authorization.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { BATCH_RULES } from "../validation/session-rules.js";
 import { encodeBatchResponse, encodeFailure, type ItemResult } from "../wire/item-results.js";
 import type { RpcError } from "../wire/status.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 import { answerMalformed, askStore, readValidate } from "./validate-session.js";
 
 /*
@@ -42,7 +42,7 @@ interface BatchContext {
 
 /** Validates up to 256 tokens and returns an encoded `BatchValidateSessionsResponse`. */
 export async function batchValidateSessions(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: BatchValidateSessionsRequest,
   context: BatchContext,
 ): Promise<Buffer> {
@@ -59,12 +59,12 @@ export async function batchValidateSessions(
 
 class Batch {
   readonly results: ItemResult[] = [];
-  readonly #environment: SessionEnvironment;
+  readonly #environment: SessionContext;
   readonly #context: BatchContext;
   /** Items of the same failed script share one error object, so it is logged only once. */
   readonly #failures = new Map<unknown, Failure>();
 
-  constructor(environment: SessionEnvironment, context: BatchContext) {
+  constructor(environment: SessionContext, context: BatchContext) {
     this.#environment = environment;
     this.#context = context;
   }

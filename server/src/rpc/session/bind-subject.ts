@@ -8,16 +8,16 @@ import { privateAttributesOf, sessionOf } from "../../session/codec/session-code
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, subjectPartition } from "../../session/partition.js";
 import { mintSessionId, tokenDigest } from "../../session/token.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { AuditOrigin } from "../../store/commands/audit-origin.js";
-import type { ReplaceResult } from "../../store/commands/replace-session.js";
-import type { RequestRecord } from "../../store/commands/request.js";
-import type { RevocationCause } from "../../store/commands/revocation-cause.js";
+import type { AuditOrigin, IdempotentRequest } from "../../store/commands/common.js";
+import type { RevocationCause } from "../../store/commands/revoke-sessions.js";
+import type { ReplaceResult } from "../../store/commands/rotate-session.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import { preconditionOf } from "../auth/authorization.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
+import { policyNameAtLogin, termsOf } from "./effective-policy.js";
 import {
   countCreation,
   type Created,
@@ -35,12 +35,7 @@ import {
   rotationRecord,
 } from "./requested-rotation.js";
 import { rotateInPlace } from "./rotate-in-place.js";
-import {
-  policyNameOf,
-  refuseWhileStopped,
-  type SessionEnvironment,
-} from "./session-environment.js";
-import { policyNameAtLogin, termsOf } from "./terms.js";
+import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.js";
 
 /*
  * The part of RotateSession that assigns a subject to an anonymous session at login.
@@ -76,7 +71,7 @@ interface Login {
   readonly anonymous: Session;
   /** The private attributes of the anonymous session. */
   readonly privateAttributes: ReadonlyMap<string, string>;
-  readonly request: RequestRecord | undefined;
+  readonly request: IdempotentRequest | undefined;
   readonly origin: AuditOrigin;
   readonly isAwaited: () => boolean;
 }
@@ -90,18 +85,18 @@ const REPLACED: RevocationCause = {
 
 /** Binds an anonymous session to a subject, or rotates one that is bound to it already. */
 export async function bindSubject(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rotation: RequestedRotation,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RotateSessionResponse> {
   const precondition = preconditionOf(context.caller, rotation.request);
   const record = await environment.store.read(rotation.presented.sessionId, precondition, {
-    privateFacts: true,
+    privateData: true,
   });
   if (record === undefined) {
     return refuse("not-found", undefined);
   }
-  const anonymous = Session.decode(record.facts);
+  const anonymous = Session.decode(record.data);
   const request = rotationRecord(rotation);
   const login = {
     ...{ rotation, anonymous, request, origin: context.origin },
@@ -123,7 +118,7 @@ export async function bindSubject(
     // detect the reuse of a stolen token.
     return await rotateInPlace(environment, rotation, context);
   }
-  await environment.rates.admitCreate({
+  await environment.rateLimits.admitCreate({
     caller: context.callerKey,
     tenantId: anonymous.tenantId,
     subject: rotation.request.bindSubject,
@@ -165,7 +160,7 @@ function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
 
 /** Validates the presented token without touching the session. */
 async function present(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { rotation, anonymous }: Login,
 ): Promise<ValidateReply> {
   return await environment.store.validate({
@@ -181,15 +176,12 @@ async function present(
 }
 
 /** True if the store has an idempotency record of this login. */
-async function isKnown({ store }: SessionEnvironment, login: Login): Promise<boolean> {
+async function isKnown({ store }: SessionContext, login: Login): Promise<boolean> {
   if (login.request === undefined) return false;
   return await store.hasRequest(partitionOfLogin(login), login.request.key);
 }
 
-async function logIn(
-  environment: SessionEnvironment,
-  login: Login,
-): Promise<RotateSessionResponse> {
+async function logIn(environment: SessionContext, login: Login): Promise<RotateSessionResponse> {
   const result = await storeNewSession(environment, successorOf(environment, login), login);
   if (result.kind === "claimed") {
     const replaced = await replace(environment, login, result.sessionId);
@@ -200,11 +192,11 @@ async function logIn(
   if (result.kind === "superseded") {
     // The new session has changed since, so its token cannot be returned. The anonymous session
     // must still be revoked, or a fixated token would outlive the login.
-    await afterFirstEffect(replace(environment, login, result.sessionId));
+    await afterFirstWrite(replace(environment, login, result.sessionId));
   }
   const created = refuseUnlessCreated(result);
   countCreation(environment, created);
-  const replaced = await afterFirstEffect(replace(environment, login, created.sessionId));
+  const replaced = await afterFirstWrite(replace(environment, login, created.sessionId));
   if (replaced.kind === "replaced") {
     environment.counters.countEvents(1);
     environment.counters.countEnded("replaced", 1);
@@ -212,11 +204,11 @@ async function logIn(
   }
   return isExpiry(replaced.outcome)
     ? handOut(environment, login, { created, replaced: undefined })
-    : await afterFirstEffect(undo(environment, login, { created, refusal: replaced }));
+    : await afterFirstWrite(undo(environment, login, { created, refusal: replaced }));
 }
 
 async function replace(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { rotation, origin }: Login,
   successorId: string,
 ): Promise<ReplaceResult> {
@@ -231,7 +223,7 @@ async function replace(
 
 /** Revokes the new session for the same reason that the anonymous session was revoked. */
 async function undo(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { origin }: Login,
   parts: {
     readonly created: Created;
@@ -259,7 +251,7 @@ async function undo(
 }
 
 function handOut(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   login: Login,
   parts: {
     readonly created: Created;
@@ -283,7 +275,7 @@ function handOut(
   };
 }
 
-function successorOf(environment: SessionEnvironment, login: Login): NewSession {
+function successorOf(environment: SessionContext, login: Login): NewSession {
   const { rotation, anonymous } = login;
   const { bindSubject: subject, lifetime, device = anonymous.device } = rotation.request;
   const raised = {

@@ -14,8 +14,9 @@ import {
   randomSecret,
   tokenDigest,
 } from "../../session/token.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { requestRecord, requestSuperseded } from "../pipeline/idempotent-call.js";
+import { requestRecord, requestSuperseded } from "../common/idempotency.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
+import { termsOf } from "./effective-policy.js";
 import {
   checkAttributes,
   countCreation,
@@ -26,12 +27,7 @@ import {
   refuseUnlessCreated,
   storeNewSession,
 } from "./new-session.js";
-import {
-  policyNameOf,
-  type SessionEnvironment,
-  refuseWhileStopped,
-} from "./session-environment.js";
-import { termsOf } from "./terms.js";
+import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session-context.js";
 
 /*
  * CreateSession, and why it is safe to retry.
@@ -53,9 +49,9 @@ interface Issue {
 
 /** Creates a session. An idempotent retry returns the session of the first attempt. */
 export async function createSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: CreateSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<CreateSessionResponse> {
   refuseWhileStopped(environment);
   const named = { ...request, policy: policyNameOf(request.policy) };
@@ -63,7 +59,7 @@ export async function createSession(
   const policy = termsOf(environment, named);
   checkAttributes(environment, named);
   const hasPrivate = request.privateAttributes.size > 0;
-  await environment.rates.admitCreate({ caller: context.callerKey, tenantId, subject });
+  await environment.rateLimits.admitCreate({ caller: context.callerKey, tenantId, subject });
   const sessionId = mintSessionId(partitionFor(named));
   const nonce = randomBytes(32);
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });

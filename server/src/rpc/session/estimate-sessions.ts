@@ -1,6 +1,6 @@
 import type { Clock } from "../../base/clock.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
-import type { SessionFilter } from "../../store/commands/find-sessions.js";
+import type { SessionFilter } from "../../store/commands/read-sessions.js";
 import type { SessionStore } from "../../store/session-store.js";
 
 /*
@@ -47,12 +47,12 @@ export async function estimateSessions(
     let after: string | undefined;
     for (let steps = 1; ; steps += 1) {
       const live = { ...filter, state: "active" } as const;
-      const step = await store.find({ partition, filter: live, after, most: undefined });
+      const step = await store.find({ partition, filter: live, after, limit: undefined });
       read += step.read;
       matched += step.matched;
       after = step.next;
       if (after === undefined || steps === STEPS_MAX || clock.monotonicMs() >= untilMs) {
-        return { read, matched, ofTenant: step.ofTenant, isWhole: after === undefined };
+        return { read, matched, ofTenant: step.tenantSessions, isWhole: after === undefined };
       }
     }
   }

@@ -8,15 +8,15 @@ import {
 import type { Caller } from "../../configuration/callers/caller.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
 import { privateAttributesOf, sessionOf, usageOf } from "../../session/codec/session-codec.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import { preconditionOf } from "../auth/authorization.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { GET_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 /** Reads one session, live or ended. */
 export async function getSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: GetSessionRequest,
   caller: Caller,
 ): Promise<GetSessionResponse> {
@@ -32,13 +32,13 @@ export async function getSession(
   const precondition = preconditionOf(caller, request);
   const record = await environment.store.read(request.sessionId, precondition, {
     history: request.includeHistory,
-    privateFacts: includePrivate,
+    privateData: includePrivate,
   });
   if (record === undefined) {
     throw sessionNotFound(request.sessionId);
   }
   const session = sessionOf(record);
-  const entries = record.history?.map(({ version, updatedAtMs, facts }) => ({
+  const entries = record.history?.map(({ version, updatedAtMs, data: facts }) => ({
     version: BigInt(version),
     updatedAt: millisToTimestamp(updatedAtMs),
     attributes: selectAttributes(Session.decode(facts).attributes, request),

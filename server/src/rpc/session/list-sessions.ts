@@ -3,10 +3,10 @@ import type { ListSessionsRequest, ListSessionsResponse } from "@coatcheck/proto
 import { PAGE_SIZE_DEFAULT } from "../../overload/shedding/weights.js";
 import { sessionOf } from "../../session/codec/session-codec.js";
 import { parseSessionId } from "../../session/token.js";
-import type { ListCursor, ListPage } from "../../store/commands/list-sessions.js";
+import type { ListCursor, ListPage } from "../../store/commands/read-sessions.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { LIST_RULES } from "../validation/session-rules.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 // gRPC clients accept 4 MB by default. A session adds under 300 bytes to its stored data.
 const PAGE_BYTES_MAX = 3_500_000;
@@ -17,7 +17,7 @@ const PAGE_TOKEN = /^(\d{1,16})\.([0-9A-Za-z]{24})$/;
 
 /** Reads a page of a subject's live sessions. */
 export async function listSessions(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: ListSessionsRequest,
 ): Promise<ListSessionsResponse> {
   enforceRules(LIST_RULES, request);
@@ -41,7 +41,7 @@ export async function listSessions(
 /** Truncates a page to the size that clients accept. The remaining sessions go on the next page. */
 function cutPage(page: ListPage): ListPage {
   let bytes = 0;
-  const first = page.records.findIndex(({ facts }) => {
+  const first = page.records.findIndex(({ data: facts }) => {
     bytes += facts.length + RECORD_BYTES;
     return bytes > PAGE_BYTES_MAX;
   });

@@ -1,15 +1,15 @@
 import { type LookupSessionsRequest, type LookupSessionsResponse, Session } from "@coatcheck/proto";
 
 import { sessionOf } from "../../session/codec/session-codec.js";
-import { exchangeMapping, VOID } from "../../session/foreign-id.js";
+import { exchangeMapping, VOID_MAPPING } from "../../session/foreign-id.js";
 import { labelDigest, PARTITION_COUNT } from "../../session/partition.js";
-import type { LabelQuery, ListCursor } from "../../store/commands/list-sessions.js";
+import type { LabelQuery, ListCursor } from "../../store/commands/read-sessions.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { SessionStore } from "../../store/session-store.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { LOOKUP_RULES } from "../validation/session-rules.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 /*
  * A label's index entry is in its session's partition, so that the creation writes it atomically
@@ -48,9 +48,9 @@ class Matches {
 
 /** Finds the sessions that have a label, or that were imported under it. Writes nothing. */
 export async function lookupSessions(
-  { store }: SessionEnvironment,
+  { store }: SessionContext,
   request: LookupSessionsRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<LookupSessionsResponse> {
   enforceRules(LOOKUP_RULES, request);
   const matches = new Matches();
@@ -67,7 +67,7 @@ export async function lookupSessions(
 async function addLabeled(
   store: SessionStore,
   query: Pick<LabelQuery, "partition" | "labelDigest">,
-  { matches, context }: { readonly matches: Matches; readonly context: CallContext },
+  { matches, context }: { readonly matches: Matches; readonly context: AdmittedCall },
 ): Promise<void> {
   let after: ListCursor | undefined;
   for (let read = 0; read < LOOKUP_SCAN_MAX && !matches.isTruncated; read += PAGE_SIZE) {
@@ -87,11 +87,11 @@ async function addImported(
   matches: Matches,
 ): Promise<boolean> {
   const mapping = exchangeMapping({ tenantId, foreignId: label });
-  const sessionId = (await store.keepTicket(mapping)) ?? VOID;
-  if (sessionId === VOID) return false;
+  const sessionId = (await store.upsertImportMapping(mapping)) ?? VOID_MAPPING;
+  if (sessionId === VOID_MAPPING) return false;
   const record = await store.read(sessionId, undefined, { latest: true });
   if (record === undefined) return true;
-  if (Session.decode(record.facts).clientId !== clientId) return false;
+  if (Session.decode(record.data).clientId !== clientId) return false;
   matches.add(record);
   return true;
 }

@@ -5,10 +5,10 @@ import type { CreateSessionRequest } from "@coatcheck/proto";
 import { randomBase62 } from "../../base/random.js";
 import { millisToDuration, toWireBindingPolicy } from "../../session/codec/convert.js";
 import {
-  encodeFacts,
-  encodePrivateFacts,
-  type Facts,
-  statedFacts,
+  encodePrivateData,
+  encodeSessionData,
+  type SessionData,
+  toStatedAuthentication,
 } from "../../session/codec/session-codec.js";
 import {
   hashParts,
@@ -18,12 +18,12 @@ import {
 } from "../../session/partition.js";
 import { tokenDigest } from "../../session/token.js";
 import type { CreateCommand, CreateResult } from "../../store/commands/create-session.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { refuseReusedId, requestSuperseded } from "../pipeline/idempotent-call.js";
+import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
-import type { SessionEnvironment } from "./session-environment.js";
-import type { Terms } from "./terms.js";
+import type { Terms } from "./effective-policy.js";
+import type { SessionContext } from "./session-context.js";
 
 /** The parts of a new session that differ between creation, login, recovery and import. */
 export interface NewSession extends Pick<
@@ -31,7 +31,7 @@ export interface NewSession extends Pick<
   "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
 > {
   readonly policy: Terms;
-  readonly facts: Omit<Facts, "bindingPolicy" | "maxIdleTimeout">;
+  readonly facts: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout">;
   /** The name by which LookupSessions finds the session. Empty or undefined for none. */
   readonly label?: string | undefined;
   readonly privateAttributes: ReadonlyMap<string, string>;
@@ -45,9 +45,9 @@ export type Created = Extract<CreateResult, { kind: "created" }>;
 
 /** Assembles a session and stores it, subject to its policy and its tenant's session cap. */
 export async function storeNewSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   session: NewSession,
-  call: Pick<CallContext, "isAwaited">,
+  call: Pick<AdmittedCall, "isAwaited">,
 ): Promise<CreateResult> {
   const { facts, privateAttributes, policy, recoveryToken, label = "" } = session;
   const { maxIdleTimeoutMs } = policy;
@@ -64,8 +64,8 @@ export async function storeNewSession(
     policy,
     maxIdleTimeoutMs,
     labelDigest: label === "" ? undefined : labelDigest(facts, label),
-    checked: statedFacts(facts, environment.clock.wallMs()),
-    facts: encodeFacts(
+    authentication: toStatedAuthentication(facts, environment.clock.wallMs()),
+    data: encodeSessionData(
       Object.assign({}, facts, {
         bindingPolicy: toWireBindingPolicy(policy.binding),
         // This copy is only for display, because an older instance drops it when it changes the data.
@@ -73,10 +73,8 @@ export async function storeNewSession(
           maxIdleTimeoutMs === undefined ? undefined : millisToDuration(maxIdleTimeoutMs),
       }),
     ),
-    privateFacts:
-      privateAttributes.size > 0
-        ? encodePrivateFacts(facts.tenantId, privateAttributes)
-        : undefined,
+    privateData:
+      privateAttributes.size > 0 ? encodePrivateData(facts.tenantId, privateAttributes) : undefined,
     tokenDigest: session.tokenDigest,
     nonce: session.nonce.toString("hex"),
     recoveryDigest: recoveryToken === undefined ? undefined : tokenDigest(recoveryToken),
@@ -93,7 +91,7 @@ export async function storeNewSession(
 
 /** Throws if the attributes or private attributes of a creation break a rule of its policy. */
 export function checkAttributes(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { policy, attributes, privateAttributes }: CreateSessionRequest,
 ): void {
   changeAttributes(environment, { policy, field: "attributes", set: attributes });
@@ -106,7 +104,7 @@ export function checkAttributes(
 
 /** Updates the counters for a new session and its evictions, unless the call was a retry. */
 export function countCreation(
-  { counters }: SessionEnvironment,
+  { counters }: SessionContext,
   { repeated, surplus, evicted }: Created,
 ): void {
   if (repeated) return;
@@ -174,9 +172,9 @@ export function partitionFor(request: CreateSessionRequest): number {
 /** The request fields that control the creation but are not stored as session data. */
 type NoFact = "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label";
 
-type Unmapped = Exclude<keyof CreateSessionRequest, keyof Facts | NoFact>;
+type Unmapped = Exclude<keyof CreateSessionRequest, keyof SessionData | NoFact>;
 
-/** Causes a compile error if a request field is in neither `Facts` nor `NoFact`. */
+/** Causes a compile error if a request field is in neither `SessionData` nor `NoFact`. */
 type FactsOfRequest = [Unmapped] extends [never]
   ? NewSession["facts"]
   : { readonly "no fact": Unmapped };

@@ -17,9 +17,9 @@ import {
   tokenDigest,
 } from "../../session/token.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { requestRecord } from "../pipeline/idempotent-call.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import { preconditionOf } from "../auth/authorization.js";
+import { requestRecord } from "../common/idempotency.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { RECOVER_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
@@ -35,8 +35,8 @@ import {
   policyFor,
   policyNameOf,
   refuseWhileStopped,
-  type SessionEnvironment,
-} from "./session-environment.js";
+  type SessionContext,
+} from "./session-context.js";
 
 /*
  * RecoverSession continues a session that expired through inactivity as a new session, once.
@@ -64,9 +64,9 @@ interface RequestedRecovery {
 
 /** Continues an idle-expired session as a new one. */
 export async function recoverSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: RecoverSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RecoverSessionResponse> {
   enforceRules(RECOVER_RULES, request);
   refuseWhileStopped(environment);
@@ -75,16 +75,16 @@ export async function recoverSession(
     return refuse(environment, "malformed");
   }
   const attempt = { caller: context.callerKey, tenantId: request.tenantId };
-  await environment.rates.admitChange(attempt);
+  await environment.rateLimits.admitChange(attempt);
   const recoveryDigest = tokenDigest(request.recoveryToken);
   const precondition = { ...preconditionOf(context.caller, request), recoveryDigest };
   const record = await environment.store.read(presented.sessionId, precondition, {
     history: request.restoreVersion !== 0n,
-    privateFacts: true,
+    privateData: true,
   });
   if (record === undefined) {
     const { sessionId } = presented;
-    await environment.rates.countMiss({ caller: context.callerKey, sessionId });
+    await environment.rateLimits.countMiss({ caller: context.callerKey, sessionId });
     return refuse(environment, "not-found");
   }
   if (record.state === "active") {
@@ -103,13 +103,13 @@ export async function recoverSession(
     return refuse(environment, result.outcome, result.end);
   }
   const created = refuseUnlessCreated(result);
-  if (!created.repeated) await environment.rates.countChange(attempt);
+  if (!created.repeated) await environment.rateLimits.countChange(attempt);
   return handOut(environment, recovery, created);
 }
 
 /** Returns the latest session data, with only the attributes taken from `restoreVersion`. */
 function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSessionRequest): Session {
-  const last = Session.decode(record.facts);
+  const last = Session.decode(record.data);
   // A revoked session is not recovered, but the call must reach the store to detect token reuse.
   if (restoreVersion === 0n || record.state === "revoked") return last;
   const kept = [record, ...(record.history ?? [])];
@@ -118,11 +118,11 @@ function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSession
     const versions = kept.map(({ version }) => version).join(", ");
     throw invalidField("restore_version", `one of the stored versions (${versions})`);
   }
-  return { ...last, attributes: Session.decode(restored.facts).attributes };
+  return { ...last, attributes: Session.decode(restored.data).attributes };
 }
 
 function successorOf(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { request, presented, recoveryDigest }: RequestedRecovery,
   record: SessionRecord,
 ): NewSession {
@@ -159,7 +159,7 @@ function successorOf(
 }
 
 function handOut(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { presented, request }: RequestedRecovery,
   created: Created,
 ): RecoverSessionResponse {
@@ -184,7 +184,7 @@ function handOut(
 
 /** Builds a response without a token. Throws for an active session, which has no such outcome. */
 function refuse(
-  { counters }: SessionEnvironment,
+  { counters }: SessionContext,
   outcome: ValidationOutcome,
   end?: SessionEnd,
 ): RecoverSessionResponse {

@@ -5,10 +5,10 @@ import type {
 } from "@coatcheck/proto";
 
 import { fromWireOutcome } from "../../session/codec/convert.js";
-import type { AuditOrigin } from "../../store/commands/audit-origin.js";
+import type { AuditOrigin } from "../../store/commands/common.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { COUNT_RULES, REFUSAL_RULES, REPORT_RULES } from "../validation/refusal-rules.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 /**
  * Records validations that an SDK rejected from its cache. Binding mismatches get one audit entry
@@ -17,7 +17,7 @@ import type { SessionEnvironment } from "./session-environment.js";
  * reporting caller and the tenant that it reported for.
  */
 export function reportRefusals(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: ReportRefusalsRequest,
   origin: AuditOrigin,
 ): ReportRefusalsResponse {
@@ -27,7 +27,7 @@ export function reportRefusals(
   for (const count of counts) enforceRules(COUNT_RULES, count);
   let refusals = omitted;
   if (omitted > 0) {
-    environment.onReported(
+    environment.onReportedMismatch(
       origin,
       { tenantId, sessionId: "" },
       describeCount(omitted, "more in a cache"),
@@ -35,7 +35,7 @@ export function reportRefusals(
   }
   for (const item of items) {
     refusals += item.count;
-    environment.onReported(origin, { tenantId, sessionId: item.sessionId }, reasonOf(item));
+    environment.onReportedMismatch(origin, { tenantId, sessionId: item.sessionId }, reasonOf(item));
   }
   if (refusals > 0) environment.counters.countCacheRefusals("binding-mismatch", refusals);
   for (const { outcome, count } of counts) {

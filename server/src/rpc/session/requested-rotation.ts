@@ -11,9 +11,9 @@ import {
   formatToken,
   type ParsedToken,
 } from "../../session/token.js";
-import type { RequestRecord } from "../../store/commands/request.js";
-import { requestRecord } from "../pipeline/idempotent-call.js";
-import { policyNameOf, type SessionEnvironment } from "./session-environment.js";
+import type { IdempotentRequest } from "../../store/commands/common.js";
+import { requestRecord } from "../common/idempotency.js";
+import { policyNameOf, type SessionContext } from "./session-context.js";
 
 /*
  * Code shared by `bind-subject.ts` and `rotate-in-place.ts`, the two paths of RotateSession.
@@ -91,7 +91,7 @@ export function rotationRecord({
   presented,
   presentedDigest,
   trigger,
-}: RequestedRotation): RequestRecord | undefined {
+}: RequestedRotation): IdempotentRequest | undefined {
   const at = request.authenticatedAt;
   const data = encodeLoginData(request);
   return requestRecord({
@@ -137,7 +137,7 @@ export function encodeLoginData(request: RotateSessionRequest): Buffer {
 }
 
 /** True if the policy allows recovery. False if the policy is no longer configured. */
-export function allowsRecovery(environment: SessionEnvironment, policyName: string): boolean {
+export function allowsRecovery(environment: SessionContext, policyName: string): boolean {
   const policy = environment.policies.get(policyNameOf(policyName));
   return policy !== undefined && policy.recoveryWindowMs > 0;
 }

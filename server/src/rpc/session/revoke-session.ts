@@ -7,14 +7,14 @@ import {
 import { randomBase62 } from "../../base/random.js";
 import { toWireRevision } from "../../session/codec/convert.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
-import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-session.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import type { RevokeCommand, RevokeResult } from "../../store/commands/revoke-sessions.js";
+import { preconditionOf } from "../auth/authorization.js";
+import { refuseReusedId, requestRecord } from "../common/idempotency.js";
+import { causeEffect, causeOf } from "../common/revocation.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
-import { REVOKE_RULES } from "../validation/termination-rules.js";
-import { causeEffect, causeOf } from "../wire/revocation-cause.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import { REVOKE_RULES } from "../validation/revoke-rules.js";
+import type { SessionContext } from "./session-context.js";
 
 /** The session to revoke, identified by its id or by a token. */
 interface Target {
@@ -24,9 +24,9 @@ interface Target {
 
 /** Revokes one session and waits for the requested propagation level. */
 export async function revokeSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: RevokeSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RevokeSessionResponse> {
   const { caller, origin } = context;
   enforceRules(REVOKE_RULES, request);
@@ -61,11 +61,11 @@ export async function revokeSession(
   const { revision, leaseMaxMs } = result;
   const committed = { revisions: [revision], leaseMaxMs };
   return {
-    found: result.kind !== "told",
+    found: result.kind !== "caches-notified",
     alreadyRevoked: result.kind === "already-revoked",
     revision: toWireRevision(revision),
-    recoveredSessionId: result.kind === "told" ? "" : (result.recoveredAs ?? ""),
-    ...(await environment.waits.reach(request.propagation, committed, context)),
+    recoveredSessionId: result.kind === "caches-notified" ? "" : (result.recoveredAs ?? ""),
+    ...(await environment.propagation.waitFor(request.propagation, committed, context)),
   };
 }
 
@@ -75,14 +75,14 @@ export async function revokeSession(
  * because OK would wrongly promise that no cache still accepts the session.
  */
 async function notifyCaches(
-  { store, rates, counters }: SessionEnvironment,
+  { store, rateLimits: rates, counters }: SessionContext,
   command: RevokeCommand,
   callerKey: string,
 ): Promise<RevokeResult> {
   const events = command.precondition?.tenantIds?.length ?? 1;
   await rates.admitUnknownSession(callerKey, events);
-  const result = await store.revoke({ ...command, tellsCaches: true });
-  if (result.kind === "told") counters.countEvents(events);
+  const result = await store.revoke({ ...command, notifiesCaches: true });
+  if (result.kind === "caches-notified") counters.countEvents(events);
   return result;
 }
 

@@ -4,18 +4,17 @@ import { randomBase62 } from "../../base/random.js";
 import { toWireRevision } from "../../session/codec/convert.js";
 import { subjectPartition } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import { afterFirstEffect } from "../../store/after-first-effect.js";
-import type { RequestRecord } from "../../store/commands/request.js";
-import type { DeviceProgress } from "../../store/commands/revoke-device.js";
-import type { RevokeScopeResult } from "../../store/commands/revoke-scope.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { tooManyCutoffs } from "../pipeline/every-partition.js";
-import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
+import type { IdempotentRequest } from "../../store/commands/common.js";
+import type { DeviceProgress, RevokeScopeResult } from "../../store/commands/revoke-sessions.js";
+import { afterFirstWrite } from "../../store/steps.js";
+import { tooManyCutoffs } from "../common/every-partition.js";
+import { refuseReusedId, requestRecord } from "../common/idempotency.js";
+import { causeEffect, causeOf } from "../common/revocation.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
-import { REVOKE_SUBJECT_RULES } from "../validation/termination-rules.js";
-import { causeEffect, causeOf } from "../wire/revocation-cause.js";
+import { REVOKE_SUBJECT_RULES } from "../validation/revoke-rules.js";
 import { internalError, RpcError } from "../wire/status.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 // At ten sessions per batch, this covers 100,000 sessions of one device. More than that indicates a
 // runaway issuer. A retry with the same request id continues where the call stopped.
@@ -29,9 +28,9 @@ interface Ended {
 
 /** Revokes all sessions of a subject with one cutoff, or those of one device individually. */
 export async function revokeSubjectSessions(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: RevokeSubjectSessionsRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RevokeSubjectSessionsResponse> {
   enforceRules(REVOKE_SUBJECT_RULES, request);
   const ended =
@@ -42,14 +41,14 @@ export async function revokeSubjectSessions(
   return {
     revokedCountEstimate: BigInt(ended.count),
     revision: toWireRevision(ended.revision),
-    ...(await environment.waits.reach(request.propagation, committed, context)),
+    ...(await environment.propagation.waitFor(request.propagation, committed, context)),
   };
 }
 
 async function revokeAll(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: RevokeSubjectSessionsRequest,
-  { origin, callerKey }: CallContext,
+  { origin, callerKey }: AdmittedCall,
 ): Promise<Ended> {
   const { tenantId, subject } = request;
   const exceptSessionId =
@@ -67,7 +66,7 @@ async function revokeAll(
   let result = refuseReusedId(await revoke(true));
   if (result.kind === "no-sessions") {
     // Only revocations that match no session are rate limited, and only the store can tell.
-    await environment.rates.admitEmptyRevocation(callerKey);
+    await environment.rateLimits.admitEmptyRevocation(callerKey);
     result = refuseReusedId(await revoke(false));
   }
   switch (result.kind) {
@@ -90,9 +89,9 @@ async function revokeAll(
 }
 
 async function revokeDevice(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { request, deviceId }: { request: RevokeSubjectSessionsRequest; deviceId: string },
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<Ended> {
   let progress: DeviceProgress | undefined;
   let ifAny = true;
@@ -109,14 +108,14 @@ async function revokeDevice(
       eventId: randomBase62(22),
       audit: context.origin,
     });
-    const made = refuseReusedId(counted === 0 ? await step : await afterFirstEffect(step));
+    const made = refuseReusedId(counted === 0 ? await step : await afterFirstWrite(step));
     environment.counters.countEvents(made.progress.revokedCount - counted);
     environment.counters.countEnded(causeOf(request).reason, made.progress.revokedCount - counted);
     counted = made.progress.revokedCount;
     progress = made.progress;
     if (made.finished && counted === 0 && ifAny) {
       // Only revocations that match no session are rate limited, and only the store can tell.
-      await environment.rates.admitEmptyRevocation(context.callerKey);
+      await environment.rateLimits.admitEmptyRevocation(context.callerKey);
       ifAny = false;
     } else if (made.finished) {
       environment.counters.countEvents(1);
@@ -133,7 +132,7 @@ async function revokeDevice(
   );
 }
 
-function recordOf(request: RevokeSubjectSessionsRequest): RequestRecord | undefined {
+function recordOf(request: RevokeSubjectSessionsRequest): IdempotentRequest | undefined {
   return requestRecord({
     method: "RevokeSubjectSessions",
     scope: [request.tenantId],

@@ -6,20 +6,20 @@ import {
 
 import { ceilMillis, toWireRevision } from "../../session/codec/convert.js";
 import { encodeFilter } from "../../session/codec/search-filter.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { cutEverywhere } from "../pipeline/every-partition.js";
-import { causeEffect, causeOf } from "../wire/revocation-cause.js";
+import { revokeInEveryPartition } from "../common/every-partition.js";
+import { causeEffect, causeOf } from "../common/revocation.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { estimateSessions, type SessionEstimate } from "./estimate-sessions.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 /**
  * Revokes a tenant's sessions with one cutoff per partition, or only counts them in a dry run. The
  * request must already have been validated.
  */
 export async function revokeTenantSessions(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: RevokeTenantSessionsRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RevokeTenantSessionsResponse> {
   const { tenantId, clientId, createdBefore } = request;
   // Round up, so that a session created in the preceding whole millisecond is included.
@@ -37,7 +37,7 @@ export async function revokeTenantSessions(
   // The store knows the tenant's total, so only a filtered revocation needs an estimate.
   const isNarrow = clientId !== "" || createdBefore !== undefined;
   const expected = isNarrow ? await estimateIfPossible(environment, request) : undefined;
-  const cut = await cutEverywhere(environment.store, {
+  const cut = await revokeInEveryPartition(environment.store, {
     scopeIn: (partition) => ({
       ...{ kind: "tenant", tenantId, clientId, createdBeforeMs },
       countEstimate: expected?.counts[partition],
@@ -57,24 +57,24 @@ export async function revokeTenantSessions(
     matchedEstimate: BigInt(cut.countEstimate),
     revisions: cut.revisions.map(toWireRevision),
     sampled: false,
-    ...(await environment.waits.reach(request.propagation, cut, context)),
+    ...(await environment.propagation.waitFor(request.propagation, cut, context)),
   };
 }
 
 async function estimate(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { tenantId, clientId, createdBefore }: RevokeTenantSessionsRequest,
 ): Promise<SessionEstimate> {
   return await estimateSessions(environment, {
     tenantId,
     createdBeforeMs: createdBefore && ceilMillis(createdBefore),
-    factsWith: encodeFilter({ clientId, deviceId: "", ipAddress: "", origin: "" }),
+    dataContains: encodeFilter({ clientId, deviceId: "", ipAddress: "", origin: "" }),
   });
 }
 
 /** Estimates the count but ignores failures, which must not prevent the revocation. */
 async function estimateIfPossible(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: RevokeTenantSessionsRequest,
 ): Promise<SessionEstimate | undefined> {
   try {

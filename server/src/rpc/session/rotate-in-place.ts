@@ -4,13 +4,17 @@ import { type RotateSessionRequest, type RotateSessionResponse, Session } from "
 
 import { randomBase62 } from "../../base/random.js";
 import { millisToDuration, toWireOutcome, toWireRevision } from "../../session/codec/convert.js";
-import { statedFacts, encodeFacts, sessionOf } from "../../session/codec/session-codec.js";
+import {
+  encodeSessionData,
+  sessionOf,
+  toStatedAuthentication,
+} from "../../session/codec/session-codec.js";
 import { tokenDigest } from "../../session/token.js";
-import type { Precondition } from "../../store/commands/precondition.js";
+import type { Precondition } from "../../store/commands/common.js";
 import type { RotateCommand, RotateResult } from "../../store/commands/rotate-session.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { refuseReusedId, requestSuperseded } from "../pipeline/idempotent-call.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import { preconditionOf } from "../auth/authorization.js";
+import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import {
   allowsRecovery,
   deriveSuccessor,
@@ -19,7 +23,7 @@ import {
   type RequestedRotation,
   rotationRecord,
 } from "./requested-rotation.js";
-import { CONFLICT_ATTEMPTS_MAX, type SessionEnvironment } from "./session-environment.js";
+import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.js";
 import { versionConflict } from "./update-session.js";
 
 /** The final result of a rotation, after any retries for version conflicts. */
@@ -30,25 +34,25 @@ type SettledRotation = Exclude<RotateResult, { kind: "version-conflict" | "reque
  * subject.
  */
 export async function rotateInPlace(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rotation: RequestedRotation,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RotateSessionResponse> {
   const attempt = { caller: context.callerKey, tenantId: rotation.request.tenantId };
-  await environment.rates.admitChange(attempt);
+  await environment.rateLimits.admitChange(attempt);
   const response = raises(rotation.request)
-    ? await environment.turns.take(rotation.presented.sessionId, () =>
+    ? await environment.sessionLocks.runExclusive(rotation.presented.sessionId, () =>
         rotate(environment, rotation, context),
       )
     : await rotate(environment, rotation, context);
-  if (response.token !== "") await environment.rates.countChange(attempt);
+  if (response.token !== "") await environment.rateLimits.countChange(attempt);
   return response;
 }
 
 async function rotate(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rotation: RequestedRotation,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<RotateSessionResponse> {
   const nonce = randomBytes(16);
   const eventId = randomBase62(22);
@@ -81,19 +85,19 @@ function raises(request: RotateSessionRequest): boolean {
 }
 
 async function raise(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rotation: RequestedRotation,
   precondition: Precondition | undefined,
-): Promise<RotateCommand["raised"] | "not-found"> {
+): Promise<RotateCommand["dataUpdate"] | "not-found"> {
   const record = await environment.store.read(rotation.presented.sessionId, precondition);
   if (record === undefined) {
     return "not-found";
   }
-  const facts = raisedFacts(Session.decode(record.facts), rotation.request);
+  const facts = raisedFacts(Session.decode(record.data), rotation.request);
   return {
-    facts: encodeFacts(facts),
+    data: encodeSessionData(facts),
     expectedVersion: record.version,
-    checked: statedFacts(
+    authentication: toStatedAuthentication(
       { ...facts, authenticatedAt: rotation.request.authenticatedAt },
       environment.clock.wallMs(),
     ),
@@ -105,7 +109,7 @@ function toCommand(
   parts: {
     readonly nonce: Buffer;
     readonly eventId: string;
-    readonly raised: RotateCommand["raised"];
+    readonly raised: RotateCommand["dataUpdate"];
   },
 ): RotateCommand {
   const { sessionId } = rotation.presented;
@@ -120,14 +124,14 @@ function toCommand(
     // policy forbids recovery, the token is never returned, so its digest is harmless.
     recoveryDigest: tokenDigest(successor.recoveryToken),
     harmlessIfLate: rotation.harmlessIfLate,
-    raised: parts.raised,
+    dataUpdate: parts.raised,
     request: rotationRecord(rotation),
     eventId: parts.eventId,
   };
 }
 
 function respond(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rotation: RequestedRotation,
   { result, nonce }: { result: SettledRotation; nonce: string },
 ): RotateSessionResponse {
@@ -148,7 +152,7 @@ function respond(
 }
 
 function handOut(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rotation: RequestedRotation,
   result: Extract<RotateResult, { kind: "rotated" }>,
 ): RotateSessionResponse {

@@ -2,21 +2,21 @@ import type { RotateSessionRequest, RotateSessionResponse } from "@coatcheck/pro
 
 import { fromWireTrigger } from "../../session/codec/convert.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField, type RuleTable } from "../validation/field-rules.js";
 import { bindSubject } from "./bind-subject.js";
 import { refuse } from "./requested-rotation.js";
 import { rotateInPlace } from "./rotate-in-place.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 /**
  * Replaces a session's token. If the request sets `bind_subject` for an anonymous session, a new
  * session is created for that subject. Otherwise the session keeps its id.
  */
 export async function rotateSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rules: RuleTable<RotateSessionRequest>,
-  call: { readonly request: RotateSessionRequest; readonly context: CallContext },
+  call: { readonly request: RotateSessionRequest; readonly context: AdmittedCall },
 ): Promise<RotateSessionResponse> {
   const { request, context } = call;
   enforceRules(rules, request);

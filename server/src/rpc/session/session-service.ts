@@ -12,16 +12,16 @@ import {
 } from "@coatcheck/proto";
 import type { handleUnaryCall } from "@grpc/grpc-js";
 
-import type { CallContext } from "../pipeline/call-context.js";
-import type { CallEnvironment } from "../pipeline/call-environment.js";
-import { explain } from "../pipeline/explain.js";
-import { traced } from "../pipeline/traced.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
+import { withTracedStore } from "../pipeline/call-tracer.js";
+import type { PipelineContext } from "../pipeline/pipeline-context.js";
 import { unary } from "../pipeline/unary.js";
 import { tenantOfRotation, withProviderLogin } from "../provider/provider-login.js";
 import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js";
 import { enforceRules, type RuleTable } from "../validation/field-rules.js";
+import { revokeTenantRules } from "../validation/revoke-rules.js";
 import { timedRules } from "../validation/session-rules.js";
-import { revokeTenantRules } from "../validation/termination-rules.js";
+import { toLoggedRpcError } from "../wire/status.js";
 import { batchValidateSessions } from "./batch-validate-sessions.js";
 import { createSession } from "./create-session.js";
 import { getSession } from "./get-session.js";
@@ -33,7 +33,7 @@ import { revokeSession } from "./revoke-session.js";
 import { revokeSubjectSessions } from "./revoke-subject-sessions.js";
 import { revokeTenantSessions } from "./revoke-tenant-sessions.js";
 import { rotateSession } from "./rotate-session.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 import { touchSessions } from "./touch-sessions.js";
 import { updateSession } from "./update-session.js";
 import { validateSession } from "./validate-session.js";
@@ -81,8 +81,8 @@ export const sessionServiceDefinition = {
 
 /** Creates the handlers of `SessionService`. Each delegates to the file named after its method. */
 export function createSessionService(
-  environment: SessionEnvironment,
-  calls: CallEnvironment,
+  environment: SessionContext,
+  calls: PipelineContext,
 ): SessionHandlers {
   const rules = timedRules(() => environment.clock.wallMs());
   const tenantRules = revokeTenantRules(() => environment.clock.wallMs());
@@ -90,65 +90,65 @@ export function createSessionService(
   return {
     createSession: unary(calls, async (request, context) => {
       enforceRules(rules.create, request);
-      return await create(traced(environment), request, context);
+      return await create(withTracedStore(environment), request, context);
     }),
     validateSession: unary(calls, (request, context) =>
-      validateSession(traced(environment), request, context),
+      validateSession(withTracedStore(environment), request, context),
     ),
     batchValidateSessions: unary(calls, (request, { caller, callerKey, origin }) =>
-      batchValidateSessions(traced(environment), request, {
+      batchValidateSessions(withTracedStore(environment), request, {
         caller,
         callerKey,
         origin,
-        explain: (error) => explain(error, batchPath, calls.log),
+        explain: (error) => toLoggedRpcError(error, batchPath, calls.log),
         onRefused: (item, rpcError) => {
-          calls.denied.noteItem(origin, item, rpcError);
+          calls.deniedCalls.recordItem(origin, item, rpcError);
         },
       }),
     ),
     touchSessions: unary(calls, (request, { caller }) =>
-      touchSessions(traced(environment), request, caller),
+      touchSessions(withTracedStore(environment), request, caller),
     ),
     reportRefusals: unary(calls, (request, { origin }) =>
       Promise.resolve(reportRefusals(environment, request, origin)),
     ),
     getSession: unary(calls, (request, { caller }) =>
-      getSession(traced(environment), request, caller),
+      getSession(withTracedStore(environment), request, caller),
     ),
-    listSessions: unary(calls, (request) => listSessions(traced(environment), request)),
+    listSessions: unary(calls, (request) => listSessions(withTracedStore(environment), request)),
     lookupSessions: unary(calls, (request, context) =>
-      lookupSessions(traced(environment), request, context),
+      lookupSessions(withTracedStore(environment), request, context),
     ),
     updateSession: unary(calls, (request, context) =>
-      updateSession(traced(environment), request, context),
+      updateSession(withTracedStore(environment), request, context),
     ),
     rotateSession: unary(calls, (request, context) =>
-      rotate(traced(environment), rules.rotate, { request, context }),
+      rotate(withTracedStore(environment), rules.rotate, { request, context }),
     ),
     revokeSession: unary(calls, (request, context) =>
-      revokeSession(traced(environment), request, context),
+      revokeSession(withTracedStore(environment), request, context),
     ),
     revokeSubjectSessions: unary(calls, (request, context) =>
-      revokeSubjectSessions(traced(environment), request, context),
+      revokeSubjectSessions(withTracedStore(environment), request, context),
     ),
     revokeTenantSessions: unary(calls, async (request, context) => {
       enforceRules(tenantRules, request);
-      return await revokeTenantSessions(traced(environment), request, context);
+      return await revokeTenantSessions(withTracedStore(environment), request, context);
     }),
     revokeProviderSessions: unary(calls, (request, context) =>
-      revokeProviderSessions(traced(environment), request, context),
+      revokeProviderSessions(withTracedStore(environment), request, context),
     ),
     recoverSession: unary(calls, (request, context) =>
-      recoverSession(traced(environment), request, context),
+      recoverSession(withTracedStore(environment), request, context),
     ),
   };
 }
 
 /** Creates a session, and indexes it if the request has a provider login. */
 function create(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: CreateSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<CreateSessionResponse> {
   const { tenantId, provider } = request;
   if (provider === undefined) return createSession(environment, request, context);
@@ -159,9 +159,9 @@ function create(
 
 /** Rotates a token, and indexes the resulting session if the request has a provider login. */
 async function rotate(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   rules: RuleTable<RotateSessionRequest>,
-  call: { readonly request: RotateSessionRequest; readonly context: CallContext },
+  call: { readonly request: RotateSessionRequest; readonly context: AdmittedCall },
 ): Promise<RotateSessionResponse> {
   const { request, context } = call;
   const { provider } = request;

@@ -7,28 +7,26 @@ import {
 import { status as GrpcCode, type handleBidiStreamingCall } from "@grpc/grpc-js";
 
 import type { Caller } from "../../configuration/callers/caller.js";
+import { callerKey } from "../../overload/limits/caller-key.js";
 import type { CallQueue } from "../../overload/queues/call-queue.js";
-import type { Overload } from "../../overload/shedding/overload.js";
-import type { AuditOrigin } from "../../store/commands/audit-origin.js";
+import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
+import type { AuditOrigin } from "../../store/commands/common.js";
 import { authorize } from "../auth/authorization.js";
-import { callerKey } from "../auth/caller-key.js";
-import type { CallEnvironment } from "../pipeline/call-environment.js";
 import { measureCall } from "../pipeline/call-meter.js";
-import type { CallTracer } from "../pipeline/call-tracer.js";
-import { explain } from "../pipeline/explain.js";
+import { type CallTracer, withTracedStore } from "../pipeline/call-tracer.js";
+import type { PipelineContext } from "../pipeline/pipeline-context.js";
+import type { ValidationStreamRegistry } from "../pipeline/validation-stream-registry.js";
 import {
   endCall,
-  type ItemCall,
-  type ItemStream,
   OUTSTANDING_MAX,
-} from "../pipeline/item-stream.js";
-import type { ItemStreams } from "../pipeline/item-streams.js";
-import { traced } from "../pipeline/traced.js";
-import { refuseUnreadable, sizeOf } from "../validation/decode-errors.js";
+  type ValidationCall,
+  type ValidationStream,
+} from "../pipeline/validation-stream.js";
+import { refuseUndecodable, requestSize } from "../validation/decode-errors.js";
 import { invalidField } from "../validation/field-rules.js";
 import { encodeFailure } from "../wire/item-results.js";
-import { NotStartedError, type RpcError } from "../wire/status.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import { NotStartedError, type RpcError, toLoggedRpcError } from "../wire/status.js";
+import type { SessionContext } from "./session-context.js";
 import { validateSession } from "./validate-session.js";
 
 /*
@@ -45,15 +43,15 @@ const ITEM_METHOD = ITEM_PATH.slice(1);
 const ITEM_COST = 0.25;
 const ITEM_BYTES = 1024;
 
-type Call = ItemCall<StreamValidationsRequest>;
+type Call = ValidationCall<StreamValidationsRequest>;
 
 /** The dependencies of the handler. */
 interface StreamParts {
-  readonly sessions: SessionEnvironment;
-  readonly calls: CallEnvironment;
-  readonly streams: ItemStreams;
+  readonly sessions: SessionContext;
+  readonly pipeline: PipelineContext;
+  readonly streams: ValidationStreamRegistry;
   readonly queue: CallQueue;
-  readonly overload: Pick<Overload, "shed">;
+  readonly overload: Pick<LoadShedder, "shed">;
 }
 
 /** The caller of a stream, under the current configuration. */
@@ -80,19 +78,19 @@ interface OpenItem {
 export function streamValidations(
   parts: StreamParts,
 ): handleBidiStreamingCall<StreamValidationsRequest, Buffer> {
-  const { calls, streams } = parts;
+  const { pipeline, streams } = parts;
   return (call) => {
-    const opened = measureCall(calls, call);
+    const opened = measureCall(pipeline, call);
     try {
-      const identity = identityOf(call, calls.admission.readmit(call, undefined));
+      const identity = identityOf(call, pipeline.admission.authorizeCall(call, undefined));
       const stream = streams.open(call, identity.callerKey);
       new ItemReader(parts, { call, stream }, identity).start();
       opened();
     } catch (error) {
-      const rpcError = explain(error, call.getPath(), calls.log);
+      const rpcError = toLoggedRpcError(error, call.getPath(), pipeline.log);
       opened(rpcError);
-      calls.denied.note(call, undefined, rpcError);
-      endCall(call, rpcError, calls.clock);
+      pipeline.deniedCalls.recordCall(call, undefined, rpcError);
+      endCall(call, rpcError, pipeline.clock);
     }
   };
 }
@@ -108,15 +106,19 @@ function identityOf(call: Call, caller: Caller): Identity {
 /** Reads the request messages of one stream and serves their items. */
 class ItemReader {
   readonly #parts: StreamParts;
-  readonly #calls: CallEnvironment;
+  readonly #pipeline: PipelineContext;
   readonly #call: Call;
-  readonly #stream: ItemStream;
+  readonly #stream: ValidationStream;
   #identity: Identity;
   #lastId = 0;
 
-  constructor(parts: StreamParts, open: { call: Call; stream: ItemStream }, identity: Identity) {
+  constructor(
+    parts: StreamParts,
+    open: { call: Call; stream: ValidationStream },
+    identity: Identity,
+  ) {
     this.#parts = parts;
-    this.#calls = parts.calls;
+    this.#pipeline = parts.pipeline;
     this.#call = open.call;
     this.#stream = open.stream;
     this.#identity = identity;
@@ -129,8 +131,8 @@ class ItemReader {
     this.#call.on("end", () => {
       this.#stream.finish("ok");
     });
-    this.#calls.grants
-      .hold(this.#reauthenticate.bind(this), () => this.#stream.ended)
+    this.#pipeline.reauthorizer
+      .run(this.#reauthenticate.bind(this), () => this.#stream.ended)
       .catch(this.#fail.bind(this));
   }
 
@@ -138,7 +140,7 @@ class ItemReader {
   #reauthenticate(): void {
     if (!this.#stream.isAccepting) return;
     try {
-      this.#identity = identityOf(this.#call, this.#calls.admission.identify(this.#call));
+      this.#identity = identityOf(this.#call, this.#pipeline.admission.identify(this.#call));
     } catch (error) {
       // The client may have a newer key, which only a new stream can carry.
       this.#stream.retire();
@@ -153,11 +155,11 @@ class ItemReader {
       this.#fail(error);
       return;
     }
-    const arrivedAtMs = this.#calls.clock.monotonicMs();
+    const arrivedAtMs = this.#pipeline.clock.monotonicMs();
     const { items } = message;
     if (items.length === 0) return;
     const { queue, overload } = this.#parts;
-    const cost = ITEM_COST * Math.max(items.length, Math.ceil(sizeOf(message) / ITEM_BYTES));
+    const cost = ITEM_COST * Math.max(items.length, Math.ceil(requestSize(message) / ITEM_BYTES));
     this.#stream.accept(items.length);
     const start = (): boolean => {
       for (const item of items) this.#serve(this.#open(item, arrivedAtMs), item.traceparent);
@@ -176,7 +178,7 @@ class ItemReader {
 
   /** Throws if a message violates the stream's protocol. None of its items is then processed. */
   #checkMessage(message: StreamValidationsRequest): void {
-    refuseUnreadable(message);
+    refuseUndecodable(message);
     if (this.#stream.outstanding + message.items.length > OUTSTANDING_MAX) {
       throw invalidField("items", `at most ${OUTSTANDING_MAX}, including all outstanding items`);
     }
@@ -189,8 +191,8 @@ class ItemReader {
   }
 
   #fail(error: unknown): void {
-    const rpcError = explain(error, this.#call.getPath(), this.#calls.log);
-    this.#calls.denied.note(this.#call, undefined, rpcError);
+    const rpcError = toLoggedRpcError(error, this.#call.getPath(), this.#pipeline.log);
+    this.#pipeline.deniedCalls.recordCall(this.#call, undefined, rpcError);
     this.#stream.finish(rpcError);
   }
 
@@ -218,7 +220,7 @@ class ItemReader {
 
   /** Admits an item and starts its validation. Throws if the item is not admitted. */
   #begin(item: OpenItem, traceparent: string): Promise<Buffer> {
-    const { admission, clock, tracer } = this.#calls;
+    const { admission, clock, tracer } = this.#pipeline;
     const { request, identity } = item;
     if (request === undefined) throw invalidField("items.request", "set");
     authorize(identity.caller, ITEM_PATH, request);
@@ -229,17 +231,19 @@ class ItemReader {
     }
     return item.span === undefined
       ? validateSession(this.#parts.sessions, request, identity)
-      : item.span.run(() => validateSession(traced(this.#parts.sessions), request, identity));
+      : item.span.run(() =>
+          validateSession(withTracedStore(this.#parts.sessions), request, identity),
+        );
   }
 
   #reject(item: OpenItem, error: unknown): void {
-    const failure = explain(error, ITEM_PATH, this.#calls.log);
-    this.#calls.denied.noteItem(item.identity.origin, item.request, failure);
+    const failure = toLoggedRpcError(error, ITEM_PATH, this.#pipeline.log);
+    this.#pipeline.deniedCalls.recordItem(item.identity.origin, item.request, failure);
     this.#complete(item, encodeFailure(failure), failure);
   }
 
   #complete(item: OpenItem, bytes: Uint8Array, failure: RpcError | undefined): void {
-    const { admission, clock, meter } = this.#calls;
+    const { admission, clock, meter } = this.#pipeline;
     if (item.weight > 0) admission.leave(item.identity.callerKey, item.weight);
     const nowMs = clock.monotonicMs();
     // As for a unary call, record CANCELLED if the client has stopped waiting.

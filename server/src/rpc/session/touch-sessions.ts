@@ -1,16 +1,16 @@
 import type { TouchSessionsRequest, TouchSessionsResponse } from "@coatcheck/proto";
 
-import { type Caller, tenantIdsOf } from "../../configuration/callers/caller.js";
+import { allowedTenantIds, type Caller } from "../../configuration/callers/caller.js";
 import { ceilMillis, toWireOutcome } from "../../session/codec/convert.js";
 import { partitionOf } from "../../session/partition.js";
-import type { SessionUse } from "../../store/commands/touch-sessions.js";
+import type { SessionTouch } from "../../store/commands/validate-session.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { TOUCH_ITEM_RULES, TOUCH_RULES } from "../validation/session-rules.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 interface Group {
   readonly indexes: number[];
-  readonly uses: SessionUse[];
+  readonly uses: SessionTouch[];
 }
 
 /**
@@ -18,13 +18,13 @@ interface Group {
  * unreachable. A retry is harmless, because only a session's latest activity matters.
  */
 export async function touchSessions(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: TouchSessionsRequest,
   caller: Caller,
 ): Promise<TouchSessionsResponse> {
   enforceRules(TOUCH_RULES, request);
   const groups = groupByPartition(request);
-  const tenantIds = tenantIdsOf(caller);
+  const tenantIds = allowedTenantIds(caller);
   const outcomes = request.items.map(() => toWireOutcome("not-found"));
   await Promise.all(
     [...groups].map(async ([partition, { indexes, uses }]) => {

@@ -3,8 +3,8 @@ import { Session, type UpdateSessionRequest, type UpdateSessionResponse } from "
 import { randomBase62 } from "../../base/random.js";
 import { floorMillis, millisToDuration, toWireRevision } from "../../session/codec/convert.js";
 import {
-  encodeFacts,
-  encodePrivateFacts,
+  encodePrivateData,
+  encodeSessionData,
   privateAttributesOf,
   sessionOf,
   sortedAttributes,
@@ -12,19 +12,15 @@ import {
 import { idleLimitMs } from "../../session/rules/liveness.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
 import type { UpdateCommand, UpdateResult } from "../../store/commands/update-session.js";
-import type { CallContext } from "../pipeline/call-context.js";
-import { refuseReusedId, requestRecord } from "../pipeline/idempotent-call.js";
-import { preconditionOf } from "../pipeline/precondition.js";
+import { preconditionOf } from "../auth/authorization.js";
+import { refuseReusedId, requestRecord } from "../common/idempotency.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { UPDATE_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import { sessionNotFound } from "./get-session.js";
-import {
-  CONFLICT_ATTEMPTS_MAX,
-  policyNameOf,
-  type SessionEnvironment,
-} from "./session-environment.js";
+import { CONFLICT_ATTEMPTS_MAX, policyNameOf, type SessionContext } from "./session-context.js";
 
 /** A version that never matches. It forces a conflict unless the call is an idempotent retry. */
 const NO_VERSION = 0;
@@ -47,40 +43,42 @@ type Settled = Exclude<UpdateResult, { kind: "version-conflict" | "request-id-re
  * caller based its change on that version.
  */
 export async function updateSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   given: UpdateSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<UpdateSessionResponse> {
   enforceRules(UPDATE_RULES, given);
   // Normalize the two id fields, so that a retry matches whichever one it uses.
   const sessionId = given.sessionId === "" ? given.ownedSessionId : given.sessionId;
   const request = { ...given, sessionId };
   const attempt = { caller: context.callerKey, tenantId: request.tenantId };
-  await environment.rates.admitChange(attempt);
-  const response = await environment.turns.take(sessionId, () =>
+  await environment.rateLimits.admitChange(attempt);
+  const response = await environment.sessionLocks.runExclusive(sessionId, () =>
     change(environment, request, context),
   );
-  await environment.rates.countChange(attempt);
+  await environment.rateLimits.countChange(attempt);
   return response;
 }
 
 async function change(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: UpdateSessionRequest,
-  context: CallContext,
+  context: AdmittedCall,
 ): Promise<UpdateSessionResponse> {
   const eventId = randomBase62(22);
-  const privateFacts = namesPrivate(request);
-  const isSalted = privateFacts || environment.keyring.writeKey !== undefined;
+  const privateData = namesPrivate(request);
+  const isSalted = privateData || environment.keyring.writeKey !== undefined;
   const precondition = preconditionOf(context.caller, request);
   for (let attempt = 1; ; attempt += 1) {
     context.check();
-    const record = await environment.store.read(request.sessionId, precondition, { privateFacts });
+    const record = await environment.store.read(request.sessionId, precondition, {
+      privateData,
+    });
     if (record === undefined) {
       throw sessionNotFound(request.sessionId);
     }
     context.check();
-    const session = Session.decode(record.facts);
+    const session = Session.decode(record.data);
     const policy = environment.policies.get(policyNameOf(session.policy));
     const result = refuseReusedId(
       await environment.store.update({
@@ -118,7 +116,7 @@ function toCommand(
   request: UpdateSessionRequest,
   record: SessionRecord,
   { eventId, isSalted }: { readonly eventId: string; readonly isSalted: boolean },
-): Omit<UpdateCommand, "facts"> {
+): Omit<UpdateCommand, "data"> {
   return {
     sessionId: request.sessionId,
     expectedVersion: isExpected(request, record) ? record.version : NO_VERSION,
@@ -143,10 +141,10 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRe
 
 /** Returns the encoded data after the change. Both parts are undefined if nothing changes. */
 function changedData(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: UpdateSessionRequest,
   { record, session }: Stored,
-): Pick<UpdateCommand, "facts" | "privateFacts"> {
+): Pick<UpdateCommand, "data" | "privateData"> {
   const { policy } = session;
   const attributes = changeAttributes(environment, {
     policy,
@@ -155,7 +153,7 @@ function changedData(
     set: request.set,
     remove: request.remove,
   });
-  const facts = encodeFacts({ ...session, attributes });
+  const facts = encodeSessionData({ ...session, attributes });
   const before = privateAttributesOf(record);
   const after = changePrivateAttributes(environment, {
     policy,
@@ -167,10 +165,10 @@ function changedData(
   // Write even an equal private value. Otherwise the version would confirm a guess to a caller that
   // may not read the value.
   if (request.setPrivate.size > 0 || after.size < before.size) {
-    return { facts, privateFacts: encodePrivateFacts(session.tenantId, after) };
+    return { data: facts, privateData: encodePrivateData(session.tenantId, after) };
   }
   // Re-encode for the comparison, because decryption changes the order of the fields.
-  return { facts: facts.equals(encodeFacts(session)) ? undefined : facts };
+  return { data: facts.equals(encodeSessionData(session)) ? undefined : facts };
 }
 
 /** Reduces the requested idle timeout to `limitMs`. The store applies the session's ceiling. */
@@ -203,7 +201,7 @@ function effectOf(request: UpdateSessionRequest): string[] {
 }
 
 function respond(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: UpdateSessionRequest,
   { result, before }: { readonly result: Settled; readonly before: SessionRecord },
 ): UpdateSessionResponse {

@@ -5,13 +5,13 @@ import {
 } from "@coatcheck/proto";
 
 import { floorMillis, fromWireRevision } from "../../session/codec/convert.js";
-import { opened } from "../../session/codec/encrypted-facts.js";
+import { decryptRecord } from "../../session/codec/encrypted-data.js";
 import { sessionOf } from "../../session/codec/session-codec.js";
 import { partitionOf } from "../../session/partition.js";
 import { parseToken, tokenDigest } from "../../session/token.js";
 import type { ValidateCommand, ValidateReply } from "../../store/commands/validate-session.js";
 import { tenantsToWatch } from "../auth/authorization.js";
-import type { CallContext } from "../pipeline/call-context.js";
+import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { VALIDATE_RULES } from "../validation/session-rules.js";
 import {
@@ -19,13 +19,13 @@ import {
   encodeMalformedReply,
   encodeValidateReply,
 } from "../wire/validate-reply.js";
-import type { SessionEnvironment } from "./session-environment.js";
+import type { SessionContext } from "./session-context.js";
 
 /** Validates one token and returns an encoded `ValidateSessionResponse`. */
 export async function validateSession(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   request: ValidateSessionRequest,
-  context: Pick<CallContext, "caller" | "callerKey" | "origin">,
+  context: Pick<AdmittedCall, "caller" | "callerKey" | "origin">,
 ): Promise<Buffer> {
   let command = readValidate(request);
   if (command === undefined) {
@@ -40,15 +40,18 @@ export async function validateSession(
 
 /** Validates one token in the store, counts the outcome and encodes the response. */
 export async function askStore(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   command: ValidateCommand,
-  context: Pick<CallContext, "callerKey" | "origin">,
+  context: Pick<AdmittedCall, "callerKey" | "origin">,
 ): Promise<Buffer> {
   const reply = await environment.store.validate(command);
   // A missing followed session does not count as a guess, because the request has no secret. Also,
   // after an outage a service's open connections would use up its quota of unknown tokens.
   if (reply.outcome === "not-found" && command.tokenFamily === undefined) {
-    await environment.rates.countMiss({ caller: context.callerKey, sessionId: command.sessionId });
+    await environment.rateLimits.countMiss({
+      caller: context.callerKey,
+      sessionId: command.sessionId,
+    });
   }
   if (reply.outcome === "binding-mismatch") environment.onMismatch(context.origin, command);
   return answer(environment, command, reply);
@@ -60,7 +63,7 @@ export async function askStore(
  * need not be atomic with the validation.
  */
 async function findTenant(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   { sessionId }: ValidateCommand,
   tenantIds: readonly string[] | undefined,
 ): Promise<string> {
@@ -94,7 +97,7 @@ export function readValidate(request: ValidateSessionRequest): ValidateCommand |
 
 /** Counts the validation outcome and encodes the response. */
 function answer(
-  environment: SessionEnvironment,
+  environment: SessionContext,
   command: ValidateCommand,
   stored: ValidateReply,
 ): Buffer {
@@ -114,17 +117,17 @@ function answer(
 
 /** Decrypts the attributes for the response. A response for a followed session has none. */
 function withOpenFacts(
-  { keyring }: SessionEnvironment,
+  { keyring }: SessionContext,
   command: ValidateCommand,
   reply: ValidateReply,
 ): ValidateReply {
   if (reply.record === undefined || command.tokenFamily !== undefined) return reply;
-  const record = opened(keyring, reply.record, command.tenantId);
+  const record = decryptRecord(keyring, reply.record, command.tenantId);
   return record === reply.record ? reply : { ...reply, record };
 }
 
 /** Counts a malformed token and encodes the response. */
-export function answerMalformed(environment: SessionEnvironment): Buffer {
+export function answerMalformed(environment: SessionContext): Buffer {
   environment.counters.countOutcome("malformed");
   return encodeMalformedReply(environment.incidents.maxStalenessMs);
 }

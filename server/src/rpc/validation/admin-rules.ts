@@ -11,7 +11,7 @@ import {
 } from "@coatcheck/proto";
 
 import { ceilMillis } from "../../session/codec/convert.js";
-import { MAX_STALENESS_MS } from "../../session/staleness.js";
+import { MAX_STALENESS_MS } from "../../session/policy.js";
 import { STATISTICS_DAYS_MAX } from "../../store/statistics.js";
 import {
   duration,
@@ -26,8 +26,8 @@ import {
   sessionId,
 } from "./field-rules.js";
 import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
+import { adminCause } from "./revoke-rules.js";
 import { IP_BYTES, NAME_BYTES } from "./session-rules.js";
-import { adminCause } from "./termination-rules.js";
 
 /** The confirmation phrase that RevokeAllSessions requires, to prevent accidental calls. */
 const CONFIRM_REVOKE_ALL = "revoke all sessions";

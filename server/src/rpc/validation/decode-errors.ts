@@ -6,7 +6,7 @@ import { invalidField } from "./field-rules.js";
  * Rejects requests that cannot be decoded.
  *
  * grpc-js would respond with INTERNAL and no details, which looks like a server fault. Decoding
- * therefore never throws here. Undecodable bytes become an `Unreadable`, which admission control
+ * therefore never throws here. Undecodable bytes become an `UndecodableRequest`, which admission control
  * rejects like any other invalid input.
  *
  * This is also the only code that sees a request's size, which contributes to its weight.
@@ -18,12 +18,12 @@ const LARGE_BYTES = 4096;
 const sizes = new WeakMap<object, number>();
 
 /** Returns a request's uncompressed size in bytes, or 0 if it was smaller than 4 KiB. */
-export function sizeOf(request: object): number {
+export function requestSize(request: object): number {
   return sizes.get(request) ?? 0;
 }
 
 /** A placeholder for a request that could not be decoded. */
-export class Unreadable {
+export class UndecodableRequest {
   /**
    * Makes this type structurally distinct from all others.
    *
@@ -32,8 +32,8 @@ export class Unreadable {
   readonly isUnreadable = true;
 }
 
-/** Wraps a service definition so that an undecodable request becomes an `Unreadable`. */
-export function readable(service: ServiceDefinition): ServiceDefinition {
+/** Wraps a service definition so that an undecodable request becomes an `UndecodableRequest`. */
+export function catchDecodeErrors(service: ServiceDefinition): ServiceDefinition {
   return Object.fromEntries(
     Object.entries(service).map(([name, method]) => [
       name,
@@ -47,7 +47,7 @@ export function readable(service: ServiceDefinition): ServiceDefinition {
             }
             return request;
           } catch {
-            return new Unreadable();
+            return new UndecodableRequest();
           }
         },
       },
@@ -56,8 +56,8 @@ export function readable(service: ServiceDefinition): ServiceDefinition {
 }
 
 /** Throws INVALID_ARGUMENT for a request that could not be read. */
-export function refuseUnreadable(request: unknown): void {
-  if (request instanceof Unreadable) {
+export function refuseUndecodable(request: unknown): void {
+  if (request instanceof UndecodableRequest) {
     throw invalidField("request", "a valid protobuf encoding of the method's request type");
   }
 }

@@ -10,8 +10,8 @@ import {
   rulesOf,
 } from "./field-rules.js";
 import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
+import { SENTENCE_BYTES } from "./revoke-rules.js";
 import { TENANT_BYTES } from "./session-rules.js";
-import { SENTENCE_BYTES } from "./termination-rules.js";
 
 const ERASE_PAGE_MAX = 10_000;
 

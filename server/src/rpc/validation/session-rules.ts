@@ -45,7 +45,7 @@ import {
   SUBJECT_BYTES_MAX,
 } from "./owner-rules.js";
 import { providerLogin } from "./provider-rules.js";
-import { TENANTS_MAX } from "./revocation-rules.js";
+import { TENANTS_MAX } from "./watch-rules.js";
 
 /** The maximum batch size. `ATTRIBUTE_BYTES_MAX` keeps the response within the message limit. */
 const BATCH_ITEMS_MAX = 256;

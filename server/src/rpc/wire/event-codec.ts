@@ -13,7 +13,7 @@ import {
 
 import type { Coverage } from "../../revocations/log/tenant-filter.js";
 import type { EventRange, ResetReason, WatchCodec } from "../../revocations/log/watch-codec.js";
-import type { SyncAnswer } from "../../revocations/sync/answer-sync.js";
+import type { SyncResult } from "../../revocations/sync/sync-result.js";
 import {
   millisToDuration,
   millisToTimestamp,
@@ -77,7 +77,7 @@ export const eventCodec: WatchCodec = {
 };
 
 /** Creates a codec whose Opened message has the current bound, which incident mode may lower. */
-export function codecGranting(maxStalenessMs: () => number): WatchCodec {
+export function codecWithCurrentBound(maxStalenessMs: () => number): WatchCodec {
   return {
     ...eventCodec,
     opened: (opening) => eventCodec.opened({ ...opening, maxStalenessMs: maxStalenessMs() }),
@@ -85,8 +85,8 @@ export function codecGranting(maxStalenessMs: () => number): WatchCodec {
 }
 
 /** Encodes a Sync response. Its events are already encoded and are only copied. */
-export function encodeSyncAnswer(
-  answer: SyncAnswer,
+export function encodeSyncResponse(
+  answer: SyncResult,
   grant: {
     readonly deploymentId: string;
     readonly maxStalenessMs: number;

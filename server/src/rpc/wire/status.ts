@@ -1,3 +1,5 @@
+import { randomUUID } from "node:crypto";
+
 import {
   type Any,
   type ErrorReason,
@@ -8,6 +10,8 @@ import {
 } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
 
+import { safeStackTrace } from "../../base/error-trace.js";
+import type { Log } from "../../base/log.js";
 import { millisToDuration } from "../../session/codec/convert.js";
 import {
   StoreBehindError,
@@ -217,4 +221,22 @@ export function toRpcStatus(error: RpcError): RpcStatus {
 
 function anyOf(typeName: string, value: Uint8Array): Any {
   return { typeUrl: `type.googleapis.com/${typeName}`, value: Buffer.from(value) };
+}
+
+/**
+ * Converts an error to the status that the caller receives, and logs it. An unexpected error
+ * becomes INTERNAL with a `log_id`, which identifies the log line that has the cause.
+ */
+export function toLoggedRpcError(error: unknown, method: string, log: Log): RpcError {
+  const rpcError = toRpcError(error);
+  if (rpcError.reason !== "INTERNAL") {
+    log.debug({ method, reason: rpcError.reason }, "call failed");
+    return rpcError;
+  }
+  const requestId = randomUUID();
+  log.error(
+    { method, requestId, at: safeStackTrace(error) },
+    "call failed with an unexpected error; the caller received INTERNAL",
+  );
+  return new RpcError("INTERNAL", rpcError.message, { metadata: { log_id: requestId } });
 }

@@ -16,7 +16,7 @@ import { putVarint, varintBytes } from "./varint.js";
  * Encodes the response to a validation.
  *
  * Decoding a stored session and encoding it again unchanged would be more than half of a
- * validation's cost. The store therefore holds the session data (`facts`) in wire format, and the
+ * validation's cost. The store therefore holds the session data (`data`) in wire format, and the
  * response is assembled by copying: the tag and length of field 2, the stored bytes, and then,
  * still inside field 2, the few fields that a touch changes. Protobuf merges repeated occurrences
  * in order, so the client decodes one session. This was measured at 1.3 to 2.0 times the
@@ -140,15 +140,15 @@ function spliceValid(reply: ValidateReply, record: SessionRecord, terms: ReplyTe
   writeTail(reply, record, terms);
   const tailBytes = writer.at - volatileBytes;
 
-  const sessionBytes = record.facts.length + volatileBytes;
+  const sessionBytes = record.data.length + volatileBytes;
   const headBytes = 3 + varintBytes(sessionBytes);
   const out = Buffer.allocUnsafe(headBytes + sessionBytes + tailBytes);
   out[0] = OUTCOME;
   out[1] = OUTCOME_VALID;
   out[2] = SESSION;
   putVarint(out, 3, sessionBytes);
-  record.facts.copy(out, headBytes);
-  writer.bytes.copy(out, headBytes + record.facts.length, 0, volatileBytes + tailBytes);
+  record.data.copy(out, headBytes);
+  writer.bytes.copy(out, headBytes + record.data.length, 0, volatileBytes + tailBytes);
   return out;
 }
 

@@ -6,7 +6,13 @@ import type { SessionStore } from "../../store/session-store.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import { bindTraces } from "../../telemetry/tracing/active-traces.js";
 import type { Keyring } from "../cipher.js";
-import { keyUnavailable, opened, openFacts, privatePart, sealFacts } from "./encrypted-facts.js";
+import {
+  decryptRecord,
+  decryptSessionData,
+  encryptSessionData,
+  keyUnavailable,
+  privateDataOf,
+} from "./encrypted-data.js";
 
 /**
  * Wraps a store so that attributes are encrypted on writes and decrypted on reads, without relying
@@ -17,69 +23,75 @@ import { keyUnavailable, opened, openFacts, privatePart, sealFacts } from "./enc
  */
 export function encryptingStore(inner: SessionStore, keyring: () => Keyring): SessionStore {
   function seal(sessionId: string, facts: Buffer): Buffer {
-    return sealFacts(keyring(), { sessionId, facts });
+    return encryptSessionData(keyring(), { sessionId, data: facts });
   }
   function sealPrivate(
-    command: Pick<SessionRecord, "sessionId" | "privateFacts">,
+    command: Pick<SessionRecord, "sessionId" | "privateData">,
   ): Buffer | undefined {
-    const part = privatePart(command);
-    return part && sealFacts(keyring(), part);
+    const part = privateDataOf(command);
+    return part && encryptSessionData(keyring(), part);
   }
   // The change has already been applied, so the error must not claim that nothing happened (R5).
   function shown<Result extends { readonly record: SessionRecord }>(result: Result): Result {
-    const facts = openFacts(keyring(), result.record);
+    const facts = decryptSessionData(keyring(), result.record);
     if (facts === undefined)
       throw new StoreUnavailableError(
         "The change was applied, but no key in encryption.keys decrypts the session's " +
           "attributes",
         "unknown",
       );
-    return { ...result, record: { ...result.record, facts } };
+    return { ...result, record: { ...result.record, data: facts } };
   }
   return {
     ...inner,
     create: async (command, isAwaited) => {
-      const facts = seal(command.sessionId, command.facts);
+      const facts = seal(command.sessionId, command.data);
       const result = await inner.create(
-        { ...command, facts, privateFacts: sealPrivate(command) },
+        { ...command, data: facts, privateData: sealPrivate(command) },
         isAwaited,
       );
       return result.kind === "created" ? shown(result) : result;
     },
     update: async (command) => {
-      const facts = command.facts && seal(command.sessionId, command.facts);
-      const result = await inner.update({ ...command, facts, privateFacts: sealPrivate(command) });
+      const facts = command.data && seal(command.sessionId, command.data);
+      const result = await inner.update({
+        ...command,
+        data: facts,
+        privateData: sealPrivate(command),
+      });
       return result.kind === "updated" ? shown(result) : result;
     },
     rotate: async (command) => {
-      const { sessionId, raised } = command;
+      const { sessionId, dataUpdate: raised } = command;
       const rotate = bindTraces(inner.rotate.bind(inner));
       if (keyring().keys.size > 0) await refuseUnreadable(inner, keyring(), command);
-      const sealed = raised && { ...raised, facts: seal(sessionId, raised.facts) };
-      const result = await rotate({ ...command, raised: sealed });
+      const sealed = raised && { ...raised, facts: seal(sessionId, raised.data) };
+      const result = await rotate({ ...command, dataUpdate: sealed });
       return result.kind === "rotated" ? shown(result) : result;
     },
     read: async (sessionId, precondition, options) => {
       const record = await inner.read(sessionId, precondition, options);
       if (record === undefined || options?.decrypt === false) return record;
-      const part = privatePart(record);
+      const part = privateDataOf(record);
       const history = record.history?.map((entry) =>
-        opened(keyring(), { ...entry, sessionId: record.sessionId }),
+        decryptRecord(keyring(), { ...entry, sessionId: record.sessionId }),
       );
       return {
-        ...opened(keyring(), record),
+        ...decryptRecord(keyring(), record),
         ...(history && { history }),
-        ...(part && { privateFacts: opened(keyring(), part).facts }),
+        ...(part && { privateData: decryptRecord(keyring(), part).data }),
       };
     },
     list: async (query) => {
       const page = await inner.list(query);
-      const records = page.records.map((record) => opened(keyring(), record, query.tenantId));
+      const records = page.records.map((record) =>
+        decryptRecord(keyring(), record, query.tenantId),
+      );
       return { ...page, records };
     },
     listLabeled: async (query) => {
       const page = await inner.listLabeled(query);
-      return { ...page, records: page.records.map((record) => opened(keyring(), record)) };
+      return { ...page, records: page.records.map((record) => decryptRecord(keyring(), record)) };
     },
   };
 }
@@ -95,11 +107,11 @@ async function refuseUnreadable(
   { sessionId, precondition, presentedDigest }: RotateCommand,
 ): Promise<void> {
   const record = await inner.read(sessionId, precondition);
-  if (record === undefined || openFacts(keyring, record) !== undefined) return;
+  if (record === undefined || decryptSessionData(keyring, record) !== undefined) return;
   const { outcome } = await inner.validate({
     sessionId,
     tokenDigest: presentedDigest,
-    tenantId: Session.decode(record.facts).tenantId,
+    tenantId: Session.decode(record.data).tenantId,
     touch: false,
     audienceClientIds: [],
     binding: undefined,

@@ -1,13 +1,13 @@
 import { Session, SessionState, type SessionUsage } from "@coatcheck/proto";
 
 import type { SessionRecord } from "../../store/commands/session-record.js";
-import type { StatedFacts } from "../rules/checks.js";
+import type { StatedAuthentication } from "../rules/checks.js";
 import { floorMillis, millisToDuration, millisToTimestamp, toWireEnd } from "./convert.js";
 
 /*
  * Encodes and decodes sessions.
  *
- * A session is stored in two parts. Its `facts` are an encoded `Session` message with the fields
+ * A session is stored in two parts. Its `data` are an encoded `Session` message with the fields
  * that the store treats as opaque data. The few fields that scripts read and write are stored
  * separately. Concatenating protobuf messages merges them, so a validation builds the full session
  * by appending the encoded script fields to the facts, without decoding (validate-reply.ts). Less
@@ -34,7 +34,7 @@ const STATES = {
   expired: SessionState.EXPIRED,
 } as const;
 
-/** The fields of a session that scripts set. All other fields belong to `Facts`. */
+/** The fields of a session that scripts set. All other fields belong to `SessionData`. */
 type ScriptField =
   | "state"
   | "createdAt"
@@ -49,10 +49,10 @@ type ScriptField =
  * The session data that the store treats as opaque. A field that is added to the `Session` message
  * becomes part of this type, so code that builds it fails to compile until it sets the field.
  */
-export type Facts = Omit<Session, ScriptField>;
+export type SessionData = Omit<Session, ScriptField>;
 
 /** Encodes session data deterministically: equal input always gives the same bytes. */
-export function encodeFacts(facts: Facts): Buffer {
+export function encodeSessionData(facts: SessionData): Buffer {
   const attributes = sortedAttributes(facts.attributes);
   // Use Object.assign, because an object spread would take longer than the encoding itself.
   const session = Object.assign({}, NOTHING_SET, facts, { attributes });
@@ -74,26 +74,28 @@ export function sessionOf(record: SessionRecord): Session {
     version: BigInt(record.version),
     ended: record.end === undefined ? undefined : toWireEnd(record.end),
   };
-  return Object.assign(Session.decode(record.facts), set);
+  return Object.assign(Session.decode(record.data), set);
 }
 
 /**
  * Encodes private attributes as a `Session` that has only them and the tenant, so that they can be
  * encrypted like other session data. The result is empty if there are none.
  */
-export function encodePrivateFacts(
+export function encodePrivateData(
   tenantId: string,
   attributes: ReadonlyMap<string, string>,
 ): Buffer {
   if (attributes.size === 0) return Buffer.alloc(0);
-  return encodeFacts({ ...Session.create(), tenantId, attributes: new Map(attributes) });
+  return encodeSessionData({ ...Session.create(), tenantId, attributes: new Map(attributes) });
 }
 
 /** Decodes the private attributes of a record that was read with them. */
-export function privateAttributesOf({ privateFacts }: SessionRecord): Map<string, string> {
-  return privateFacts === undefined
+export function privateAttributesOf({
+  privateData,
+}: SessionRecord): Map<string, string> {
+  return privateData === undefined
     ? new Map<string, string>()
-    : Session.decode(privateFacts).attributes;
+    : Session.decode(privateData).attributes;
 }
 
 /**
@@ -101,10 +103,10 @@ export function privateAttributesOf({ privateFacts }: SessionRecord): Map<string
  * time is converted to an age here, using this machine's time `nowMs`, because the store's clock
  * may be ahead of both this machine's and the login service's.
  */
-export function statedFacts(
-  { aal, amr, authenticatedAt }: Pick<Facts, "aal" | "amr" | "authenticatedAt">,
+export function toStatedAuthentication(
+  { aal, amr, authenticatedAt }: Pick<SessionData, "aal" | "amr" | "authenticatedAt">,
   nowMs: number,
-): StatedFacts {
+): StatedAuthentication {
   return {
     aal,
     amr,

@@ -19,7 +19,7 @@ import { type AddressPrefixes, isSameAddress, WHOLE_ADDRESS } from "./address.js
 /**
  * The authentication data that requirements are checked against. It is set at creation or rotation.
  */
-export interface CheckedFacts {
+export interface StoredAuthentication {
   /** The authenticator assurance level, or 0 if the login service did not state one. */
   readonly aal: number;
   readonly amr: readonly string[];
@@ -30,7 +30,7 @@ export interface CheckedFacts {
  * The authentication data in a command. It has an age instead of a timestamp, because the store has
  * its own clock.
  */
-export interface StatedFacts {
+export interface StatedAuthentication {
   /** The authenticator assurance level, or 0 if the login service did not state one. */
   readonly aal: number;
   readonly amr: readonly string[];
@@ -45,11 +45,11 @@ export interface StatedFacts {
  * Converts the authentication age to a timestamp on the store's clock. For a rotation, `before` is
  * the session's previous authentication data.
  */
-export function dateFacts(
-  { aal, amr, authenticationAgeMs }: StatedFacts,
+export function toStoredAuthentication(
+  { aal, amr, authenticationAgeMs }: StatedAuthentication,
   nowMs: number,
-  before?: CheckedFacts,
-): CheckedFacts {
+  before?: StoredAuthentication,
+): StoredAuthentication {
   const authenticatedAtMs =
     authenticationAgeMs === undefined
       ? before?.authenticatedAtMs
@@ -58,7 +58,7 @@ export function dateFacts(
 }
 
 /** The device a token was presented from. A field that is enforced and empty is a mismatch. */
-export interface BindingPresented {
+export interface PresentedDevice {
   readonly ipAddress: string;
   readonly userAgent: string;
   readonly deviceId: string;
@@ -68,7 +68,7 @@ export interface BindingPresented {
  * The authentication requirements of a request. All must hold, and a missing value fails its
  * requirement (S-11).
  */
-export interface RequestedRequirements {
+export interface AuthenticationRequirements {
   readonly minAal: number;
   readonly maxAuthAgeMs: number | undefined;
   readonly requiredAmr: readonly string[];
@@ -104,7 +104,7 @@ interface BindingVerdict {
  * itself.
  */
 export function evaluateBinding(
-  presented: BindingPresented | undefined,
+  presented: PresentedDevice | undefined,
   { device, modes, prefixes = WHOLE_ADDRESS }: BindingRules,
 ): BindingVerdict {
   if (presented === undefined) {
@@ -132,8 +132,8 @@ export function evaluateBinding(
  * repeating the same login.
  */
 export function evaluateRequirements(
-  asked: RequestedRequirements | undefined,
-  facts: CheckedFacts,
+  asked: AuthenticationRequirements | undefined,
+  facts: StoredAuthentication,
   nowMs: number,
 ): Extract<ValidationOutcome, "insufficient-aal" | "authentication-too-old"> | undefined {
   if (asked === undefined) {

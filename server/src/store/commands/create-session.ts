@@ -1,8 +1,8 @@
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { SessionPolicy } from "../../session/policy.js";
 import type { Revision } from "../../session/revision.js";
-import type { StatedFacts } from "../../session/rules/checks.js";
-import type { Audited, RequestIdReused, RequestRecord } from "./request.js";
+import type { StatedAuthentication } from "../../session/rules/checks.js";
+import type { Audited, IdempotentRequest, RequestIdReused } from "./common.js";
 import type { SessionRecord } from "./session-record.js";
 
 /** A session to create. */
@@ -28,10 +28,10 @@ export interface CreateCommand extends Audited {
   readonly maxIdleTimeoutMs?: number | undefined;
   /** The digest under which `listLabeled` finds the session, if any. */
   readonly labelDigest?: string | undefined;
-  readonly checked: StatedFacts;
-  readonly facts: Buffer;
+  readonly authentication: StatedAuthentication;
+  readonly data: Buffer;
   /** The encoded private attributes, or undefined if there are none. */
-  readonly privateFacts?: Buffer | undefined;
+  readonly privateData?: Buffer | undefined;
   /** SHA-256 of the token, lower-case hex. */
   readonly tokenDigest: string;
   /**
@@ -41,7 +41,7 @@ export interface CreateCommand extends Audited {
   readonly nonce: string;
   /** SHA-256 of the recovery token in lower-case hex, if the policy allows recovery. */
   readonly recoveryDigest: string | undefined;
-  readonly request: RequestRecord | undefined;
+  readonly request: IdempotentRequest | undefined;
   /**
    * The tenant's limit on live sessions across all partitions, or undefined for no limit. Each
    * partition enforces its own share; see `session/partition.ts`.
@@ -62,12 +62,12 @@ export interface CreateCommand extends Audited {
   readonly recovers?: { readonly sessionId: string; readonly recoveryDigest: string } | undefined;
   /**
    * Set for a session that is imported from another store. The same step stores an import mapping
-   * from `ticket` to the new session id for `keepMs`. If that mapping already exists, the result is
+   * from `mappingKey` to the new session id for `keepMs`. If that mapping already exists, the result is
    * `claimed` with the mapping's value. `unusedMs` is the time since the session's last activity.
    */
   readonly imported?:
     | {
-        readonly ticket: string;
+        readonly mappingKey: string;
         readonly keepMs: number;
         readonly unusedMs: number;
       }

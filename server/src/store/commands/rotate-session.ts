@@ -1,8 +1,7 @@
 import type { RotationTrigger, SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
-import type { StatedFacts } from "../../session/rules/checks.js";
-import type { Conditional } from "./precondition.js";
-import type { Audited, RequestIdReused, RequestRecord } from "./request.js";
+import type { StatedAuthentication } from "../../session/rules/checks.js";
+import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
 import type { SessionRecord } from "./session-record.js";
 
 /** A command to replace a session's token with a new one, its successor. */
@@ -23,10 +22,14 @@ export interface RotateCommand extends Audited, Conditional {
    * Updated session data, such as a higher AAL, with the version that it is based on. It is never
    * set for a `periodic` rotation.
    */
-  readonly raised:
-    | { readonly facts: Buffer; readonly expectedVersion: number; readonly checked: StatedFacts }
+  readonly dataUpdate:
+    | {
+        readonly data: Buffer;
+        readonly expectedVersion: number;
+        readonly authentication: StatedAuthentication;
+      }
     | undefined;
-  readonly request: RequestRecord | undefined;
+  readonly request: IdempotentRequest | undefined;
   readonly eventId: string;
 }
 
@@ -61,3 +64,22 @@ export type RotateResult =
   | { readonly kind: "version-conflict"; readonly version: number }
   | { readonly kind: "superseded"; readonly sessionId: string }
   | RequestIdReused;
+
+/** A command to end an anonymous session because a new session replaces it. */
+export interface ReplaceCommand extends Audited {
+  readonly sessionId: string;
+  /** The digest of the presented token, which must be valid for the live session. */
+  readonly presentedDigest: string;
+  readonly successorId: string;
+  readonly eventId: string;
+}
+
+/** The result of a replacement. */
+export type ReplaceResult =
+  /** The session was replaced by this successor, either now or in an earlier call. */
+  | { readonly kind: "replaced"; readonly revision: Revision }
+  | {
+      readonly kind: "refused";
+      readonly outcome: ValidationOutcome;
+      readonly end: SessionEnd | undefined;
+    };

@@ -8,7 +8,7 @@ export interface SessionRecord {
    * The session data: an encoded `Session` message without the fields that the store sets. The
    * store never decodes it.
    */
-  readonly facts: Buffer;
+  readonly data: Buffer;
   readonly state: "active" | "revoked" | "expired";
   readonly createdAtMs: number;
   readonly lastSeenAtMs: number;
@@ -28,21 +28,21 @@ export interface SessionRecord {
    * Earlier versions of the session data, newest first. They are included only if
    * `ReadOptions.history` is set.
    */
-  readonly history?: readonly EarlierFacts[];
+  readonly history?: readonly EarlierVersion[];
   /**
    * The encoded private attributes, if the session has any. Only a read with
-   * `ReadOptions.privateFacts` returns them.
+   * `ReadOptions.privateData` returns them.
    */
-  readonly privateFacts?: Buffer | undefined;
+  readonly privateData?: Buffer | undefined;
 }
 
 /** An earlier version of the session data, which an update replaced. */
-export type EarlierFacts = Pick<SessionRecord, "version" | "updatedAtMs" | "facts">;
+export type EarlierVersion = Pick<SessionRecord, "version" | "updatedAtMs" | "data">;
 
 /** The parts of a record that are read only on demand. */
 export interface ReadOptions {
   readonly history?: boolean;
-  readonly privateFacts?: boolean;
+  readonly privateData?: boolean;
   /** If true and the session was recovered, the latest recovered session is read instead. */
   readonly latest?: boolean;
   /** If false, encrypted attributes are not decrypted, so the read needs no key. @default true */

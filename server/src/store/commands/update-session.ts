@@ -1,18 +1,17 @@
 import type { Revision } from "../../session/revision.js";
-import type { Conditional } from "./precondition.js";
-import type { Audited, RequestIdReused, RequestRecord } from "./request.js";
-import type { SessionRecord } from "./session-record.js";
+import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
+import type { EarlierVersion, SessionRecord } from "./session-record.js";
 
 /** A command to replace a session's data, its idle timeout, or both. */
 export interface UpdateCommand extends Audited, Conditional {
   readonly sessionId: string;
   /** The new session data, or undefined if it is unchanged and need not be written. */
-  readonly facts: Buffer | undefined;
+  readonly data: Buffer | undefined;
   /**
    * The new private attributes: empty to delete them, and undefined to leave them. They are written
-   * only together with `facts`.
+   * only together with `data`.
    */
-  readonly privateFacts?: Buffer | undefined;
+  readonly privateData?: Buffer | undefined;
   /**
    * The new idle timeout in ms, which the store reduces to the session's ceiling. It counts from
    * now, and leaves the version unchanged. A shorter timeout always appends a `changed` event.
@@ -24,7 +23,7 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly historyVersions?: number | undefined;
   /** True if a `changed` event is to be appended. */
   readonly invalidateCaches: boolean;
-  readonly request: RequestRecord | undefined;
+  readonly request: IdempotentRequest | undefined;
   readonly eventId: string;
 }
 
@@ -35,3 +34,23 @@ export type UpdateResult =
   | { readonly kind: "not-live"; readonly record: SessionRecord }
   | { readonly kind: "not-found" }
   | RequestIdReused;
+
+/**
+ * A command to replace the stored bytes of a session's data and earlier versions, for example to
+ * re-encrypt them.
+ */
+export interface RewriteCommand {
+  readonly sessionId: string;
+  /** The session version at which the data was read. */
+  readonly expectedVersion: number;
+  readonly data: Buffer;
+  /** Undefined to leave the private attributes as they are. */
+  readonly privateData?: Buffer | undefined;
+  readonly history: readonly EarlierVersion[];
+}
+
+/**
+ * The result of a rewrite. `overtaken` means that the record has changed or was deleted since it
+ * was read.
+ */
+export type RewriteResult = "rewritten" | "overtaken";

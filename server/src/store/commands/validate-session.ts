@@ -1,9 +1,9 @@
 import type { SessionEnd, ValidationOutcome } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 import type {
+  AuthenticationRequirements,
   BindingField,
-  BindingPresented,
-  RequestedRequirements,
+  PresentedDevice,
 } from "../../session/rules/checks.js";
 import type { SessionRecord } from "./session-record.js";
 
@@ -22,8 +22,8 @@ export interface ValidateCommand {
   readonly touch: boolean;
   /** The session's client id must be one of these. An empty list accepts any. */
   readonly audienceClientIds: readonly string[];
-  readonly binding: BindingPresented | undefined;
-  readonly requirements: RequestedRequirements | undefined;
+  readonly binding: PresentedDevice | undefined;
+  readonly requirements: AuthenticationRequirements | undefined;
   /** If the log has not reached this revision, the call rejects with `StoreBehindError`. */
   readonly minRevision: Revision | undefined;
 }
@@ -62,4 +62,16 @@ export interface ValidateReply {
    */
   readonly recoverableForMs?: number | undefined;
   readonly bindingWarnings: readonly BindingField[];
+}
+
+/** A touch: a client's report that it validated a session from its cache. */
+export interface SessionTouch {
+  readonly sessionId: string;
+  /**
+   * The tenant that the session must belong to. If undefined, any tenant that the caller may access
+   * is accepted.
+   */
+  readonly tenantId?: string | undefined;
+  readonly tokenDigest: string;
+  readonly idleForMs: number;
 }

@@ -1,21 +1,21 @@
 import { keyDigest, partitionShare } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import { dateFacts } from "../../session/rules/checks.js";
+import { toStoredAuthentication } from "../../session/rules/checks.js";
 import {
   applyBothLimits,
   findSurplus,
   type SessionLimit,
   STEP_MAX,
 } from "../../session/rules/session-limit.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
-import { REQUEST_ID_REUSED } from "../commands/request.js";
 import { StoreUnavailableError } from "../store-error.js";
+import { settleSessions } from "./cleanup.js";
+import { removeDead, surveyOldest } from "./limit-scan.js";
 import type { Remembered } from "./partition/idempotency-records.js";
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
 import { findRecoverable, handOver, inherit } from "./partition/recovery.js";
-import { settleSessions } from "./settle-sessions.js";
-import { removeDead, surveyOldest } from "./survey.js";
 
 /**
  * The maximum number of sweep steps that one creation runs to free its tenant's capacity. The
@@ -66,16 +66,16 @@ export function createSession(
   progress: CreateProgress = NO_PROGRESS,
 ): Step {
   const nowMs = partition.now();
-  const known = partition.requests.recall(command.request, nowMs);
+  const known = partition.requests.find(command.request, nowMs);
   if (known !== undefined && known.kind !== "evict-all") {
     return known.kind === "create" ? repeat(partition, known, nowMs) : REQUEST_ID_REUSED;
   }
-  const claimed = partition.requests.recall(claimOf(command), nowMs);
+  const claimed = partition.requests.find(claimOf(command), nowMs);
   if (claimed?.kind === "claim" && isLive(partition, claimed.sessionId, nowMs)) {
     return { kind: "claimed", sessionId: claimed.sessionId };
   }
   const importedAs =
-    command.imported && partition.importMappings.read(command.imported.ticket, nowMs);
+    command.imported && partition.importMappings.read(command.imported.mappingKey, nowMs);
   if (importedAs !== undefined) {
     return { kind: "claimed", sessionId: importedAs };
   }
@@ -142,7 +142,7 @@ function makeRoom(creation: Creation): Step {
   if (isTenantFull(partition, command, ending)) {
     // Sessions covered by a cutoff count until they are swept, so run some sweep steps before
     // rejecting.
-    if (partition.settling === undefined || progress.settled >= SETTLING_STEPS_MAX) {
+    if (partition.pendingSweep === undefined || progress.settled >= SETTLING_STEPS_MAX) {
       return reject(creation, { kind: "tenant-full" });
     }
     settleSessions(partition, 0);
@@ -154,7 +154,7 @@ function makeRoom(creation: Creation): Step {
   if (decision.evict.length > STEP_MAX + 1) {
     const first = decision.evict.slice(0, STEP_MAX);
     evict(creation, first);
-    partition.requests.remember(command.request, { kind: "evict-all" }, creation.nowMs);
+    partition.requests.save(command.request, { kind: "evict-all" }, creation.nowMs);
     return goOn(creation, first, []);
   }
   evict(creation, decision.evict);
@@ -202,7 +202,7 @@ function add(creation: Creation): MemoryRecord {
   const { partition, command, recovered, nowMs } = creation;
   const { audit, eventId } = command;
   if (command.imported !== undefined) {
-    const { ticket, keepMs } = command.imported;
+    const { mappingKey: ticket, keepMs } = command.imported;
     partition.importMappings.write(ticket, command.sessionId, nowMs + keepMs);
   }
   if (recovered !== undefined) {
@@ -215,7 +215,7 @@ function add(creation: Creation): MemoryRecord {
   const revision = partition.log.head;
   const created = newRecord(creation, revision);
   const record = recovered === undefined ? created : inherit(created, recovered);
-  partition.audited(audit, { eventId, ...whose(record), revision }, nowMs);
+  partition.appendAudit(audit, { eventId, ...whose(record), revision }, nowMs);
   partition.add(record);
   return record;
 }
@@ -226,9 +226,9 @@ function remember(creation: Creation, record: MemoryRecord, evicted: readonly st
   const { sessionId, nonce, tokenDigest } = command;
   const revision = partition.log.head;
   const result = { sessionId, nonce, tokenDigest, evicted, revision };
-  partition.requests.remember(command.request, { kind: "create", ...result }, nowMs);
-  partition.requests.remember(claimOf(command), { kind: "claim", sessionId }, nowMs);
-  const shown = partition.show(record, nowMs);
+  partition.requests.save(command.request, { kind: "create", ...result }, nowMs);
+  partition.requests.save(claimOf(command), { kind: "claim", sessionId }, nowMs);
+  const shown = partition.snapshot(record, nowMs);
   const surplus = progress.evicted - (progress.all?.length ?? 0);
   return { kind: "created", ...result, surplus, record: shown, repeated: false };
 }
@@ -254,7 +254,7 @@ function isTenantFull(
 
 function isLive(partition: MemoryPartition, sessionId: string, nowMs: number): boolean {
   const record = partition.records.get(sessionId);
-  return record !== undefined && partition.judge(record, nowMs).kind === "live";
+  return record !== undefined && partition.statusOf(record, nowMs).kind === "live";
 }
 
 function repeat(
@@ -268,7 +268,7 @@ function repeat(
         ...known,
         kind: "created",
         surplus: 0,
-        record: partition.show(record, nowMs),
+        record: partition.snapshot(record, nowMs),
         repeated: true,
       }
     : { kind: "superseded", sessionId: known.sessionId };
@@ -318,10 +318,10 @@ function newRecord(
     createdAtMs: nowMs,
     indexedFrom: 0,
     absoluteDeadlineMs: nowMs + policy.absoluteTimeoutMs,
-    facts: command.facts,
-    privateFacts: command.privateFacts,
+    data: command.data,
+    privateData: command.privateData,
     history: [],
-    checked: dateFacts(command.checked, nowMs),
+    authentication: toStoredAuthentication(command.authentication, nowMs),
     lastSeenAtMs: nowMs - (command.imported?.unusedMs ?? 0),
     updatedAtMs: nowMs,
     version: 1,

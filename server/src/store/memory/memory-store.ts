@@ -3,48 +3,51 @@ import { randomInt } from "node:crypto";
 import type { Clock, Timer } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
 import { PARTITION_COUNT, partitionOf, subjectPartition } from "../../session/partition.js";
+import type { Revision } from "../../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
-import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
+import {
+  AUDIT_LENGTH,
+  AUDIT_RETENTION_MS,
+  type AuditPage,
+  type AuditQuery,
+  type AuditTrail,
+  DENIED_BATCH_MAX,
+  type DeniedCall,
+  type ExportBatch,
+  type ExportStep,
+} from "../audit-trail.js";
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
-import { createInSteps } from "../create-in-steps.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import { NotificationListeners } from "../notification-listeners.js";
-import type { Replication } from "../replication.js";
-import { LOG_RETENTION_MS, type RevocationLog } from "../revocation-log.js";
+import {
+  LOG_RETENTION_MS,
+  NotificationListeners,
+  type PullResult,
+  type RevocationLog,
+} from "../revocation-log.js";
 import { RevocationSweeper } from "../revocation-sweeper.js";
 import type { SessionStore } from "../session-store.js";
 import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
+import { createInSteps } from "../steps.js";
 import { StoreFullError, StoreUnavailableError } from "../store-error.js";
-import type { PartitionSize, StoreCondition } from "../store-measure.js";
-import type { Store, StoreOptions } from "../store.js";
-import { appendDenied } from "./append-denied.js";
+import type { PartitionSize, StoreHealth } from "../store-metrics.js";
+import type { Replication, Store, StoreOptions } from "../store.js";
+import { measurePartition, readStatistics, setIncident } from "./admin.js";
+import { eraseSession, reapSessions, settleSessions } from "./cleanup.js";
 import { type CreateProgress, createSession } from "./create-session.js";
-import { eraseSession } from "./erase-session.js";
-import { exportArchive } from "./export-archive.js";
-import { findSessions } from "./find-sessions.js";
-import { hasRequest } from "./has-request.js";
-import { indexProvider } from "./index-provider.js";
-import { keepTicket } from "./keep-ticket.js";
-import { listLabeled, listSessions } from "./list-sessions.js";
-import { measurePartition } from "./measure-partition.js";
-import { MemoryPartition } from "./partition/memory-partition.js";
-import { pullRevocations } from "./pull-revocations.js";
-import { exportAudit, readAudit } from "./read-audit.js";
-import { readSession } from "./read-session.js";
-import { readStatistics } from "./read-statistics.js";
-import { reapSessions } from "./reap-sessions.js";
-import { replaceSession } from "./replace-session.js";
-import { revokeDevice } from "./revoke-device.js";
-import { revokeScope } from "./revoke-scope.js";
-import { revokeSession } from "./revoke-session.js";
-import { rewriteSession } from "./rewrite-session.js";
-import { rotateSession } from "./rotate-session.js";
-import { scanSubject } from "./scan-subject.js";
-import { setIncident } from "./set-incident.js";
-import { settleSessions } from "./settle-sessions.js";
-import { touchSessions } from "./touch-sessions.js";
-import { updateSession } from "./update-session.js";
-import { validateSession } from "./validate-session.js";
+import { indexProvider, keepTicket } from "./external-ids.js";
+import { activeIncident, MemoryPartition } from "./partition/memory-partition.js";
+import {
+  findSessions,
+  hasRequest,
+  listLabeled,
+  listSessions,
+  readSession,
+  scanSubject,
+} from "./read-sessions.js";
+import { revokeDevice, revokeScope, revokeSession } from "./revoke-sessions.js";
+import { replaceSession, rotateSession } from "./rotate-session.js";
+import { rewriteSession, updateSession } from "./update-session.js";
+import { touchSessions, validateSession } from "./validate-session.js";
 
 /*
  * An in-process store for local development and for the tests of services that use Coatcheck.
@@ -155,7 +158,7 @@ class ProcessStore implements MemoryStore {
     this.#sweeper = new RevocationSweeper({
       clock,
       intervalMs: this.#options.reapIntervalMs,
-      settle: (...step) => this.sessions.settle(...step),
+      settle: (...step) => this.sessions.sweep(...step),
     });
     this.log = this.#createLog();
     this.audit = this.#createAudit();
@@ -197,25 +200,25 @@ class ProcessStore implements MemoryStore {
     return await Promise.resolve("alone");
   }
 
-  replacedForMs(): number {
+  stalePrimaryWindowMs(): number {
     return 0;
   }
 
-  condition(): StoreCondition {
+  health(): StoreHealth {
     const isConnected = this.#state !== "closed";
     return {
       isConnected,
       openPartitions: isConnected ? PARTITION_COUNT : 0,
-      unservedMs: Array<number>(PARTITION_COUNT).fill(isConnected ? 0 : Infinity),
+      unavailableMs: Array<number>(PARTITION_COUNT).fill(isConnected ? 0 : Infinity),
       outstanding: 0,
-      breaks: 0,
+      disconnects: 0,
       eventsLost: 0,
-      eventsReasserted: 0,
-      unfitChecks: [],
+      eventsReplayed: 0,
+      failedChecks: [],
     };
   }
 
-  leastWaitMs(): number {
+  takeMinLatencyMs(): number {
     return 0;
   }
 
@@ -251,7 +254,8 @@ class ProcessStore implements MemoryStore {
           readSession(this.#of(sessionId), sessionId, { ...options, precondition }),
         ),
       hasRequest: (partition, key) => this.#answer(() => hasRequest(this.#at(partition), key)),
-      keepTicket: (command) => this.#answer(() => keepTicket(this.#at(command.partition), command)),
+      upsertImportMapping: (command) =>
+        this.#answer(() => keepTicket(this.#at(command.partition), command)),
       indexProvider: (command) =>
         this.#answer(() => indexProvider(this.#at(command.partition), command)),
       list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
@@ -273,7 +277,7 @@ class ProcessStore implements MemoryStore {
       },
       revokeDevice: (command) =>
         this.#answer(() => revokeDevice(this.#ofSubject(command), command)),
-      settle: (partition, pauseMs) =>
+      sweep: (partition, pauseMs) =>
         this.#answer(() => settleSessions(this.#at(partition), pauseMs)),
       reap: (partition, limit) => this.#answer(() => reapSessions(this.#at(partition), limit)),
     };
@@ -285,7 +289,7 @@ class ProcessStore implements MemoryStore {
     return {
       pull,
       pullHistory: pull,
-      onNudge: (listener) => this.#listeners.add(listener),
+      onNotification: (listener) => this.#listeners.add(listener),
     };
   }
 
@@ -366,4 +370,41 @@ class ProcessStore implements MemoryStore {
       this.#scheduleReap();
     });
   }
+}
+
+/** Appends denied calls to the audit trail, at most `DENIED_BATCH_MAX` of them. */
+export function appendDenied(partition: MemoryPartition, calls: readonly DeniedCall[]): void {
+  for (const call of calls.slice(0, DENIED_BATCH_MAX)) {
+    partition.audit.append("denied", call, partition.now());
+  }
+}
+
+/** Reads entries of the audit trail, newest first. */
+export function readAudit(partition: MemoryPartition, query: AuditQuery): AuditPage {
+  return partition.audit.read(query);
+}
+
+/** Returns the oldest audit entries that have not been exported yet. */
+export function exportAudit(partition: MemoryPartition, step: ExportStep): ExportBatch | undefined {
+  return partition.audit.export(step, partition.now());
+}
+
+/** Returns the next batch of ended sessions to write to the archive, oldest first. */
+export function exportArchive(
+  partition: MemoryPartition,
+  step: ArchiveStep,
+): ArchiveBatch | undefined {
+  return partition.archive.step(step, partition.now());
+}
+
+/** Reads the events after a position, together with the current head and incident mode. */
+export function pullRevocations(
+  partition: MemoryPartition,
+  from: Revision | undefined,
+  limit: number,
+): PullResult {
+  return {
+    ...partition.log.pull(from, limit),
+    incident: activeIncident(partition.incident, partition.now()),
+  };
 }

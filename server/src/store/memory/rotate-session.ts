@@ -1,9 +1,14 @@
 import type { ValidationOutcome } from "../../session/outcome.js";
-import { dateFacts } from "../../session/rules/checks.js";
+import { toStoredAuthentication } from "../../session/rules/checks.js";
 import { decideRotation, succeedAtOnce, succeedWithGrace } from "../../session/rules/rotation.js";
 import { findToken } from "../../session/rules/token-slots.js";
-import { REQUEST_ID_REUSED } from "../commands/request.js";
-import type { RotateCommand, RotateResult } from "../commands/rotate-session.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
+import type {
+  ReplaceCommand,
+  ReplaceResult,
+  RotateCommand,
+  RotateResult,
+} from "../commands/rotate-session.js";
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
 import { type HandOut, isForeign, type MemoryRecord } from "./partition/memory-record.js";
 
@@ -22,7 +27,7 @@ export function rotateSession(partition: MemoryPartition, command: RotateCommand
   if (isForeign(record, command.precondition)) {
     return refuse("not-found");
   }
-  const known = partition.requests.recall(command.request, nowMs);
+  const known = partition.requests.find(command.request, nowMs);
   if (known !== undefined && known.kind !== "rotate") {
     return REQUEST_ID_REUSED;
   }
@@ -46,7 +51,7 @@ function rotate(rotation: Rotation): RotateResult {
   if (standing.kind === "unknown") {
     return refuse("not-found");
   }
-  const verdict = partition.judge(record, nowMs);
+  const verdict = partition.statusOf(record, nowMs);
   if (verdict.kind === "dead") {
     return { ...refuse(verdict.outcome), end: verdict.end };
   }
@@ -67,12 +72,12 @@ function rotate(rotation: Rotation): RotateResult {
 
 function install(rotation: Rotation): RotateResult {
   const { partition, record, command, nowMs } = rotation;
-  const { raised, trigger, eventId, successorDigest, nonce } = command;
+  const { dataUpdate: raised, trigger, eventId, successorDigest, nonce } = command;
   if (raised !== undefined && raised.expectedVersion !== record.version) {
     return { kind: "version-conflict", version: record.version };
   }
   const revision = partition.appendChanged(record, { eventId, trigger, atMs: nowMs });
-  partition.audited(command.audit, { eventId, ...whose(record), revision }, nowMs);
+  partition.appendAudit(command.audit, { eventId, ...whose(record), revision }, nowMs);
   const handOut = { nonce, successorDigest, revision };
   if (trigger === "periodic") {
     const graceMs = record.policy.rotationGraceMs;
@@ -84,13 +89,17 @@ function install(rotation: Rotation): RotateResult {
     record.handOut = undefined;
   }
   if (raised !== undefined) {
-    record.facts = raised.facts;
-    record.checked = dateFacts(raised.checked, nowMs, record.checked);
+    record.data = raised.data;
+    record.authentication = toStoredAuthentication(
+      raised.authentication,
+      nowMs,
+      record.authentication,
+    );
     record.version += 1;
   }
   record.recoveryDigest = command.recoveryDigest;
   record.updatedAtMs = nowMs;
-  partition.requests.remember(command.request, { kind: "rotate", ...handOut }, nowMs);
+  partition.requests.save(command.request, { kind: "rotate", ...handOut }, nowMs);
   return hand(rotation, handOut);
 }
 
@@ -108,7 +117,7 @@ function hand(
     nonce,
     successorDigest,
     revision,
-    record: partition.show(record, nowMs),
+    record: partition.snapshot(record, nowMs),
     previousValidForMs: presented.kind === "previous" ? presented.graceLeftMs : 0,
   };
 }
@@ -131,4 +140,41 @@ function revokeForReuse({ partition, record, command, nowMs }: Rotation): Rotate
 
 function refuse(outcome: ValidationOutcome): Extract<RotateResult, { kind: "refused" }> {
   return { kind: "refused", outcome, end: undefined, revision: undefined };
+}
+
+/**
+ * Ends a live session because a successor replaces it. A retry with the same successor succeeds. A
+ * different successor is refused, so that an anonymous session can become only one logged-in
+ * session.
+ */
+export function replaceSession(partition: MemoryPartition, command: ReplaceCommand): ReplaceResult {
+  const nowMs = partition.now();
+  const record = partition.records.get(command.sessionId);
+  const standing = record && findToken(record.tokens, command.presentedDigest, nowMs);
+  if (record === undefined || standing === undefined || standing.kind === "unknown") {
+    return refuseReplacement("not-found");
+  }
+  const verdict = partition.statusOf(record, nowMs);
+  if (verdict.kind === "dead") {
+    const isRepeat = verdict.successorId === command.successorId;
+    return isRepeat && verdict.revision !== undefined
+      ? { kind: "replaced", revision: verdict.revision }
+      : { ...refuseReplacement(verdict.outcome), end: verdict.end };
+  }
+  if (standing.kind === "retired") {
+    return refuseReplacement("rotated");
+  }
+  const revision = partition.revoke(record, {
+    end: { reason: "replaced", atMs: nowMs, initiatingEntity: "system", reasonUser: "" },
+    eventId: command.eventId,
+    successorId: command.successorId,
+    audit: command.audit,
+  });
+  return { kind: "replaced", revision };
+}
+
+function refuseReplacement(
+  outcome: ValidationOutcome,
+): Extract<ReplaceResult, { kind: "refused" }> {
+  return { kind: "refused", outcome, end: undefined };
 }

@@ -1,6 +1,11 @@
 import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
-import { REQUEST_ID_REUSED } from "../commands/request.js";
-import type { UpdateCommand, UpdateResult } from "../commands/update-session.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
+import type {
+  RewriteCommand,
+  RewriteResult,
+  UpdateCommand,
+  UpdateResult,
+} from "../commands/update-session.js";
 import { type MemoryPartition, whose } from "./partition/memory-partition.js";
 import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
 
@@ -11,7 +16,7 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   if (isForeign(record, command.precondition)) {
     return { kind: "not-found" };
   }
-  const known = partition.requests.recall(command.request, nowMs);
+  const known = partition.requests.find(command.request, nowMs);
   if (known !== undefined && known.kind !== "update") {
     return REQUEST_ID_REUSED;
   }
@@ -19,45 +24,45 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
     return { kind: "not-found" };
   }
   if (known !== undefined) {
-    return { kind: "updated", record: partition.show(record, nowMs), revision: known.revision };
+    return { kind: "updated", record: partition.snapshot(record, nowMs), revision: known.revision };
   }
-  if (partition.judge(record, nowMs).kind === "dead") {
-    return { kind: "not-live", record: partition.show(record, nowMs) };
+  if (partition.statusOf(record, nowMs).kind === "dead") {
+    return { kind: "not-live", record: partition.snapshot(record, nowMs) };
   }
   if (record.version !== command.expectedVersion) {
     return { kind: "version-conflict", version: record.version };
   }
-  if (command.facts === undefined && command.idleTimeoutMs === undefined) {
+  if (command.data === undefined && command.idleTimeoutMs === undefined) {
     return {
       kind: "updated",
-      record: partition.show(record, nowMs),
+      record: partition.snapshot(record, nowMs),
       revision: partition.log.head,
     };
   }
-  const { eventId, facts, idleTimeoutMs } = command;
+  const { eventId, data: facts, idleTimeoutMs } = command;
   const isShorter =
     idleTimeoutMs !== undefined && setIdleTimeout(partition, record, { idleTimeoutMs, nowMs });
   const revision =
     command.invalidateCaches || isShorter
       ? partition.appendChanged(record, { eventId, trigger: undefined, atMs: nowMs })
       : partition.log.head;
-  partition.audited(command.audit, { eventId, ...whose(record), revision }, nowMs);
-  if (facts !== undefined) replaceData(record, { ...command, facts });
+  partition.appendAudit(command.audit, { eventId, ...whose(record), revision }, nowMs);
+  if (facts !== undefined) replaceData(record, { ...command, data: facts });
   record.updatedAtMs = nowMs;
-  partition.requests.remember(command.request, { kind: "update", revision }, nowMs);
-  return { kind: "updated", record: partition.show(record, nowMs), revision };
+  partition.requests.save(command.request, { kind: "update", revision }, nowMs);
+  return { kind: "updated", record: partition.snapshot(record, nowMs), revision };
 }
 
 function replaceData(
   record: MemoryRecord,
-  command: UpdateCommand & { readonly facts: Buffer },
+  command: UpdateCommand & { readonly data: Buffer },
 ): void {
-  const { version, updatedAtMs, facts, history } = record;
+  const { version, updatedAtMs, data, history } = record;
   const { historyVersions = 0 } = command;
-  record.history = [{ version, updatedAtMs, facts }, ...history].slice(0, historyVersions);
-  record.facts = command.facts;
-  const { privateFacts = record.privateFacts } = command;
-  record.privateFacts = privateFacts?.length === 0 ? undefined : privateFacts;
+  record.history = [{ version, updatedAtMs, data }, ...history].slice(0, historyVersions);
+  record.data = command.data;
+  const { privateData = record.privateData } = command;
+  record.privateData = privateData?.length === 0 ? undefined : privateData;
   record.version += 1;
 }
 
@@ -73,4 +78,14 @@ function setIdleTimeout(
   record.lastSeenAtMs = nowMs;
   partition.schedule(record, nextDeadlineMs(record));
   return record.idleTimeoutMs < beforeMs;
+}
+
+/** Replaces a session's stored data and history, if its version equals `expectedVersion`. */
+export function rewriteSession(partition: MemoryPartition, command: RewriteCommand): RewriteResult {
+  const record = partition.records.get(command.sessionId);
+  if (record?.version !== command.expectedVersion) return "overtaken";
+  record.data = command.data;
+  record.privateData = command.privateData ?? record.privateData;
+  record.history = command.history;
+  return "rewritten";
 }

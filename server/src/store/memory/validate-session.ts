@@ -1,10 +1,12 @@
+import type { ValidationOutcome } from "../../session/outcome.js";
 import { compareRevisions } from "../../session/revision.js";
 import { evaluateBinding, evaluateRequirements } from "../../session/rules/checks.js";
 import { findToken, type TokenStanding } from "../../session/rules/token-slots.js";
-import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
+import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/validate-session.js";
 import { StoreBehindError } from "../store-error.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import {
+  isForeign,
   isRecoverable,
   type MemoryRecord,
   recordUse,
@@ -31,7 +33,7 @@ export function validateSession(
   if (refusal !== undefined) {
     return refuse(partition, refusal);
   }
-  const { device, policy, checked } = record;
+  const { device, policy, authentication: checked } = record;
   const modes = policy.binding;
   const prefixes = { v4: modes.ipPrefixV4 ?? 0, v6: modes.ipPrefixV6 ?? 0 };
   const binding = evaluateBinding(command.binding, { device, modes, prefixes });
@@ -48,7 +50,7 @@ export function validateSession(
   return {
     outcome: "valid",
     asOf,
-    record: partition.show(record, nowMs),
+    record: partition.snapshot(record, nowMs),
     authenticatedAtMs: checked.authenticatedAtMs,
     graceLeftMs: standing.kind === "previous" ? standing.graceLeftMs : undefined,
     tokenFamily: record.tokenFamily,
@@ -106,7 +108,7 @@ function refuseBySession(
   if (standing.kind === "unknown" || !isMeant) {
     return { outcome: "not-found", end: undefined };
   }
-  const verdict = partition.judge(record, nowMs);
+  const verdict = partition.statusOf(record, nowMs);
   if (verdict.kind === "dead") {
     if (command.tokenFamily === undefined || !isRecoverable(record, verdict, nowMs)) return verdict;
     const untilMs = Math.min(retainedUntilMs(record, verdict), record.absoluteDeadlineMs);
@@ -130,4 +132,45 @@ function refuse(
     recoverableForMs,
     bindingWarnings: [],
   };
+}
+
+/**
+ * Records touches for earlier cache hits. A touch does not revive a session that has ended since
+ * the cache hit.
+ */
+export function touchSessions(
+  partition: MemoryPartition,
+  uses: readonly SessionTouch[],
+  tenantIds: readonly string[] | undefined,
+): readonly ValidationOutcome[] {
+  return uses.map((use) => touchSession(partition, use, tenantIds));
+}
+
+function touchSession(
+  partition: MemoryPartition,
+  use: SessionTouch,
+  tenantIds: readonly string[] | undefined,
+): ValidationOutcome {
+  const nowMs = partition.now();
+  const record = partition.records.get(use.sessionId);
+  if (isForeign(record, tenantIds && { tenantIds }) || isOfAnother(record, use)) {
+    return "not-found";
+  }
+  const standing = record && findToken(record.tokens, use.tokenDigest, nowMs);
+  if (record === undefined || standing === undefined || standing.kind === "unknown") {
+    return "not-found";
+  }
+  const verdict = partition.statusOf(record, nowMs);
+  if (verdict.kind === "dead") {
+    return verdict.outcome;
+  }
+  if (standing.kind === "retired") {
+    return "rotated";
+  }
+  recordUse(record, nowMs - Math.max(use.idleForMs, 0));
+  return "valid";
+}
+
+function isOfAnother(record: MemoryRecord | undefined, { tenantId }: SessionTouch): boolean {
+  return tenantId !== undefined && tenantId !== record?.tenantId;
 }

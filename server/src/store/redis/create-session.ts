@@ -1,18 +1,18 @@
 import { keyDigest, partitionOf, partitionShare } from "../../session/partition.js";
 import type { BindingMode, SessionPolicy } from "../../session/policy.js";
-import { callerDigest, ownerOf } from "../audit-owner.js";
+import { callerDigest, ownerOf } from "../audit-trail.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.js";
-import { REQUEST_ID_REUSED } from "../commands/request.js";
-import { createInSteps } from "../create-in-steps.js";
+import { createInSteps } from "../steps.js";
 import { StoreUnavailableError } from "../store-error.js";
 import { encodePrecondition, mutateSession, unexpected } from "./connection/mutation.js";
-import type { RedisLink } from "./connection/redis-link.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
 import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
 /** Creates a session. */
 export async function createSession(
-  link: RedisLink,
+  link: ScriptRunner,
   command: CreateCommand,
   isAwaited?: () => boolean,
 ): Promise<CreateResult> {
@@ -21,8 +21,8 @@ export async function createSession(
       script: "create_session",
       attempt: "create a session",
       command: encodeCreate(command, link.auditLength, progress),
-      facts: command.facts,
-      privateFacts: command.privateFacts,
+      facts: command.data,
+      privateData: command.privateData,
     });
     return decodeStep(reply, command);
   }, isAwaited);
@@ -105,7 +105,7 @@ export function encodeCreate(
     policy.absoluteTimeoutMs,
     policy.recoveryWindowMs,
     policy.retentionMs,
-    command.checked.authenticationAgeMs ?? false,
+    command.authentication.authenticationAgeMs ?? false,
     policy.maxSessionsPerSubject,
     policy.limitAction,
     auditLength,
@@ -127,7 +127,7 @@ function encodeRare(command: CreateCommand, progress: unknown): object {
     label: command.labelDigest,
     claim: command.claim,
     imported: imported && {
-      ticket: imported.ticket,
+      ticket: imported.mappingKey,
       keep: imported.keepMs,
       unused: imported.unusedMs,
     },
@@ -153,7 +153,7 @@ function encodeRare(command: CreateCommand, progress: unknown): object {
  * because formatting numbers in Lua is slow. An optional field is omitted if it is empty or 0.
  */
 function encodeFields(command: CreateCommand): string[] {
-  const { policy, checked } = command;
+  const { policy, authentication: checked } = command;
   const fields = [
     ...["idle", String(policy.idleTimeoutMs), "touch", String(policy.touchIntervalMs)],
     ...["grace", String(policy.rotationGraceMs), "retention", String(policy.retentionMs)],

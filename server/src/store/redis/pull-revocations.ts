@@ -2,7 +2,7 @@ import type { Revision } from "../../session/revision.js";
 import type { IncidentMode } from "../incident.js";
 import { PULL_MAX, type PullResult, type ResumeVerdict } from "../revocation-log.js";
 import { UnsupportedSchemaError } from "../store-error.js";
-import type { RedisLink } from "./connection/redis-link.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
 import type { PullFindings } from "./failover/loss-repair.js";
 import { decodeEvents } from "./scripts/decode-event.js";
 import { SCHEMA } from "./scripts/keys.js";
@@ -54,7 +54,7 @@ interface Unwitnessed {
  * closed.
  */
 export async function pullRevocations(
-  link: RedisLink,
+  link: ScriptRunner,
   command: PullCommand,
 ): Promise<Pulled | Unwitnessed> {
   const { partition, from } = command;

@@ -1,15 +1,12 @@
-import { type Clock, systemClock } from "../../base/clock.js";
+import { type Clock, sleep, systemClock, waitWithDeadline } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
-import { sleep } from "../../base/sleep.js";
-import { within } from "../../base/within.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import { NotificationListeners } from "../notification-listeners.js";
-import type { PullResult, RevocationLog } from "../revocation-log.js";
+import { NotificationListeners, type PullResult, type RevocationLog } from "../revocation-log.js";
 import type { RedisConnections } from "./connection/redis-connections.js";
-import type { RedisLink } from "./connection/redis-link.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
 import type { LossRepair } from "./failover/loss-repair.js";
-import { recallEvents } from "./failover/recall-events.js";
+import { preloadEvents } from "./failover/replay-events.js";
 import { PauseGate } from "./pause-gate.js";
 import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
 
@@ -112,7 +109,7 @@ export class RedisLog implements RevocationLog {
       const endsAtMs = systemClock.monotonicMs() + (callsFirstMs ?? CALLS_FIRST_MS);
       const isDown =
         !connections.revocations.isConnected && (this.unservedMs()[partition] ?? 0) > DOWN_MS;
-      if (!isDown) await within(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
+      if (!isDown) await waitWithDeadline(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
       await this.#pull(connections.revocations, { partition, from: undefined, limit: 1 });
     });
   }
@@ -158,7 +155,7 @@ export class RedisLog implements RevocationLog {
     return await this.#pull(calls, { partition, from, limit });
   }
 
-  onNudge(listener: (partition: number) => void): () => void {
+  onNotification(listener: (partition: number) => void): () => void {
     return this.#listeners.add(listener);
   }
 
@@ -217,7 +214,7 @@ export class RedisLog implements RevocationLog {
   #recall(partition: number): void {
     if (this.#recalled.has(partition)) return;
     this.#recalled.add(partition);
-    recallEvents(this.#connections.calls, partition).catch(() => {
+    preloadEvents(this.#connections.calls, partition).catch(() => {
       this.#recalled.delete(partition);
     });
   }
@@ -230,7 +227,7 @@ export class RedisLog implements RevocationLog {
 
   /** Pulls a partition. If necessary, it first waits for a witness and replays lost events. */
   async #pull(
-    link: RedisLink,
+    link: ScriptRunner,
     place: Pick<PullCommand, "partition" | "from" | "limit">,
   ): Promise<PullResult> {
     const isNaming = place.partition === NAMING_PARTITION;

@@ -7,55 +7,51 @@ import type { Revision } from "../../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
 import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
-import { reapRound } from "../reaping.js";
-import type { Replication } from "../replication.js";
+import { reapRound } from "../reaper.js";
 import { LOG_RETENTION_MS, type RevocationLog } from "../revocation-log.js";
 import { RevocationSweeper } from "../revocation-sweeper.js";
 import type { SessionStore } from "../session-store.js";
 import type { PartitionStatistics, StatisticsQuery } from "../statistics.js";
-import type { PartitionSize, StoreCondition } from "../store-measure.js";
-import type { Store, StoreOptions } from "../store.js";
-import { appendDenied } from "./append-denied.js";
-import { createPlainClient, sentinelsOf } from "./connection/connection.js";
+import type { PartitionSize, StoreHealth } from "../store-metrics.js";
+import type { Replication, Store, StoreOptions } from "../store.js";
+import { measurePartitions, readStatistics, setIncident } from "./admin.js";
+import { appendDenied, exportArchive, exportAudit, readAudit } from "./audit.js";
+import {
+  catchUpOnAudit,
+  eraseSession,
+  reapSessions,
+  type Retentions,
+  settleSessions,
+} from "./cleanup.js";
+import { LinkState } from "./connection/availability-log.js";
+import { createPlainClient, sentinelsOf } from "./connection/create-client.js";
 import { failureReason } from "./connection/failure-reason.js";
-import { LinkState } from "./connection/link-state.js";
 import type { RedisCredentials } from "./connection/login.js";
 import { disconnect, RedisConnections } from "./connection/redis-connections.js";
 import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.js";
 import { type DeclaredReplicas, ReplicaDeclaration } from "./connection/replica-declaration.js";
-import { Rights } from "./connection/rights.js";
 import type { Sentinels } from "./connection/sentinels.js";
 import { createSession } from "./create-session.js";
+import { Rights } from "./doctor/permission-monitor.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
-import { eraseSession } from "./erase-session.js";
-import { exportArchive } from "./export-archive.js";
+import { indexProvider, keepTicket } from "./external-ids.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
-import { findSessions } from "./find-sessions.js";
-import { hasRequest } from "./has-request.js";
-import { indexProvider } from "./index-provider.js";
-import { keepTicket } from "./keep-ticket.js";
-import { listLabeled, listSessions } from "./list-sessions.js";
-import { measurePartitions } from "./measure-partition.js";
-import { exportAudit, readAudit } from "./read-audit.js";
-import { readSession } from "./read-session.js";
-import { readStatistics } from "./read-statistics.js";
-import { catchUpOnAudit, reapSessions, type Retentions } from "./reap-sessions.js";
+import {
+  findSessions,
+  hasRequest,
+  listLabeled,
+  listSessions,
+  readSession,
+  scanSubject,
+} from "./read-sessions.js";
 import { RedisLog } from "./redis-log.js";
-import { replaceSession } from "./replace-session.js";
-import { revokeDevice } from "./revoke-device.js";
-import { revokeScope } from "./revoke-scope.js";
-import { revokeSession } from "./revoke-session.js";
-import { rewriteSession } from "./rewrite-session.js";
-import { rotateSession } from "./rotate-session.js";
-import { scanSubject } from "./scan-subject.js";
+import { revokeDevice, revokeScope, revokeSession } from "./revoke-sessions.js";
+import { replaceSession, rotateSession } from "./rotate-session.js";
 import { createKeySpace } from "./scripts/keys.js";
-import type { ScriptClient } from "./scripts/scripts.js";
-import { setIncident } from "./set-incident.js";
-import { settleSessions } from "./settle-sessions.js";
-import { touchSessions } from "./touch-sessions.js";
-import { updateSession } from "./update-session.js";
-import { createValidate } from "./validate-session.js";
+import type { ScriptClient } from "./scripts/script-loader.js";
+import { rewriteSession, updateSession } from "./update-session.js";
+import { createValidate, touchSessions } from "./validate-session.js";
 
 /*
  * The production store. Each operation runs a script from `server/lua/`, and each script is one
@@ -203,7 +199,7 @@ class RedisStore implements Store {
     this.#sweeper = new RevocationSweeper({
       clock: options.clock,
       intervalMs: options.reapIntervalMs ?? 1_000,
-      settle: (...step) => this.sessions.settle(...step),
+      settle: (...step) => this.sessions.sweep(...step),
     });
   }
 
@@ -240,14 +236,14 @@ class RedisStore implements Store {
     return await this.#log.deploymentId();
   }
 
-  condition(): StoreCondition {
+  health(): StoreHealth {
     const { isBlocking } = this.#rights;
     const failed = new Set(this.#preflight.failures.map(({ check }) => check));
     return {
       ...this.#repair.condition(),
       ...this.#connections.condition(),
-      unservedMs: this.#log.unservedMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
-      unfitChecks: isBlocking ? [...failed, "permissions"] : [...failed],
+      unavailableMs: this.#log.unservedMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
+      failedChecks: isBlocking ? [...failed, "permissions"] : [...failed],
     };
   }
 
@@ -255,11 +251,11 @@ class RedisStore implements Store {
     return await this.#replicaWaits.reach(revisions, withinMs);
   }
 
-  replacedForMs(): number {
+  stalePrimaryWindowMs(): number {
     return this.#preflight.replacedForMs;
   }
 
-  leastWaitMs(): number {
+  takeMinLatencyMs(): number {
     return this.#connections.calls.outstanding.takeLeastWaitMs();
   }
 
@@ -314,7 +310,7 @@ class RedisStore implements Store {
       read: (sessionId, precondition, options) =>
         readSession(link, sessionId, { ...options, precondition }),
       hasRequest: (partition, key) => hasRequest(revocations, partition, key),
-      keepTicket: (command) => keepTicket(link, command),
+      upsertImportMapping: (command) => keepTicket(link, command),
       indexProvider: (command) =>
         indexProvider(command.step === "logout" ? revocations : link, command),
       list: (query) => listSessions(link, query),
@@ -338,7 +334,7 @@ class RedisStore implements Store {
         return result;
       },
       revokeDevice: (command) => revokeDevice(link, command),
-      settle: (partition, pauseMs) => settleSessions(link, partition, pauseMs),
+      sweep: (partition, pauseMs) => settleSessions(link, partition, pauseMs),
       reap: (partition, limit) =>
         reapSessions(link, partition, { ...this.#retentions(), limit, auditLimit: limit }),
     };

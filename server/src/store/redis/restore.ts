@@ -1,11 +1,9 @@
-import { systemClock } from "../../base/clock.js";
+import { sleep, systemClock } from "../../base/clock.js";
 import { randomBase62 } from "../../base/random.js";
-import { sleep } from "../../base/sleep.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import type { Replication } from "../replication.js";
 import { StoreUnavailableError } from "../store-error.js";
-import type { Store } from "../store.js";
+import type { Replication, Store } from "../store.js";
 import { parseRedisUrl } from "./connection/redis-url.js";
 import { INSPECTION_TIMEOUT_MS, withClient } from "./connection/with-client.js";
 import { flawsOf } from "./journal/flaws.js";
@@ -84,7 +82,7 @@ export async function applyJournals(
   if (flaws.length > 0) throw new RestoreError(flaws.join("; "), true);
   const restored = await withStore({ ...options, otherJournals }, async (store, partition) => {
     const { head } = await store.log.pull(partition, undefined, 1);
-    if (store.condition().journal?.isIncomplete === true) {
+    if (store.health().journal?.isIncomplete === true) {
       throw new RestoreError("a journal file became unreadable while it was being applied", true);
     }
     return head;
@@ -168,7 +166,7 @@ async function withStore(
       PARTITIONS.map((partition) => onceConnected(() => repair(store, partition))),
     );
     const replication = await store.replicate(revisions, INSPECTION_TIMEOUT_MS);
-    return { revocations: store.condition().eventsReasserted, replication };
+    return { revocations: store.health().eventsReplayed, replication };
   } finally {
     await store.close();
   }

@@ -2,7 +2,7 @@ import { systemClock } from "../../base/clock.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import { CLOCK_ERROR_MS, type Flaw } from "./journal/flaws.js";
 import type { KeySpace } from "./scripts/keys.js";
-import type { ScriptClient } from "./scripts/scripts.js";
+import type { ScriptClient } from "./scripts/script-loader.js";
 
 /** A period, in Unix ms, from which a partition may lack writes. */
 interface Gap {

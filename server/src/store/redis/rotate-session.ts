@@ -1,6 +1,11 @@
 import { partitionOf } from "../../session/partition.js";
-import { REQUEST_ID_REUSED } from "../commands/request.js";
-import type { RotateCommand, RotateResult } from "../commands/rotate-session.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
+import type {
+  ReplaceCommand,
+  ReplaceResult,
+  RotateCommand,
+  RotateResult,
+} from "../commands/rotate-session.js";
 import {
   encodeChecked,
   encodePrecondition,
@@ -8,16 +13,16 @@ import {
   mutateSession,
   unexpected,
 } from "./connection/mutation.js";
-import type { RedisLink } from "./connection/redis-link.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
 import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
 /** Replaces a session's token, or returns the result of the rotation that already replaced it. */
 export async function rotateSession(
-  link: RedisLink,
+  link: ScriptRunner,
   command: RotateCommand,
 ): Promise<RotateResult> {
-  const { sessionId, raised } = command;
+  const { sessionId, dataUpdate: raised } = command;
   const reply = await mutateSession(link, sessionId, {
     script: "rotate_session",
     attempt: "rotate a token",
@@ -34,9 +39,9 @@ export async function rotateSession(
       ...encodePrecondition(command.precondition),
       ...(raised === undefined
         ? {}
-        : { version: raised.expectedVersion, ...encodeChecked(raised.checked) }),
+        : { version: raised.expectedVersion, ...encodeChecked(raised.authentication) }),
     },
-    facts: raised?.facts,
+    facts: raised?.data,
   });
   const status = reply.text(0);
   switch (status) {
@@ -74,4 +79,37 @@ function toRefused(sessionId: string, reply: ReplyList): RotateResult {
     end: decodeEnd(reply.bytes(3)),
     revision: revision === "" ? undefined : decodeRevision(partitionOf(sessionId), revision),
   };
+}
+
+/** Ends a live session because another session replaces it. */
+export async function replaceSession(
+  link: ScriptRunner,
+  command: ReplaceCommand,
+): Promise<ReplaceResult> {
+  const reply = await mutateSession(link, command.sessionId, {
+    script: "replace_session",
+    attempt: "replace a session",
+    command: {
+      ...link.auditArgument(command.audit),
+      event: command.eventId,
+      presented: command.presentedDigest,
+      successor: command.successorId,
+    },
+  });
+  const status = reply.text(0);
+  switch (status) {
+    case "REPLACED":
+      return {
+        kind: "replaced",
+        revision: decodeRevision(partitionOf(command.sessionId), reply.text(1)),
+      };
+    case "REFUSED":
+      return {
+        kind: "refused",
+        outcome: parseOutcome(reply.text(1)),
+        end: decodeEnd(reply.bytes(2)),
+      };
+    default:
+      throw unexpected("replace_session", status);
+  }
 }

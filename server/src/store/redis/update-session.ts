@@ -1,19 +1,24 @@
 import { partitionOf } from "../../session/partition.js";
-import { REQUEST_ID_REUSED } from "../commands/request.js";
-import type { UpdateCommand, UpdateResult } from "../commands/update-session.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
+import type {
+  RewriteCommand,
+  RewriteResult,
+  UpdateCommand,
+  UpdateResult,
+} from "../commands/update-session.js";
 import {
   encodePrecondition,
   encodeRequest,
   mutateSession,
   unexpected,
 } from "./connection/mutation.js";
-import type { RedisLink } from "./connection/redis-link.js";
-import { decodeRecord } from "./scripts/decode-session.js";
-import { decodeRevision } from "./scripts/reply.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
+import { decodeRecord, packHistory } from "./scripts/decode-session.js";
+import { decodeRevision, ReplyList } from "./scripts/reply.js";
 
 /** Replaces the data or idle timeout of a live session. */
 export async function updateSession(
-  link: RedisLink,
+  link: ScriptRunner,
   command: UpdateCommand,
 ): Promise<UpdateResult> {
   const { sessionId } = command;
@@ -30,8 +35,8 @@ export async function updateSession(
       history: command.historyVersions ?? 0,
       idle: command.idleTimeoutMs,
     },
-    facts: command.facts,
-    privateFacts: command.privateFacts,
+    facts: command.data,
+    privateData: command.privateData,
   });
   const status = reply.text(0);
   switch (status) {
@@ -52,4 +57,27 @@ export async function updateSession(
     default:
       throw unexpected("update_session", status);
   }
+}
+
+/** Replaces a session's stored data and its earlier versions, for example after re-encryption. */
+export async function rewriteSession(
+  link: ScriptRunner,
+  { sessionId, expectedVersion, data: facts, privateData, history }: RewriteCommand,
+): Promise<RewriteResult> {
+  const partition = partitionOf(sessionId);
+  const reply = await link.run("rewrite_session", {
+    partition,
+    attempt: "re-encrypt a session's attributes",
+    keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
+    args: [
+      String(expectedVersion),
+      facts,
+      packHistory(history),
+      ...(privateData ? [privateData] : []),
+    ],
+  });
+  const status = new ReplyList(reply).text(0);
+  if (status === "REWRITTEN") return "rewritten";
+  if (status === "OVERTAKEN") return "overtaken";
+  throw unexpected("rewrite_session", status);
 }

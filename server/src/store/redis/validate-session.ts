@@ -1,14 +1,14 @@
+import type { ValidationOutcome } from "../../session/outcome.js";
 import { keyDigest, partitionOf } from "../../session/partition.js";
 import type { BindingField } from "../../session/rules/checks.js";
 import { activeTraces, type CallTrace, withTraces } from "../../telemetry/tracing/active-traces.js";
-import type { ValidateCommand, ValidateReply } from "../commands/validate-session.js";
-import { STEP_SESSIONS } from "../in-steps.js";
+import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/validate-session.js";
+import { inSteps, SESSIONS_PER_STEP } from "../steps.js";
 import { StoreBehindError } from "../store-error.js";
 import { isRefusal } from "./connection/redis-error.js";
-import type { LinkCall, RedisLink } from "./connection/redis-link.js";
+import type { LinkCall, ScriptRunner } from "./connection/script-runner.js";
 import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.js";
-import { PackedReader } from "./scripts/packed.js";
-import { encodeRevision, type Reply, ReplyList } from "./scripts/reply.js";
+import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./scripts/reply.js";
 
 /*
  * Validates tokens in Redis. This is the hot path, so a typical request sends only the digests of
@@ -36,13 +36,13 @@ const NO_TOKEN = "0".repeat(DIGEST_CHARS);
 
 /** Returns the store's `validate` function, which batches the calls of one event loop turn. */
 export function createValidate(
-  link: RedisLink,
+  link: ScriptRunner,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
   const unsent = new Map<number, QueuedValidation[]>();
   function endTurn(): void {
     for (const [partition, requests] of unsent) {
-      for (let first = 0; first < requests.length; first += STEP_SESSIONS) {
-        send(link, partition, requests.slice(first, first + STEP_SESSIONS));
+      for (let first = 0; first < requests.length; first += SESSIONS_PER_STEP) {
+        send(link, partition, requests.slice(first, first + SESSIONS_PER_STEP));
       }
     }
     unsent.clear();
@@ -60,14 +60,14 @@ export function createValidate(
 }
 
 /** Runs one script for a batch, and resolves or rejects each of its requests. */
-function send(link: RedisLink, partition: number, requests: readonly QueuedValidation[]): void {
+function send(link: ScriptRunner, partition: number, requests: readonly QueuedValidation[]): void {
   ask(link, partition, requests).catch((error: unknown) => {
     for (const { reject } of requests) reject(error);
   });
 }
 
 async function ask(
-  link: RedisLink,
+  link: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
 ): Promise<void> {
@@ -103,7 +103,7 @@ function resolveAll(requests: readonly QueuedValidation[], replies: ReplyList): 
 }
 
 function toCall(
-  link: RedisLink,
+  link: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
 ): LinkCall {
@@ -229,4 +229,47 @@ function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply {
         ? []
         : WARNINGS.filter(([flag]) => (flags & flag) !== 0).map(([, field]) => field),
   };
+}
+
+/** A batch of touches for sessions in one partition. */
+interface TouchCall {
+  readonly partition: number;
+  readonly uses: readonly SessionTouch[];
+  /** If set, sessions of other tenants are reported as not found. */
+  readonly tenantIds: readonly string[] | undefined;
+}
+
+/** Records the activity that clients reported for cache hits, a few sessions per script call. */
+export async function touchSessions(
+  link: ScriptRunner,
+  { uses, ...call }: TouchCall,
+): Promise<readonly ValidationOutcome[]> {
+  return await inSteps(uses, async (part) => await touchStep(link, { ...call, uses: part }));
+}
+
+async function touchStep(
+  link: ScriptRunner,
+  { partition, uses, tenantIds }: TouchCall,
+): Promise<readonly ValidationOutcome[]> {
+  const { keys } = link;
+  const reply = await link.run("touch_sessions", {
+    partition,
+    attempt: "record session activity",
+    weight: uses.length,
+    keys: [
+      keys.head(partition),
+      ...uses.map(({ sessionId }) => keys.session(partition, sessionId)),
+    ],
+    args: [
+      uses.map(({ tokenDigest }) => tokenDigest).join(""),
+      // The leading "-" keeps an empty tenant list from being read as "any tenant".
+      tenantIds === undefined ? "" : ["-", ...tenantIds.map(keys.tenant)].join(" "),
+      ...uses.map(({ idleForMs, tenantId }) => {
+        const ageMs = Math.max(0, Math.trunc(idleForMs));
+        return tenantId === undefined ? ageMs : `${ageMs} ${keys.tenant(tenantId)}`;
+      }),
+    ],
+  });
+  const outcomes = toBytes(reply);
+  return uses.map((_, index) => decodeOutcome(outcomes[index]));
 }

@@ -35,12 +35,12 @@ export function activeTraces(): readonly CallTrace[] {
 
 /** Runs `work` with these traces active until its first `await`. */
 export function withTraces<Result>(traces: readonly CallTrace[], work: () => Result): Result {
-  const before = active;
+  const previous = active;
   active = traces;
   try {
     return work();
   } finally {
-    active = before;
+    active = previous;
   }
 }
 
@@ -59,7 +59,9 @@ export async function traceScript<Result>(
   run: () => Promise<Result>,
 ): Promise<Result> {
   // Remove duplicates, because every item of a batch call contributes the same trace.
-  const ends = [...new Set(active)].map((trace) => trace.startScript({ name, partition, weight }));
+  const endSpans = [...new Set(active)].map((trace) =>
+    trace.startScript({ name, partition, weight }),
+  );
   let errorType: string | undefined;
   try {
     return await withTraces(NONE, run);
@@ -67,6 +69,6 @@ export async function traceScript<Result>(
     errorType = error instanceof Error ? error.name : "_OTHER";
     throw error;
   } finally {
-    for (const end of ends) end(errorType);
+    for (const end of endSpans) end(errorType);
   }
 }

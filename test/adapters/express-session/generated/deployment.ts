@@ -7,12 +7,12 @@ import type { RequestSession } from "@coatcheck/client/express";
 import type { LoginDetails } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 
+import type { World } from "./context.js";
 import type { Exchange, User, View } from "./exchange.js";
 import type { OldStore } from "./old-store.js";
 import { servePlain } from "./plain-application.js";
 import { MINUTE, type Options, type Program } from "./program.js";
 import { serveSession, userIn } from "./session-application.js";
-import type { World } from "./world.js";
 
 const SECRET = "a secret of the application";
 

@@ -12,9 +12,9 @@ import { text } from "node:stream/consumers";
 
 import type { Session, Validation } from "@coatcheck/client";
 
+import type { World } from "./context.js";
 import { type Jar, tokenIn } from "./jar.js";
 import type { Gate, Operation, Options, RequestStep } from "./program.js";
-import type { World } from "./world.js";
 
 /** The real time after which a response counts as stuck. */
 const PATIENCE_MS = 10_000;

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 
-import { print } from "../../../kit/print.js";
+import { print } from "../../../kit/process/print.js";
+import { openWorld } from "./context.js";
 import { HOUR, programs } from "./program.js";
 import { search } from "./search.js";
-import { openWorld } from "./world.js";
 
 const STEPS = Number(process.env["COATCHECK_TEST_STEPS"] ?? 2_000);
 

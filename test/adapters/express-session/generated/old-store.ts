@@ -1,7 +1,7 @@
 import { RedisStore } from "connect-redis";
 
+import type { World } from "./context.js";
 import type { Program } from "./program.js";
-import type { World } from "./world.js";
 
 /** Takes a duration off a key's lifetime, because Redis does not follow the injected clock. */
 const AGE = `for _, key in ipairs(KEYS) do

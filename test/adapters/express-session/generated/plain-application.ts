@@ -8,9 +8,9 @@ import { getRequestListener } from "@hono/node-server";
 import express from "express";
 import fastify from "fastify";
 
+import type { World } from "./context.js";
 import type { Exchange, Handle, User, View } from "./exchange.js";
 import type { Adapter, Operation } from "./program.js";
-import type { World } from "./world.js";
 
 interface PlainInstance {
   readonly adapter: Exclude<Adapter, "express-session">;

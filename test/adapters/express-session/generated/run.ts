@@ -1,5 +1,6 @@
 // Executes the steps of a program, and shows each event to the oracle.
 
+import type { World } from "./context.js";
 import {
   deployCoatcheck,
   type Deployed,
@@ -21,7 +22,6 @@ import {
   visit,
 } from "./program.js";
 import { userIn } from "./session-application.js";
-import type { World } from "./world.js";
 
 /** A step that was executed, for the comparison of two runs. */
 export interface Entry {

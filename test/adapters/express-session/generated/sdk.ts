@@ -6,8 +6,8 @@ import type * as Replacement from "@coatcheck/client/express-session";
 import type * as Fastify from "@coatcheck/client/fastify";
 import type * as Fetch from "@coatcheck/client/fetch";
 
-import { createTemporaryFolder } from "../../../kit/compile.js";
-import { compileRelease } from "../../../kit/release.js";
+import { createTemporaryFolder } from "../../../kit/process/compile.js";
+import { compileRelease } from "../../../kit/process/release.js";
 
 /** The commit whose SDK is tested instead of the working tree's. */
 const RELEASE = process.env["COATCHECK_TEST_RELEASE"];

@@ -2,14 +2,14 @@
 
 import fc from "fast-check";
 
-import { print } from "../../../kit/print.js";
-import { SEED } from "../../../kit/seed.js";
-import { seededRandom } from "../../../kit/seeded-random.js";
+import { print } from "../../../kit/process/print.js";
+import { SEED } from "../../../kit/random/seed.js";
+import { seededRandom } from "../../../kit/random/seeded-random.js";
 import { compare } from "./compare.js";
+import type { World } from "./context.js";
 import type { Program } from "./program.js";
 import { Run } from "./run.js";
 import { describeProgram, shrink } from "./shrink.js";
-import type { World } from "./world.js";
 
 async function check(world: World, program: Program, compares: boolean) {
   const run = await new Run(world, program).execute();

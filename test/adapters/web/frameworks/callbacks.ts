@@ -37,7 +37,7 @@ function onExpress(isParsedFirst: boolean): Start {
 }
 
 /** An application with a `form_post` callback in each framework. */
-export const CALLBACKS: Readonly<Record<string, Start>> = {
+export const CALLBACK_SERVERS: Readonly<Record<string, Start>> = {
   Express: onExpress(false),
   "Express after a body parser": onExpress(true),
   async Fastify(sessions, handle) {

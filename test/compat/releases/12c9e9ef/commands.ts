@@ -1,6 +1,6 @@
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
+import { eventually } from "../../../kit/time/eventually.js";
 import { outputOf } from "../../support/build.js";
 import type { Instance } from "../../support/deployment.js";
 import { commandSteps, jsonKeys, type Steps } from "../../support/fixture.js";

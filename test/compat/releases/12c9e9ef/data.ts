@@ -11,8 +11,8 @@ import {
 } from "@coatcheck/proto";
 import { expect } from "vitest";
 
-import { bearer, newServiceKey } from "../../../kit/callers.js";
-import { eventually } from "../../../kit/eventually.js";
+import { bearer, newServiceKey } from "../../../kit/deployment/callers.js";
+import { eventually } from "../../../kit/time/eventually.js";
 import type { Instance } from "../../support/deployment.js";
 import { without, type Steps } from "../../support/fixture.js";
 import type { Call } from "../../support/wire.js";

@@ -4,7 +4,7 @@ import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 
-import { eventually } from "../../../kit/eventually.js";
+import { eventually } from "../../../kit/time/eventually.js";
 import { outputOf } from "../../support/build.js";
 import type { Instance } from "../../support/deployment.js";
 import { without, type Steps } from "../../support/fixture.js";

@@ -3,8 +3,8 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
-import { freePort } from "../../../kit/free-port.js";
+import { freePort } from "../../../kit/process/free-port.js";
+import { eventually } from "../../../kit/time/eventually.js";
 import type { Instance } from "../../support/deployment.js";
 import { commandSteps, type Steps } from "../../support/fixture.js";
 

@@ -3,7 +3,7 @@
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 
-import { freePort } from "../../../kit/free-port.js";
+import { freePort } from "../../../kit/process/free-port.js";
 import type { Instance } from "../../support/deployment.js";
 import type { Fixture, Steps } from "../../support/fixture.js";
 import { fixture as earlier, write } from "../ae8e04c9/fixture.js";

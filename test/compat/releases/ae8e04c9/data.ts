@@ -6,7 +6,7 @@ import { ImportOutcome, SessionState, ValidationOutcome } from "@coatcheck/proto
 import type { Redis } from "ioredis";
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
+import { eventually } from "../../../kit/time/eventually.js";
 import type { Instance } from "../../support/deployment.js";
 import { without, type Steps } from "../../support/fixture.js";
 import type { Call } from "../../support/wire.js";

@@ -2,7 +2,7 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
+import { eventually } from "../../../kit/time/eventually.js";
 import type { Instance } from "../../support/deployment.js";
 import { jsonKeys } from "../../support/fixture.js";
 import { login } from "../12c9e9ef/data.js";

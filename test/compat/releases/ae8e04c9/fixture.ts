@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
+import { eventually } from "../../../kit/time/eventually.js";
 import type { Instance } from "../../support/deployment.js";
 import type { Fixture, Steps } from "../../support/fixture.js";
 import { commands } from "../12c9e9ef/commands.js";

@@ -1,7 +1,7 @@
-import { episodeAt } from "../episode.js";
+import { episodeAt } from "../faults/fault.js";
 import type { Recorded, Returned, Sent } from "../history.js";
 import type { Evidence } from "./evidence.js";
-import { isCovered } from "./lives.js";
+import { isCovered } from "./lifetimes.js";
 import { type Finding, find } from "./violation.js";
 
 /** An answer that is no. */

@@ -1,6 +1,6 @@
-import type { Episode } from "../episode.js";
+import type { Episode } from "../faults/fault.js";
 import type { Recorded } from "../history.js";
-import { Lives } from "./lives.js";
+import { Lives } from "./lifetimes.js";
 
 /** A token that was accepted after its end. */
 interface LateAccept {

@@ -2,9 +2,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Redis } from "ioredis";
 
-import { pick } from "../../../kit/seeded-random.js";
-import type { Site } from "../site/site.js";
-import { WallClock } from "../site/wall-clock.js";
+import { pick } from "../../../kit/random/seeded-random.js";
+import { WallClock } from "../../../kit/time/wall-clock.js";
+import type { Site } from "../deployment/deployment.js";
 import type { Fault } from "./fault.js";
 
 const HOUR_S = 3_600;
@@ -72,13 +72,13 @@ const SLOW_SUCCESSOR: Fault = {
     for (const clock of redisClocks) if (clock.env !== primary.env) clock.step(-HOUR_S);
     await sleep(NOTICED_MS);
     await redis.failOver(() => Promise.resolve());
-    redis.turn();
+    redis.redirectEndpoint();
     return {
       hits,
       hasHit: async () => isOff(await readTime(redis.admin), -HOUR_S),
       end: async () => {
         for (const clock of redisClocks) clock.step(0);
-        await redis.revive();
+        await redis.restartOldPrimary();
       },
     };
   },

@@ -2,9 +2,9 @@ import { readdirSync, readFileSync, rmSync, statSync, truncateSync } from "node:
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Child, startProcess } from "../../../kit/child.js";
-import type { RedisServer } from "../../../kit/redis-server.js";
-import type { Site } from "../site/site.js";
+import { type Child, startProcess } from "../../../kit/process/child.js";
+import type { RedisServer } from "../../../kit/redis/start-redis.js";
+import type { Site } from "../deployment/deployment.js";
 import { type Begun, type Fault, lackOf } from "./fault.js";
 
 /** The time until a setting holds, or until a process is traced, in ms. */

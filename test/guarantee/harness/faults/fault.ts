@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 
-import type { Site } from "../site/site.js";
+import type { Site } from "../deployment/deployment.js";
 
 /** A process or link that a fault hit. A link is named by the end that it leaves. */
 export interface Hit {
@@ -46,4 +46,21 @@ export interface Fault {
 export function lackOf(program: string): string | undefined {
   const { status } = spawnSync(program, ["--version"]);
   return status === 0 ? undefined : `${program} is not installed`;
+}
+
+/** One fault of a run, from its beginning to the next one's. Instants of the machine's clock, in ms. */
+export interface Episode {
+  readonly fault: Fault;
+  readonly hits: readonly Hit[];
+  /** There was proof that the world went wrong as the fault says. */
+  readonly hasHit: boolean;
+  readonly beganMs: number;
+  readonly endedMs: number;
+  /** Every service's memory may be trusted again, and every kind of call succeeds. */
+  readonly wellMs: number;
+}
+
+/** Finds the fault in whose time an instant lies; undefined before the first. */
+export function episodeAt(episodes: readonly Episode[], atMs: number): Episode | undefined {
+  return episodes.findLast(({ beganMs }) => beganMs <= atMs);
 }

@@ -1,9 +1,9 @@
 import { AdminServiceClient, SetIncidentModeRequest } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 
-import { eventually } from "../../../kit/eventually.js";
-import { pick } from "../../../kit/seeded-random.js";
-import { L_MS, type Site } from "../site/site.js";
+import { pick } from "../../../kit/random/seeded-random.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import { L_MS, type Site } from "../deployment/deployment.js";
 import type { Fault } from "./fault.js";
 
 /** Longer than the fault lasts. */

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { CutProxy } from "../../../kit/cut-proxy.js";
-import { pick, shuffled } from "../../../kit/seeded-random.js";
-import type { Site } from "../site/site.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import { pick, shuffled } from "../../../kit/random/seeded-random.js";
+import type { Site } from "../deployment/deployment.js";
+import { hinders } from "./effects.js";
 import type { Begun, Fault } from "./fault.js";
-import { hinders } from "./proofs.js";
 
 /** The longest time between two links that are stopped or restored, in ms. */
 const SWIZZLE_MS = 200;
@@ -13,7 +13,7 @@ const SWIZZLE_MS = 200;
 const WEATHERS: readonly {
   readonly name: string;
   readonly rows: string;
-  readonly begin: (link: CutProxy) => void;
+  readonly begin: (link: TcpProxy) => void;
 }[] = [
   {
     name: "late and uneven",
@@ -26,7 +26,7 @@ const WEATHERS: readonly {
     name: "in crumbs",
     rows: "J-12",
     begin: (link) => {
-      link.crumble(3);
+      link.fragment(3);
     },
   },
   {
@@ -61,7 +61,7 @@ const WEATHERS: readonly {
     name: "reset in the middle of replies",
     rows: "J-13",
     begin: (link) => {
-      link.resetMidway(2_000);
+      link.resetAfterBytes(2_000);
     },
   },
 ];
@@ -72,7 +72,7 @@ const PLACES: readonly {
   readonly links: (
     site: Site,
     random: () => number,
-  ) => { name: string; links: readonly CutProxy[] };
+  ) => { name: string; links: readonly TcpProxy[] };
 }[] = [
   {
     name: "a service's way to the authority",

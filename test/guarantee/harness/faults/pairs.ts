@@ -1,5 +1,5 @@
-import { pick } from "../../../kit/seeded-random.js";
-import { L_MS, type Site } from "../site/site.js";
+import { pick } from "../../../kit/random/seeded-random.js";
+import { L_MS, type Site } from "../deployment/deployment.js";
 import type { Fault } from "./fault.js";
 import { NETWORK_FAULTS } from "./network.js";
 import { PROCESS_FAULTS } from "./processes.js";

@@ -1,8 +1,8 @@
-import type { Child } from "../../../kit/child.js";
-import { pick } from "../../../kit/seeded-random.js";
-import type { SiteProcess } from "../site/site-process.js";
+import type { Child } from "../../../kit/process/child.js";
+import { pick } from "../../../kit/random/seeded-random.js";
+import type { SiteProcess } from "../deployment/restartable-process.js";
+import { isStopped } from "./effects.js";
 import type { Begun, Fault } from "./fault.js";
-import { isStopped } from "./proofs.js";
 
 /** Stops a process (SIGSTOP) and lets it go on. */
 function freeze(name: string, { pid }: Child): Begun {

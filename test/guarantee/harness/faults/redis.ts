@@ -4,12 +4,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { HASH_TAGS } from "#server/store/redis/scripts/keys.js";
 
-import { eventually } from "../../../kit/eventually.js";
-import type { RedisServer } from "../../../kit/redis-server.js";
-import { pick } from "../../../kit/seeded-random.js";
-import { L_MS, MAX_LAG_MS, type Site } from "../site/site.js";
+import { pick } from "../../../kit/random/seeded-random.js";
+import type { RedisServer } from "../../../kit/redis/start-redis.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import { L_MS, MAX_LAG_MS, type Site } from "../deployment/deployment.js";
+import { isStopped, loses } from "./effects.js";
 import type { Begun, Fault } from "./fault.js";
-import { isStopped, loses } from "./proofs.js";
 
 /** The time between two blows of a fault that strikes again and again, in ms. */
 const STRIKE_MS = 100;
@@ -179,15 +179,15 @@ export const REDIS_FAULTS = [
     begin: async (site) => {
       const hits = hitPrimary(site);
       const hasHit = await loses(site.authorities);
-      await site.redis.loseLatest(async () => {
+      await site.redis.failOverLosingWrites(async () => {
         await sleep(LAG_MS);
       });
       return {
         hits,
         hasHit,
         end: async () => {
-          site.redis.turn();
-          await site.redis.revive();
+          site.redis.redirectEndpoint();
+          await site.redis.restartOldPrimary();
         },
       };
     },
@@ -208,16 +208,16 @@ export const REDIS_FAULTS = [
       const silenced = sleep(MAX_LAG_MS).then(
         async () => await admin.config("SET", "min-replicas-to-write", 1),
       );
-      await redis.depose();
-      redisLink.turnTo(primary.port);
+      await redis.promoteReplica();
+      redisLink.redirect(primary.port);
       return {
         hits,
         hasHit,
         end: async () => {
           await silenced;
-          redis.turn();
-          redisLink.turnTo(Number(new URL(redis.url).port));
-          await redis.reconcile();
+          redis.redirectEndpoint();
+          redisLink.redirect(Number(new URL(redis.url).port));
+          await redis.demoteOldPrimary();
         },
       };
     },

@@ -2,8 +2,8 @@ import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Child } from "../../../kit/child.js";
-import { pick } from "../../../kit/seeded-random.js";
+import type { Child } from "../../../kit/process/child.js";
+import { pick } from "../../../kit/random/seeded-random.js";
 import { type Begun, type Fault, lackOf } from "./fault.js";
 
 /** Of each span of time a starved process runs the first part and stands still for the rest, in ms. */

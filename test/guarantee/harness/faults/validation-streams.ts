@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { CutProxy } from "../../../kit/cut-proxy.js";
-import { pick } from "../../../kit/seeded-random.js";
-import { L_MS } from "../site/site.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import { pick } from "../../../kit/random/seeded-random.js";
+import { L_MS } from "../deployment/deployment.js";
 import type { Fault } from "./fault.js";
 
 /** Disturbs a service's links once, and ends the disturbance. */
-type Pulse = (links: readonly CutProxy[], random: () => number) => Promise<void>;
+type Pulse = (links: readonly TcpProxy[], random: () => number) => Promise<void>;
 
 /** Repeats `pulse` on one service. The fault has hit if that service's count of `proof` has risen. */
 function pulsed(about: Pick<Fault, "name" | "rows">, proof: "cut" | "late", pulse: Pulse): Fault {

@@ -1,7 +1,7 @@
-import { machineNowMs } from "#server/base/machine-clock.js";
+import { machineNowMs } from "#server/base/clock.js";
 import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 
-import { pick, shuffled } from "../../../kit/seeded-random.js";
+import { pick, shuffled } from "../../../kit/random/seeded-random.js";
 import { type HistoryWriter, type Operation, OPERATIONS } from "../history.js";
 import type { Issued, Revoked } from "./messages.js";
 import { type Outcome, PLANS, type Target } from "./operations.js";

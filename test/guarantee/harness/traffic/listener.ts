@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "#server/base/machine-clock.js";
+import { machineNowMs } from "#server/base/clock.js";
 import type { Revision as Place } from "@coatcheck/client";
 import {
   RevocationEventKind,

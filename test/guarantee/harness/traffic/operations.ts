@@ -1,6 +1,6 @@
 import type { Revocation, SessionClient, SubjectRevocation } from "@coatcheck/client";
 
-import { pick } from "../../../kit/seeded-random.js";
+import { pick } from "../../../kit/random/seeded-random.js";
 import type { Operation, Returned, Sent } from "../history.js";
 import type { Issued } from "./messages.js";
 

@@ -1,4 +1,4 @@
-import { machineNowMs } from "#server/base/machine-clock.js";
+import { machineNowMs } from "#server/base/clock.js";
 import type { SessionClient, Validation } from "@coatcheck/client";
 
 import type { HistoryWriter, Validated } from "../history.js";

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { machineNowMs } from "#server/base/machine-clock.js";
+import { machineNowMs } from "#server/base/clock.js";
 import { createSessionClient } from "@coatcheck/client";
 
-import { seededRandom } from "../../../kit/seeded-random.js";
+import { seededRandom } from "../../../kit/random/seeded-random.js";
 import { HistoryWriter } from "../history.js";
 import { Caller } from "./caller.js";
 import type { ServiceNews, ServiceOptions, Order, Success } from "./messages.js";

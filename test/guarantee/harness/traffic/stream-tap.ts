@@ -1,4 +1,4 @@
-import { machineNowMs } from "#server/base/machine-clock.js";
+import { machineNowMs } from "#server/base/clock.js";
 import {
   SessionServiceClient,
   StreamValidationsRequest,

@@ -35,7 +35,7 @@ async function sizeOf(world: World): Promise<number | undefined> {
 function describeDeletion(test: ContractCase): void {
   test("deletes the events that are due and leaves later ones unchanged", async (world) => {
     for (const atMs of [0, AGEING_DELAY_MS, AGEING_DELAY_MS + 1, RETENTION_MS]) {
-      await world.at(atMs);
+      await world.setTime(atMs);
       await world.revokeSubject({ subject: `at ${atMs}` });
     }
     const events = await world.events();
@@ -50,7 +50,7 @@ function describeDeletion(test: ContractCase): void {
 
   test("keeps a bounded number of the newest events when it ages a long log", async (world) => {
     await world.revokeSubject();
-    await world.at(RETENTION_MS);
+    await world.setTime(RETENTION_MS);
     await Promise.all(Array.from({ length: AGEING_KEEPS_MAX + 5 }, () => world.revokeSubject()));
 
     await world.reapAt(DUE_MS);
@@ -62,7 +62,7 @@ function describeDeletion(test: ContractCase): void {
   test("ages across generations, and continues from a fork that lost nothing", async (world) => {
     await world.revokeSubject({ subject: "old" });
     await world.openGeneration();
-    await world.at(RETENTION_MS);
+    await world.setTime(RETENTION_MS);
     await world.revokeSubject({ subject: "young" });
 
     await world.reapAt(DUE_MS);
@@ -83,7 +83,7 @@ function describeEmptyLog(test: ContractCase): void {
 
     expect([await sizeOf(world), await world.head()]).toEqual([0, head]);
     expect([await verdictAt(world, 0), await verdictAt(world, 1)]).toEqual(["too-old", "continue"]);
-    expect(world.store.condition()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
+    expect(world.store.health()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
 
     await world.revokeSubject();
     await world.reapAt(2 * DUE_MS - 1);
@@ -102,7 +102,7 @@ function describeEmptyLog(test: ContractCase): void {
 
     expect(await sizeOf(world)).toBe(0);
     expect([await verdictAt(world, 0), await verdictAt(world, 1)]).toEqual(["too-old", "continue"]);
-    expect(world.store.condition()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
+    expect(world.store.health()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
   });
 
   test("sessions stay revoked, and retries succeed, after their events have aged", async (world) => {

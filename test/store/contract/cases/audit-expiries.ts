@@ -48,7 +48,7 @@ export function describeExpiries(test: ContractCase): void {
     test("a new login audits the expiry of the user's old session if the reaper has not run yet", async (world) => {
       const policy = { ...FINAL, maxSessionsPerSubject: 1 };
       const { sessionId } = await world.create({ policy });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       await world.create({ policy });
 

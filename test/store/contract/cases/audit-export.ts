@@ -1,7 +1,7 @@
 import type { ExportBatch, ExportStep } from "#server/store/audit-trail.js";
 import { describe, expect } from "vitest";
 
-import { AUDIT, denied } from "../trail.js";
+import { appendDenied, AUDIT } from "../audit-helpers.js";
 import { type ContractCase, PARTITION, type World } from "../world.js";
 
 const DAY_MS = 86_400_000;
@@ -11,33 +11,33 @@ const CLAIM_MS = 10_000;
 export function describeAuditExport(test: ContractCase): void {
   describe("audit export", () => {
     test("the export returns audit entries oldest first, and later returns only new ones", async (world) => {
-      await denied(world, ["e1", "e2", "e3"]);
+      await appendDenied(world, ["e1", "e2", "e3"]);
 
       const first = await step(world, { limit: 2 });
       const second = await step(world, { written: first?.mark });
       const nothing = await step(world, { written: second?.mark });
-      await denied(world, ["e4"]);
+      await appendDenied(world, ["e4"]);
 
       expect([idsOf(first), idsOf(second), nothing]).toEqual([["e1", "e2"], ["e3"], undefined]);
       expect(idsOf(await step(world))).toEqual(["e4"]);
     });
 
     test("unacknowledged audit entries go to another exporter once the first exporter's claim expires", async (world) => {
-      await denied(world, ["e1"]);
+      await appendDenied(world, ["e1"]);
       await step(world, { exporter: "dies" });
 
       const claimed = await step(world, { exporter: "lives" });
-      await world.at(CLAIM_MS);
+      await world.setTime(CLAIM_MS);
       const free = await step(world, { exporter: "lives" });
 
       expect([claimed, idsOf(free)]).toEqual([undefined, ["e1"]]);
     });
 
     test("a late acknowledgement does not move the audit export offset backwards", async (world) => {
-      await denied(world, ["e1"]);
+      await appendDenied(world, ["e1"]);
       const late = await step(world, { exporter: "late" });
-      await denied(world, ["e2"]);
-      await world.at(CLAIM_MS);
+      await appendDenied(world, ["e2"]);
+      await world.setTime(CLAIM_MS);
       const both = await step(world, { exporter: "other" });
       await step(world, { exporter: "other", written: both?.mark });
 
@@ -50,10 +50,10 @@ export function describeAuditExport(test: ContractCase): void {
     test(
       "the export reports entries evicted before export until the exporter acknowledges the gap",
       async (world) => {
-        await denied(world, ["written"]);
+        await appendDenied(world, ["written"]);
         const first = await step(world);
         await step(world, { written: first?.mark });
-        await denied(world, ["m1", "m2", "e1", "e2", "e3"]);
+        await appendDenied(world, ["m1", "m2", "e1", "e2", "e3"]);
 
         const told = await step(world);
         const again = await step(world);
@@ -70,8 +70,8 @@ export function describeAuditExport(test: ContractCase): void {
       "the export counts audit entries that passed their retention before export as missed",
       async (world) => {
         await step(world);
-        await denied(world, ["e1"]);
-        await world.at(DAY_MS + 1);
+        await appendDenied(world, ["e1"]);
+        await world.setTime(DAY_MS + 1);
         await world.store.sessions.reap(PARTITION, 10);
 
         expect(await step(world)).toMatchObject({ entries: [], missed: 1 });
@@ -82,7 +82,7 @@ export function describeAuditExport(test: ContractCase): void {
     test(
       "evicted audit entries are not counted as missed if no exporter has ever run",
       async (world) => {
-        await denied(world, ["e1", "e2", "e3", "e4", "e5"]);
+        await appendDenied(world, ["e1", "e2", "e3", "e4", "e5"]);
 
         expect(await missed(world)).toBe(0);
         expect(await step(world)).toMatchObject({ missed: 0 });
@@ -91,7 +91,7 @@ export function describeAuditExport(test: ContractCase): void {
     );
 
     test("session changes and denied calls are exported as separate audit streams", async (world) => {
-      await denied(world, ["e1"]);
+      await appendDenied(world, ["e1"]);
       await world.create({ audit: AUDIT, eventId: "created" });
 
       expect(idsOf(await step(world, { stream: "audit" }))).toEqual(["created"]);

@@ -1,7 +1,7 @@
 import type { AuditStream } from "#server/store/audit-trail.js";
 import { describe, expect } from "vitest";
 
-import { AUDIT, denied, trail } from "../trail.js";
+import { appendDenied, AUDIT, readTrail } from "../audit-helpers.js";
 import { type ContractCase, PARTITION, TENANT, type World } from "../world.js";
 
 const DAY_MS = 86_400_000;
@@ -64,8 +64,8 @@ function describeShares(test: ContractCase): void {
   test(
     "a flood of denied calls from one caller does not evict another caller's denied-call entries",
     async (world) => {
-      await denied(world, ["first"], { caller: "quiet" });
-      await denied(world, Array.from({ length: 40 }, String), { caller: "loud" });
+      await appendDenied(world, ["first"], { caller: "quiet" });
+      await appendDenied(world, Array.from({ length: 40 }, String), { caller: "loud" });
 
       expect(await ownersIn(world, "denied")).toEqual({ "quiet/globex": 1, "loud/globex": 11 });
     },
@@ -76,10 +76,10 @@ function describeShares(test: ContractCase): void {
     "a new caller's audit entry evicts the oldest entry of the caller that has the most",
     async (world) => {
       await change(world, { caller: "loud" }, 12);
-      const [newest, ...older] = await trail(world);
+      const [newest, ...older] = await readTrail(world);
       await change(world, { caller: "new" }, 1);
 
-      const left = await trail(world);
+      const left = await readTrail(world);
       expect(left.map(({ caller }) => caller)).toEqual(["new", ...Array<string>(11).fill("loud")]);
       expect(left.slice(1)).toEqual([newest, ...older.slice(0, -1)]);
     },
@@ -90,7 +90,7 @@ function describeShares(test: ContractCase): void {
     "audit entries deleted after their retention no longer count towards a caller's share",
     async (world) => {
       await change(world, { caller: "early" }, 10);
-      await world.at(DAY_MS + 1);
+      await world.setTime(DAY_MS + 1);
       await world.store.sessions.reap(PARTITION, 100);
       await change(world, { caller: "early" }, 3);
       await change(world, { caller: "loud" }, 20);
@@ -109,7 +109,7 @@ interface Owner {
 /** Counts the audit entries for each combination of caller and tenant. */
 async function ownersIn(world: World, stream: AuditStream): Promise<Record<string, number>> {
   const owners: Record<string, number> = {};
-  for (const { caller, tenantId } of await trail(world, stream)) {
+  for (const { caller, tenantId } of await readTrail(world, stream)) {
     const owner = `${caller}/${tenantId}`;
     owners[owner] = (owners[owner] ?? 0) + 1;
   }

@@ -2,7 +2,7 @@ import type { Revision } from "#server/session/revision.js";
 import type { AuditEntry, AuditOffset } from "#server/store/audit-trail.js";
 import { describe, expect } from "vitest";
 
-import { AUDIT, denied, trail } from "../trail.js";
+import { appendDenied, AUDIT, readTrail } from "../audit-helpers.js";
 import {
   cause,
   type ContractCase,
@@ -33,7 +33,7 @@ function describeChanges(test: ContractCase): void {
   test("a session creation is audited with its tenant, subject, session id and log revision", async (world) => {
     const { sessionId, revision } = await world.create({ audit: AUDIT, eventId: "e1" });
 
-    expect(await trail(world)).toEqual([
+    expect(await readTrail(world)).toEqual([
       {
         ...AUDIT,
         place: { atMs: START_MS, order: 0 },
@@ -54,7 +54,7 @@ function describeChanges(test: ContractCase): void {
     const oldest = await world.create({ policy: { maxSessionsPerSubject: 1 } });
     const newest = await world.create({ policy: { maxSessionsPerSubject: 1 }, audit: AUDIT });
 
-    expect(await trail(world)).toMatchObject([
+    expect(await readTrail(world)).toMatchObject([
       { sessionId: newest.sessionId, reason: "unspecified" },
       {
         sessionId: oldest.sessionId,
@@ -68,14 +68,14 @@ function describeChanges(test: ContractCase): void {
   test("the creation of an anonymous session is audited with an empty subject", async (world) => {
     await world.create({ subject: "", audit: AUDIT });
 
-    expect(await trail(world)).toMatchObject([{ tenantId: TENANT, subject: "" }]);
+    expect(await readTrail(world)).toMatchObject([{ tenantId: TENANT, subject: "" }]);
   });
 
   test("a revocation is audited with its reason, initiator, admin note and log revision", async (world) => {
     const session = await world.create();
     const result = await world.revoke(session, { cause: cause("account-disabled"), audit: AUDIT });
 
-    expect(await trail(world)).toMatchObject([
+    expect(await readTrail(world)).toMatchObject([
       {
         ...AUDIT,
         tenantId: TENANT,
@@ -94,17 +94,17 @@ function describeChanges(test: ContractCase): void {
     const session = await world.create();
     await world.revoke(session, { cause: { ...cause(), reasonAdmin }, audit: AUDIT });
 
-    expect(await trail(world)).toMatchObject([{ reasonAdmin }]);
+    expect(await readTrail(world)).toMatchObject([{ reasonAdmin }]);
   });
 
   test("an update, a token rotation and a detected token reuse each write an audit entry", async (world) => {
     const first = await world.create();
     await world.update(first, { audit: AUDIT, eventId: "update" });
     await world.rotate(first, "login", { audit: AUDIT, eventId: "rotate" });
-    await world.at(30_000);
+    await world.setTime(30_000);
     await world.tryRotate(first, "periodic", { audit: AUDIT, eventId: "reuse" });
 
-    expect(await trail(world)).toMatchObject([
+    expect(await readTrail(world)).toMatchObject([
       { eventId: "reuse", reason: "token-reuse", initiatingEntity: "system" },
       { eventId: "rotate", sessionId: first.sessionId },
       { eventId: "update", subject: SUBJECT },
@@ -121,7 +121,7 @@ function describeChanges(test: ContractCase): void {
       audit: AUDIT,
     });
 
-    expect(await trail(world)).toMatchObject([{ eventId: "replace", reason: "replaced" }]);
+    expect(await readTrail(world)).toMatchObject([{ eventId: "replace", reason: "replaced" }]);
   });
 
   test("revoking a subject, a tenant or all sessions writes one audit entry that names the scope", async (world) => {
@@ -134,7 +134,7 @@ function describeChanges(test: ContractCase): void {
     );
     await world.revokeScope({ kind: "all" }, { audit: AUDIT });
 
-    expect(await trail(world)).toMatchObject([
+    expect(await readTrail(world)).toMatchObject([
       { tenantId: "", subject: "", sessionId: "" },
       { tenantId: TENANT, subject: "" },
       { tenantId: TENANT, subject: SUBJECT, reasonAdmin: "ticket 4711" },
@@ -146,7 +146,7 @@ function describeChanges(test: ContractCase): void {
     await world.create({ device: { id: "phone", ipAddress: "", userAgent: "" } });
     await world.store.sessions.revokeDevice(world.deviceCommand({ audit: AUDIT }));
 
-    expect(await trail(world)).toMatchObject([{ sessionId: here.sessionId, subject: SUBJECT }]);
+    expect(await readTrail(world)).toMatchObject([{ sessionId: here.sessionId, subject: SUBJECT }]);
   });
 }
 
@@ -159,7 +159,7 @@ function describeSilence(test: ContractCase): void {
     await world.update(session, { audit: AUDIT });
     await world.tryRotate({ ...session, tokenDigest: freshDigest() }, "login", { audit: AUDIT });
 
-    expect(await trail(world)).toEqual([]);
+    expect(await readTrail(world)).toEqual([]);
   });
 
   test("an idempotent retry writes no second audit entry", async (world) => {
@@ -169,23 +169,23 @@ function describeSilence(test: ContractCase): void {
     await world.revokeSubject({ request: request("revoke"), audit: AUDIT });
     await world.revokeSubject({ request: request("revoke"), audit: AUDIT });
 
-    expect(await trail(world)).toHaveLength(2);
+    expect(await readTrail(world)).toHaveLength(2);
   });
 
   test("a change is not audited if its command carries no audit information", async (world) => {
     await world.revoke(await world.create());
 
-    expect(await trail(world)).toEqual([]);
+    expect(await readTrail(world)).toEqual([]);
   });
 }
 
 function describeReading(test: ContractCase): void {
   test("paging through the audit trail returns every entry exactly once, newest first", async (world) => {
-    await denied(world, ["e1", "e2", "e3"]);
-    await world.at(5);
-    await denied(world, ["e4", "e5"]);
+    await appendDenied(world, ["e1", "e2", "e3"]);
+    await world.setTime(5);
+    await appendDenied(world, ["e4", "e5"]);
 
-    const whole = await trail(world, "denied");
+    const whole = await readTrail(world, "denied");
     const pages: AuditEntry[] = [];
     let before: AuditOffset | undefined;
     do {
@@ -204,7 +204,7 @@ function describeReading(test: ContractCase): void {
   });
 
   test("reading the audit trail before the earliest possible offset returns an empty page", async (world) => {
-    await denied(world, ["e1"]);
+    await appendDenied(world, ["e1"]);
     const before = { atMs: 0, order: 0 };
     const query = { partition: PARTITION, stream: "denied", before, limit: 10 } as const;
 
@@ -217,10 +217,10 @@ function describeReading(test: ContractCase): void {
 
   test("denied calls are audited in a separate stream from session changes", async (world) => {
     await world.create({ audit: AUDIT });
-    await denied(world, ["d1"]);
+    await appendDenied(world, ["d1"]);
 
-    expect(await trail(world, "audit")).toHaveLength(1);
-    expect(await trail(world, "denied")).toMatchObject([
+    expect(await readTrail(world, "audit")).toHaveLength(1);
+    expect(await readTrail(world, "denied")).toMatchObject([
       {
         ...AUDIT,
         eventId: "d1",
@@ -233,12 +233,12 @@ function describeReading(test: ContractCase): void {
   });
 
   test("audit timestamps never decrease, even if the store's clock is set back", async (world) => {
-    await world.at(1_000);
-    await denied(world, ["late"]);
-    await world.at(0);
-    await denied(world, ["early"]);
+    await world.setTime(1_000);
+    await appendDenied(world, ["late"]);
+    await world.setTime(0);
+    await appendDenied(world, ["early"]);
 
-    expect(await trail(world, "denied")).toMatchObject([
+    expect(await readTrail(world, "denied")).toMatchObject([
       { eventId: "early", place: { atMs: START_MS + 1_000 } },
       { eventId: "late", place: { atMs: START_MS + 1_000 } },
     ]);
@@ -250,10 +250,10 @@ function describeBounds(test: ContractCase): void {
     "each audit stream separately retains only the configured number of entries",
     async (world) => {
       for (const eventId of ["c1", "c2", "c3", "c4"]) await world.create({ audit: AUDIT, eventId });
-      await denied(world, ["d1", "d2", "d3", "d4"]);
+      await appendDenied(world, ["d1", "d2", "d3", "d4"]);
 
-      expect((await trail(world)).map(({ eventId }) => eventId)).toEqual(["c4", "c4.1", "c3"]);
-      expect((await trail(world, "denied")).map(({ eventId }) => eventId)).toEqual([
+      expect((await readTrail(world)).map(({ eventId }) => eventId)).toEqual(["c4", "c4.1", "c3"]);
+      expect((await readTrail(world, "denied")).map(({ eventId }) => eventId)).toEqual([
         "d4",
         "d3",
         "d2",
@@ -265,28 +265,28 @@ function describeBounds(test: ContractCase): void {
   test(
     "the reaper deletes an audit entry 1 ms after its retention ends, and not before",
     async (world) => {
-      await denied(world, ["old"]);
-      await world.at(1);
-      await denied(world, ["young"]);
+      await appendDenied(world, ["old"]);
+      await world.setTime(1);
+      await appendDenied(world, ["young"]);
 
-      await world.at(DAY_MS);
+      await world.setTime(DAY_MS);
       await world.store.sessions.reap(PARTITION, 10);
-      expect(await trail(world, "denied")).toHaveLength(2);
+      expect(await readTrail(world, "denied")).toHaveLength(2);
 
-      await world.at(DAY_MS + 1);
+      await world.setTime(DAY_MS + 1);
       await world.store.sessions.reap(PARTITION, 10);
-      expect(await trail(world, "denied")).toMatchObject([{ eventId: "young" }]);
+      expect(await readTrail(world, "denied")).toMatchObject([{ eventId: "young" }]);
     },
     { auditRetentionMs: DAY_MS },
   );
 
   test("one append writes at most 64 denied calls to the audit trail", async (world) => {
-    await denied(
+    await appendDenied(
       world,
       Array.from({ length: 100 }, (_, index) => `d${index}`),
     );
 
-    expect(await trail(world, "denied")).toHaveLength(64);
+    expect(await readTrail(world, "denied")).toHaveLength(64);
   });
 }
 
@@ -318,11 +318,11 @@ function describeFilters(test: ContractCase): void {
   });
 
   test("a filtered audit read stops at its scan limit and returns the offset to continue from", async (world) => {
-    await denied(world, ["wanted"], { tenantId: "acme" });
-    await denied(world, ["1", "2", "3"], { tenantId: "other" });
+    await appendDenied(world, ["wanted"], { tenantId: "acme" });
+    await appendDenied(world, ["1", "2", "3"], { tenantId: "other" });
 
     const filter = { ...ANY, tenantId: "acme" };
-    const first = await world.store.audit.read({ ...read, stream: "denied", filter, look: 2 });
+    const first = await world.store.audit.read({ ...read, stream: "denied", filter, scanLimit: 2 });
     const before = first.through;
     const rest = await world.store.audit.read({ ...read, stream: "denied", filter, before });
 
@@ -331,9 +331,9 @@ function describeFilters(test: ContractCase): void {
   });
 
   test("an audit read with a start time omits older entries", async (world) => {
-    await denied(world, ["old"]);
-    await world.at(5);
-    await denied(world, ["young"]);
+    await appendDenied(world, ["old"]);
+    await world.setTime(5);
+    await appendDenied(world, ["young"]);
 
     const sinceMs = START_MS + 5;
     const page = await world.store.audit.read({ ...read, stream: "denied", sinceMs });

@@ -21,7 +21,7 @@ export function describeCreate(test: ContractCase): void {
         end: undefined,
         nowMs: START_MS,
       });
-      expect(created.record.facts).toEqual(Buffer.from("facts"));
+      expect(created.record.data).toEqual(Buffer.from("facts"));
       expect(await world.outcome(created)).toBe("valid");
     });
 
@@ -36,9 +36,9 @@ export function describeCreate(test: ContractCase): void {
     test("a new session's data is stored byte for byte", async (world) => {
       const facts = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
 
-      const created = await world.create({ facts });
+      const created = await world.create({ data: facts });
 
-      expect((await world.store.sessions.read(created.sessionId))?.facts).toEqual(facts);
+      expect((await world.store.sessions.read(created.sessionId))?.data).toEqual(facts);
     });
 
     test("anonymous sessions are not listed and are not subject to the session limit", async (world) => {
@@ -127,7 +127,7 @@ async function createSpread(
 ): Promise<readonly { readonly sessionId: string; readonly tokenDigest: string }[]> {
   const sessions = [];
   for (const offsetMs of [0, 1_000, 2_000]) {
-    await world.at(offsetMs);
+    await world.setTime(offsetMs);
     sessions.push(await world.create({ policy: { limitAction } }));
   }
   return sessions;
@@ -150,7 +150,7 @@ function describeLimits(test: ContractCase): void {
     test("a creation rejected by DENY does not record the expiry of the subject's idle session", async (world) => {
       const policy = { maxSessionsPerSubject: 1, limitAction: "deny" } as const;
       const idle = await world.create({ policy: { ...policy, idleTimeoutMs: 1_000 } });
-      await world.at(1_000);
+      await world.setTime(1_000);
       await world.create({ policy: { maxSessionsPerSubject: 0 } });
 
       expect(await world.tryCreate({ policy })).toEqual({ kind: "limit-reached", liveSessions: 1 });
@@ -182,7 +182,7 @@ function describeLimits(test: ContractCase): void {
 
     test("EVICT_OLDEST revokes the session that was created first", async (world) => {
       const [oldest, ...others] = await createSpread(world, "evict-oldest");
-      await world.use(oldest ?? expect.fail("no session"));
+      await world.touch(oldest ?? expect.fail("no session"));
 
       const created = await world.create({ policy: { limitAction: "evict-oldest" } });
 
@@ -194,8 +194,8 @@ function describeLimits(test: ContractCase): void {
 
     test("EVICT_LEAST_RECENTLY_USED revokes the session that has been idle the longest", async (world) => {
       const [oldest, second] = await createSpread(world, "evict-least-recently-used");
-      await world.at(120_000);
-      await world.use(oldest ?? expect.fail("no session"));
+      await world.setTime(120_000);
+      await world.touch(oldest ?? expect.fail("no session"));
 
       const created = await world.create({ policy: { limitAction: "evict-least-recently-used" } });
 
@@ -257,7 +257,7 @@ function describeLimits(test: ContractCase): void {
       for (let count = 0; count < 3; count += 1) {
         await world.create({ policy });
       }
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await world.create({ policy })).toMatchObject({ evicted: [] });
       expect(await world.events()).toEqual([]);
@@ -282,7 +282,7 @@ function describeLimits(test: ContractCase): void {
     test("a session revoked with its client does not count towards the limit, even behind a live one", async (world) => {
       const policy = { maxSessionsPerSubject: 2 };
       const live = await world.create({ policy, clientId: "web" });
-      await world.at(1_000);
+      await world.setTime(1_000);
       await world.create({ policy, clientId: "app" });
       await world.revokeTenant({ clientId: "app" });
 
@@ -297,7 +297,7 @@ function describeLimits(test: ContractCase): void {
         maxSessionsPerSubject: 1,
       } as const;
       const idle = await world.create({ policy });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const created = await world.create({ policy });
 

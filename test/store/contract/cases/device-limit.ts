@@ -61,7 +61,7 @@ export function describeDeviceLimit(test: ContractCase): void {
     test("an expired session does not count towards the device limit", async (world) => {
       const policy = { deviceLimitAction: "deny", idleTimeoutMs: 1_000 } as const;
       await createOn(world, "laptop", { policy });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await createOn(world, "laptop", { policy })).toMatchObject({
         evicted: [],
@@ -141,9 +141,9 @@ async function createMany(world: World) {
   await Promise.all(
     Array.from({ length: MANY }, () => createOn(world, "laptop", { policy: unlimited })),
   );
-  await world.at(1_000);
+  await world.setTime(1_000);
   const phone = await createOn(world, "phone", { policy: unlimited });
-  await world.at(2_000);
+  await world.setTime(2_000);
   return phone;
 }
 

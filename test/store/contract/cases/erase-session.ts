@@ -1,5 +1,5 @@
 import type { ArchiveBatch } from "#server/store/archive.js";
-import type { SubjectScanQuery } from "#server/store/commands/scan-subject.js";
+import type { SubjectScanQuery } from "#server/store/commands/read-sessions.js";
 import { describe, expect } from "vitest";
 
 import { cause, type ContractCase, PARTITION, SUBJECT, TENANT, type World } from "../world.js";
@@ -68,7 +68,7 @@ function describeScan(test: ContractCase): void {
 
   test("a scan of the archive's queue finds sessions whose record is gone", async (world) => {
     await pollArchive(world);
-    const wanted = await world.create({ policy: BRIEF, facts: Buffer.from("a needle here") });
+    const wanted = await world.create({ policy: BRIEF, data: Buffer.from("a needle here") });
     await world.revoke(wanted);
     await world.revoke(await world.create({ policy: BRIEF }));
     await world.reapAt(60_000);

@@ -34,7 +34,7 @@ export function describeArchive(test: ContractCase): void {
       await world.revoke(revoked, { cause: cause("user-logout") });
       const expired = await world.create({ subject: "", policy: FINAL });
       const cut = await world.create({ policy: FINAL });
-      await world.at(1);
+      await world.setTime(1);
       await world.revokeSubject();
 
       await world.reapAt(60_000);
@@ -67,9 +67,9 @@ export function describeArchive(test: ContractCase): void {
       await world.revoke(await world.create());
       const taken = await step(world);
 
-      await world.at(9_999);
+      await world.setTime(9_999);
       expect(await step(world, { exporter: "two" })).toBeUndefined();
-      await world.at(10_000);
+      await world.setTime(10_000);
       expect(taken?.records).toHaveLength(1);
       expect(await step(world, { exporter: "two" })).toEqual(taken);
       expect(await step(world, { exporter: "two", written: taken })).toBeUndefined();

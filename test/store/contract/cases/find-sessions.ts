@@ -1,13 +1,13 @@
-import type { SessionFilter } from "#server/store/commands/find-sessions.js";
+import type { SessionFilter } from "#server/store/commands/read-sessions.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import { describe, expect } from "vitest";
 
 import {
   type ContractCase,
   PARTITION,
+  type SessionCredential,
   START_MS,
   TENANT,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -22,7 +22,7 @@ const ANY: SessionFilter = {
   tenantId: undefined,
   state: undefined,
   createdBeforeMs: undefined,
-  factsWith: [],
+  dataContains: [],
 };
 
 interface Found {
@@ -57,7 +57,7 @@ export function describeFind(test: ContractCase): void {
     world: World,
     overrides: Parameters<World["create"]>[0] = {},
     number = MANY,
-  ): Promise<readonly Ticket[]> {
+  ): Promise<readonly SessionCredential[]> {
     return await Promise.all(
       Array.from({ length: number }, () => world.create({ ...overrides, policy: UNLIMITED })),
     );
@@ -80,7 +80,7 @@ export function describeFind(test: ContractCase): void {
     test("a search step stops at its scan limit even if no session matched", async (world) => {
       await createMany(world);
 
-      const found = await find(world, { factsWith: [Buffer.from("in no session")] });
+      const found = await find(world, { dataContains: [Buffer.from("in no session")] });
 
       expect(found.ids).toEqual([]);
       expect(found.steps).toBeGreaterThan(2);
@@ -97,18 +97,18 @@ export function describeFind(test: ContractCase): void {
     });
 
     test("a search by byte patterns returns only sessions whose data contains all of them", async (world) => {
-      const session = await world.create({ facts: Buffer.from([1, 0, 255, 7]) });
-      await world.create({ facts: Buffer.from([1, 0, 255]) });
-      await world.create({ facts: Buffer.from([255, 7]) });
+      const session = await world.create({ data: Buffer.from([1, 0, 255, 7]) });
+      await world.create({ data: Buffer.from([1, 0, 255]) });
+      await world.create({ data: Buffer.from([255, 7]) });
 
       const factsWith = [Buffer.from([255, 7]), Buffer.from([0, 255])];
 
-      expect((await find(world, { factsWith })).ids).toEqual([session.sessionId]);
+      expect((await find(world, { dataContains: factsWith })).ids).toEqual([session.sessionId]);
     });
 
     test("a search by creation time excludes sessions created exactly at that time", async (world) => {
       const session = await world.create();
-      await world.at(1);
+      await world.setTime(1);
       await world.create();
 
       expect((await find(world, { createdBeforeMs: START_MS + 1 })).ids).toEqual([
@@ -122,7 +122,7 @@ export function describeFind(test: ContractCase): void {
       await world.revoke(revoked);
       const cut = await world.create({ policy: UNLIMITED, clientId: "tv" });
       await world.revokeTenant({ clientId: "tv" });
-      await world.at(1_000);
+      await world.setTime(1_000);
       const live = await world.create({ policy: UNLIMITED });
 
       const { records: ended } = await find(world, { tenantId: TENANT, state: "revoked" });
@@ -159,7 +159,7 @@ export function describeFind(test: ContractCase): void {
 
     test("a count-only search returns the number of matches and the tenant's total, but no records", async (world) => {
       await createMany(world, { clientId: "web" }, 5);
-      await createMany(world, { facts: Buffer.from("tv") }, 3);
+      await createMany(world, { data: Buffer.from("tv") }, 3);
       const filter = { ...ANY, tenantId: TENANT, factsWith: [Buffer.from("tv")] };
       const query = { partition: PARTITION, filter, after: undefined, most: undefined };
 
@@ -187,6 +187,6 @@ export function describeFind(test: ContractCase): void {
 }
 
 /** Returns the sorted ids without duplicates, because a search may return a session twice. */
-function sorted(sessions: readonly Pick<Ticket, "sessionId">[]): readonly string[] {
+function sorted(sessions: readonly Pick<SessionCredential, "sessionId">[]): readonly string[] {
   return [...new Set(sessions.map(({ sessionId }) => sessionId))].sort();
 }

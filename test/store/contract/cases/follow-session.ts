@@ -2,10 +2,10 @@ import type { Revision } from "#server/session/revision.js";
 import type { ValidateReply } from "#server/store/commands/validate-session.js";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, START_MS, type Ticket, type World } from "../world.js";
+import { type ContractCase, type SessionCredential, START_MS, type World } from "../world.js";
 
 /** Identifies a followed session by its id and token family. */
-interface Named extends Pick<Ticket, "sessionId"> {
+interface Named extends Pick<SessionCredential, "sessionId"> {
   readonly family: Revision | undefined;
 }
 
@@ -19,7 +19,7 @@ async function ask(
   return await world.validate({ sessionId, tokenDigest: "" }, { tokenFamily, ...overrides });
 }
 
-async function familyOf(world: World, ticket: Ticket): Promise<Revision | undefined> {
+async function familyOf(world: World, ticket: SessionCredential): Promise<Revision | undefined> {
   return (await world.validate(ticket)).tokenFamily;
 }
 
@@ -39,7 +39,7 @@ export function describeFollow(test: ContractCase): void {
       test(`an idle session ${atMs} ms old with a ${recoveryWindowMs} ms recovery window reports ${leftMs ?? "no"} ms left for recovery`, async (world) => {
         const policy = { idleTimeoutMs: 60_000, absoluteTimeoutMs: 600_000, recoveryWindowMs };
         const session = await world.create({ policy });
-        await world.at(atMs);
+        await world.setTime(atMs);
 
         const { outcome, recoverableForMs } = await ask(world, {
           ...session,
@@ -59,10 +59,10 @@ export function describeFollow(test: ContractCase): void {
     });
 
     test("a session keeps its token family through repeated PERIODIC rotations", async (world) => {
-      let session: Ticket = await world.create();
+      let session: SessionCredential = await world.create();
       const family = await familyOf(world, session);
       for (let turn = 1; turn <= 7; turn += 1) {
-        await world.at(turn * 60_000);
+        await world.setTime(turn * 60_000);
         session = await world.rotate(session, "periodic");
       }
 
@@ -120,7 +120,7 @@ export function describeFollow(test: ContractCase): void {
       const session = await world.create();
       const family = await familyOf(world, session);
       await world.rotate(session, "periodic");
-      await world.at(120_000);
+      await world.setTime(120_000);
 
       const reply = await ask(world, { ...session, family });
 
@@ -148,9 +148,9 @@ export function describeFollow(test: ContractCase): void {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       const family = await familyOf(world, session);
 
-      await world.at(59_999);
+      await world.setTime(59_999);
       expect(await ask(world, { ...session, family })).toMatchObject({ outcome: "valid" });
-      await world.at(60_000);
+      await world.setTime(60_000);
       expect(await ask(world, { ...session, family })).toMatchObject({ outcome: "expired-idle" });
     });
 

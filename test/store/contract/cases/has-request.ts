@@ -20,9 +20,9 @@ export function describeHasRequest(test: ContractCase): void {
     test("an idempotency record is found for ten minutes, even after its session is revoked", async (world) => {
       await world.revoke(await world.create({ request: LOGIN }));
 
-      await world.at(599_999);
+      await world.setTime(599_999);
       expect(await world.store.sessions.hasRequest(PARTITION, LOGIN.key)).toBe(true);
-      await world.at(600_000);
+      await world.setTime(600_000);
       expect(await world.store.sessions.hasRequest(PARTITION, LOGIN.key)).toBe(false);
     });
 

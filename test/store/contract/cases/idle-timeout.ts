@@ -5,15 +5,19 @@ import {
   freshDigest,
   mustBe,
   request,
+  type SessionCredential,
   START_MS,
-  type Ticket,
   type World,
 } from "../world.js";
 
 const MINUTE = { idleTimeoutMs: 60_000, recoveryWindowMs: 0, retentionMs: 10_000 };
 
-async function setIdle(world: World, session: Pick<Ticket, "sessionId">, idleTimeoutMs: number) {
-  return mustBe(await world.update(session, { facts: undefined, idleTimeoutMs }), "updated").record;
+async function setIdle(
+  world: World,
+  session: Pick<SessionCredential, "sessionId">,
+  idleTimeoutMs: number,
+) {
+  return mustBe(await world.update(session, { data: undefined, idleTimeoutMs }), "updated").record;
 }
 
 /** Contract cases for changing a session's idle timeout. */
@@ -27,20 +31,20 @@ export function describeIdleTimeout(test: ContractCase): void {
 function describeChange(test: ContractCase): void {
   test("a longer timeout counts from now, without an event or a new version", async (world) => {
     const session = await world.create({ policy: MINUTE });
-    await world.at(1_000);
+    await world.setTime(1_000);
 
     expect(await setIdle(world, session, 120_000)).toMatchObject({
       idleTimeoutMs: 120_000,
       lastSeenAtMs: START_MS + 1_000,
       absoluteDeadlineMs: session.record.absoluteDeadlineMs,
       version: 1,
-      facts: session.record.facts,
+      facts: session.record.data,
     });
 
     expect(await world.events()).toEqual([]);
     await world.reapAt(120_999);
     expect(await world.outcome(session)).toBe("valid");
-    await world.at(121_000);
+    await world.setTime(121_000);
     expect(await world.outcome(session)).toBe("expired-idle");
   });
 
@@ -61,17 +65,17 @@ function describeChange(test: ContractCase): void {
 
     await setIdle(world, session, 600_000);
 
-    await world.at(90_000);
+    await world.setTime(90_000);
     expect(await world.outcome(session)).toBe("expired-absolute");
   });
 
   test("a change revives no ended session", async (world) => {
     const [expired, revoked] = [await world.create({ policy: MINUTE }), await world.create()];
     await world.revoke(revoked);
-    await world.at(60_000);
+    await world.setTime(60_000);
 
     for (const session of [expired, revoked]) {
-      const result = await world.update(session, { facts: undefined, idleTimeoutMs: 600_000 });
+      const result = await world.update(session, { data: undefined, idleTimeoutMs: 600_000 });
       expect(result.kind).toBe("not-live");
       expect(await world.state(session)).not.toBe("active");
     }
@@ -121,7 +125,7 @@ function describeCeiling(test: ContractCase): void {
       const policy = { ...MINUTE, recoveryWindowMs: 60_000 };
       const { sessionId } = await world.create({ policy, maxIdleTimeoutMs, recoveryDigest });
       await setIdle(world, { sessionId }, 5_000);
-      await world.at(5_000);
+      await world.setTime(5_000);
 
       const recovered = await world.create({ policy, recovers: { sessionId, recoveryDigest } });
 

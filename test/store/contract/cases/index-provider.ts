@@ -1,7 +1,7 @@
 import type {
   ProviderIndexResult,
   ProviderIndexStep,
-} from "#server/store/commands/index-provider.js";
+} from "#server/store/commands/external-ids.js";
 import { describe, expect } from "vitest";
 
 import { type ContractCase, PARTITION, type World } from "../world.js";
@@ -54,9 +54,9 @@ export function describeProviderIndex(test: ContractCase): void {
       await run(world, add("session"));
       await run(world, logout(0, 60_000));
 
-      await world.at(59_999);
+      await world.setTime(59_999);
       expect(await run(world, sample(0))).toMatchObject({ isLoggedOut: true });
-      await world.at(60_000);
+      await world.setTime(60_000);
       expect(await run(world, sample(0))).toMatchObject({ isLoggedOut: false, size: 1 });
     });
 

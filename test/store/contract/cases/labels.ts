@@ -1,4 +1,4 @@
-import type { ListCursor } from "#server/store/commands/list-sessions.js";
+import type { ListCursor } from "#server/store/commands/read-sessions.js";
 import { describe, expect } from "vitest";
 
 import { type ContractCase, freshDigest, PARTITION, type World } from "../world.js";
@@ -42,7 +42,7 @@ export function describeLabels(test: ContractCase): void {
       await world.create({ labelDigest, policy: BRIEF });
       const erased = await world.create({ labelDigest });
       await world.revoke(erased);
-      await world.at(1);
+      await world.setTime(1);
       const { sessionId } = await world.create({ labelDigest });
 
       await world.store.sessions.erase(erased.sessionId);
@@ -60,7 +60,7 @@ export function describeLabels(test: ContractCase): void {
       const recoveryDigest = freshDigest();
       const policy = { ...BRIEF, recoveryWindowMs: 60_000 };
       const { sessionId } = await world.create({ labelDigest, policy, recoveryDigest });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const recovered = await world.create({ policy, recovers: { sessionId, recoveryDigest } });
 

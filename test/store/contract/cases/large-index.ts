@@ -5,9 +5,9 @@ import {
   type ContractCase,
   mustBe,
   request,
+  type SessionCredential,
   SUBJECT,
   TENANT,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -42,8 +42,8 @@ export function describeLargeIndex(test: ContractCase): void {
     test("EVICT_LEAST_RECENTLY_USED keeps only the most recently used of 1,200 sessions", async (world) => {
       const sessions = await createMany(world);
       const used = [sessions[7], sessions[600]].map((each) => each ?? expect.fail("no session"));
-      await world.at(120_000);
-      for (const session of used) await world.use(session);
+      await world.setTime(120_000);
+      for (const session of used) await world.touch(session);
 
       const created = await createLimited(world, "evict-least-recently-used");
 
@@ -91,7 +91,7 @@ export function describeLargeIndex(test: ContractCase): void {
       const sessions = await createMany(world);
       const [first] = sessions;
       await world.revokeSubject({ exceptSessionId: first?.sessionId ?? "" });
-      await world.at(100_000);
+      await world.setTime(100_000);
 
       const created = await createLimited(world, "evict-oldest");
 
@@ -103,9 +103,9 @@ export function describeLargeIndex(test: ContractCase): void {
       const policy = { ...UNLIMITED, idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
       const sessions = await createMany(world, policy);
       const kept = sessions.slice(0, 2);
-      await world.at(50_000);
-      for (const session of kept) await world.use(session);
-      await world.at(90_000);
+      await world.setTime(50_000);
+      for (const session of kept) await world.touch(session);
+      await world.setTime(90_000);
 
       for (const limitAction of ["deny", "evict-oldest"] as const) {
         const created = await createLimited(world, limitAction, { max: 4 });
@@ -143,8 +143,8 @@ function describeLargeLimit(test: ContractCase): void {
     test("at a large session limit, EVICT_LEAST_RECENTLY_USED evicts the one idle session", async (world) => {
       const sessions = await createMany(world, UNLIMITED, SOME);
       const unused = SOME - 5;
-      await world.at(120_000);
-      for (const session of sessions.toSpliced(unused, 1)) await world.use(session);
+      await world.setTime(120_000);
+      for (const session of sessions.toSpliced(unused, 1)) await world.touch(session);
 
       const created = await createLimited(world, "evict-least-recently-used", { max: SOME });
 
@@ -155,7 +155,7 @@ function describeLargeLimit(test: ContractCase): void {
       test(`${limitAction} does not count an expired session that is listed after many active ones`, async (world) => {
         const sessions = await createMany(world, UNLIMITED, SOME);
         await world.create({ policy: { ...UNLIMITED, idleTimeoutMs: 1_000 } });
-        await world.at(60_000);
+        await world.setTime(60_000);
 
         const created = await createLimited(world, limitAction, { max: SOME + 1 });
 
@@ -223,7 +223,7 @@ function describeStopped(test: ContractCase): void {
 
   test("a creation cancelled after only cleaning up expired sessions is reported as not applied", async (world) => {
     await createMany(world, { ...UNLIMITED, idleTimeoutMs: 1_000 }, SOME);
-    await world.at(60_000);
+    await world.setTime(60_000);
 
     const stopped = createAwaited(world, { policy: { maxSessionsPerSubject: 3 } }, () => false);
 
@@ -263,16 +263,16 @@ async function createMany(
   world: World,
   policy: object = UNLIMITED,
   count = MANY,
-): Promise<readonly Ticket[]> {
-  const sessions: Ticket[] = [];
+): Promise<readonly SessionCredential[]> {
+  const sessions: SessionCredential[] = [];
   for (let instant = 0; instant < INSTANTS; instant += 1) {
-    await world.at(instant * 1_000);
+    await world.setTime(instant * 1_000);
     const created = await Promise.all(
       Array.from({ length: count / INSTANTS }, () => world.create({ policy })),
     );
     sessions.push(...created.toSorted((a, b) => (a.sessionId < b.sessionId ? -1 : 1)));
   }
-  await world.at(INSTANTS * 1_000);
+  await world.setTime(INSTANTS * 1_000);
   return sessions;
 }
 

@@ -1,4 +1,4 @@
-import type { ListCursor } from "#server/store/commands/list-sessions.js";
+import type { ListCursor } from "#server/store/commands/read-sessions.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import { describe, expect } from "vitest";
 
@@ -32,7 +32,7 @@ export function describeList(test: ContractCase): void {
       await world.revokeSubject();
       await world.create({ policy: { ...policy, idleTimeoutMs: 1_000 } });
       const live = await world.create({ policy });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect((await listAll(world, 10)).map(({ sessionId }) => sessionId)).toEqual([
         live.sessionId,
@@ -111,9 +111,9 @@ export function describeList(test: ContractCase): void {
     test("a listing continues from a cursor whose session has since expired but is recoverable", async (world) => {
       const policy = { idleTimeoutMs: 10_000, recoveryWindowMs: 3_600_000 };
       const first = await world.create({ policy });
-      await world.at(1);
+      await world.setTime(1);
       const second = await world.create();
-      await world.at(10_000);
+      await world.setTime(10_000);
       const third = await world.create();
 
       const rest = await listAll(world, 1, { createdAtMs: START_MS, ...first });
@@ -130,7 +130,7 @@ export function describeList(test: ContractCase): void {
         limit: 2,
         after: undefined,
       });
-      await world.at(60_000);
+      await world.setTime(60_000);
       const later = await world.create({ policy: { maxSessionsPerSubject: 0 } });
 
       const rest = await listAll(world, 2, page.next);
@@ -149,7 +149,7 @@ async function createMany(
 ): Promise<readonly { readonly sessionId: string }[]> {
   const sessions = [];
   for (let number = 0; number < count; number += 1) {
-    await world.at(number * 1_000);
+    await world.setTime(number * 1_000);
     sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
   }
   return sessions;

@@ -1,7 +1,7 @@
-import type { PartitionSize } from "#server/store/store-measure.js";
+import type { PartitionSize } from "#server/store/store-metrics.js";
 import { describe, expect } from "vitest";
 
-import { AUDIT } from "../trail.js";
+import { AUDIT } from "../audit-helpers.js";
 import { type ContractCase, PARTITION, type World } from "../world.js";
 
 /** Contract cases for measuring a partition, for metrics. */
@@ -16,8 +16,13 @@ export function describeMeasure(test: ContractCase): void {
   ): Promise<
     Pick<PartitionSize, "liveSessions" | "keptSessions" | "expiredSessions" | "logEvents">
   > {
-    const { liveSessions, keptSessions, expiredSessions, logEvents } = await measured(world);
-    return { liveSessions, keptSessions, expiredSessions, logEvents };
+    const {
+      liveSessions,
+      storedSessions: keptSessions,
+      expiredSessions,
+      logEvents,
+    } = await measured(world);
+    return { liveSessions, storedSessions: keptSessions, expiredSessions, logEvents };
   }
 
   const nothing = { liveSessions: 0, keptSessions: 0, expiredSessions: 0, logEvents: 0 };
@@ -32,10 +37,10 @@ export function describeMeasure(test: ContractCase): void {
 
     test("measure() reports how far store time is ahead of a clock that was set back", async (world) => {
       await world.head();
-      await world.at(-3_600_000);
+      await world.setTime(-3_600_000);
 
       // With Redis, the gap is measured against the machine's real clock, so it is much larger.
-      expect((await measured(world)).aheadMs).toBeGreaterThanOrEqual(3_600_000);
+      expect((await measured(world)).clockAheadMs).toBeGreaterThanOrEqual(3_600_000);
     });
 
     test(
@@ -48,7 +53,7 @@ export function describeMeasure(test: ContractCase): void {
           { stream: "expired", ...empty },
         ]);
         for (const at of [0, 1_000, 2_000, 3_000]) {
-          await world.at(at);
+          await world.setTime(at);
           await world.create({ subject: "", audit: AUDIT });
         }
 
@@ -80,11 +85,11 @@ export function describeMeasure(test: ContractCase): void {
     test("an expiry is counted once, when the reaper records it", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
 
-      await world.at(60_000);
+      await world.setTime(60_000);
       expect(await size(world)).toMatchObject({ liveSessions: 1, expiredSessions: 0 });
       await world.store.sessions.reap(PARTITION, 100);
       expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 1 });
-      await world.at(70_000);
+      await world.setTime(70_000);
       await world.store.sessions.reap(PARTITION, 100);
 
       expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
@@ -93,7 +98,7 @@ export function describeMeasure(test: ContractCase): void {
     test("an expiry is counted even if the reaper first sees the session when deleting it", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
 
-      await world.at(70_000);
+      await world.setTime(70_000);
       await world.store.sessions.reap(PARTITION, 100);
 
       expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
@@ -103,9 +108,9 @@ export function describeMeasure(test: ContractCase): void {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
       await world.revokeSubject();
 
-      await world.at(70_000);
+      await world.setTime(70_000);
       await world.store.sessions.reap(PARTITION, 100);
-      await world.at(80_000);
+      await world.setTime(80_000);
       await world.store.sessions.reap(PARTITION, 100);
 
       expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 0 });

@@ -2,8 +2,14 @@ import type { RotationTrigger } from "#server/session/outcome.js";
 import fc from "fast-check";
 import { describe, expect } from "vitest";
 
-import { SEED } from "../../../kit/seed.js";
-import { type ContractCase, freshDigest, PARTITION, type Ticket, type World } from "../world.js";
+import { SEED } from "../../../kit/random/seed.js";
+import {
+  type ContractCase,
+  freshDigest,
+  PARTITION,
+  type SessionCredential,
+  type World,
+} from "../world.js";
 
 /*
  * Runs random sequences of session operations against the store and against a minimal model. In the
@@ -18,7 +24,7 @@ const ABSOLUTE_MS = 400_000;
 const SUBJECTS = ["alice", ""];
 
 interface ModelSession {
-  ticket: Ticket;
+  ticket: SessionCredential;
   readonly subject: string;
   readonly createdAtMs: number;
   lastSeenAtMs: number;
@@ -88,7 +94,7 @@ class Run {
         return;
       case "advance":
         this.#nowMs += next.ms;
-        await this.#world.at(this.#nowMs);
+        await this.#world.setTime(this.#nowMs);
         return;
       case "revoke-subject":
         await this.#world.revokeSubject();
@@ -133,7 +139,7 @@ class Run {
     const wasLive = this.#isLive(session);
     switch (next.kind) {
       case "use":
-        await this.#world.use(ticket);
+        await this.#world.touch(ticket);
         this.#use(session);
         return;
       case "report":
@@ -144,7 +150,7 @@ class Run {
         await this.#world.update(ticket);
         return;
       case "guess":
-        await this.#world.use({ ...ticket, tokenDigest: freshDigest() });
+        await this.#world.touch({ ...ticket, tokenDigest: freshDigest() });
         await this.#world.tryRotate({ ...ticket, tokenDigest: freshDigest() }, "login");
         await this.#world.revoke(ticket, { presentedDigest: freshDigest() });
         return;

@@ -96,13 +96,13 @@ export function describeLog(test: ContractCase): void {
     test("an append notifies subscribed listeners, but not those that have unsubscribed", async (world) => {
       const heard: number[] = [];
       const arrived = new Promise<void>((resolve) => {
-        world.store.log.onNudge((partition) => {
+        world.store.log.onNotification((partition) => {
           heard.push(partition);
           resolve();
         });
       });
       const never: number[] = [];
-      world.store.log.onNudge((partition) => never.push(partition))();
+      world.store.log.onNotification((partition) => never.push(partition))();
 
       await append(world, 1);
       await arrived;

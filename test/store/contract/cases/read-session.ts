@@ -32,7 +32,7 @@ export function describeRead(test: ContractCase): void {
 
     test("reading a session does not record activity", async (world) => {
       const session = await world.create();
-      await world.at(120_000);
+      await world.setTime(120_000);
 
       const record = await world.store.sessions.read(session.sessionId);
 
@@ -42,9 +42,9 @@ export function describeRead(test: ContractCase): void {
 
     test("reading a session that was revoked with its subject returns that revocation's reason and time", async (world) => {
       const session = await world.create();
-      await world.at(1_000);
+      await world.setTime(1_000);
       await world.revokeSubject();
-      await world.at(2_000);
+      await world.setTime(2_000);
 
       expect(await world.store.sessions.read(session.sessionId)).toMatchObject({
         state: "revoked",

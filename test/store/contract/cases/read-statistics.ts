@@ -2,7 +2,7 @@ import {
   AGE_BOUNDS_SECONDS,
   DAY_MS,
   HOUR_MS,
-  LASTED_BUCKETS,
+  LIFETIME_BUCKETS,
   type PartitionStatistics,
   STATISTICS_TENANTS_MAX,
 } from "#server/store/statistics.js";
@@ -30,7 +30,7 @@ export function describeStatistics(test: ContractCase): void {
       await world.create({ policy, request: request("login") });
       await world.tryCreate({ policy });
       await world.create({ tenantId: "globex", subject: "" });
-      await world.at(HOUR_MS);
+      await world.setTime(HOUR_MS);
       await world.revoke(session, { cause: cause("user-logout") });
       await world.revoke(session);
 
@@ -43,7 +43,7 @@ export function describeStatistics(test: ContractCase): void {
 
     test("statistics count each subject once per day and once per period, excluding anonymous sessions", async (world) => {
       for (const subject of ["alice", "alice", "bob", ""]) await world.create({ subject });
-      await world.at(DAY_MS);
+      await world.setTime(DAY_MS);
       for (const subject of ["alice", "carol"]) await world.create({ subject });
 
       expect(await read(world)).toMatchObject({
@@ -59,12 +59,12 @@ export function describeStatistics(test: ContractCase): void {
       );
 
       for (const [index, session] of sessions.entries()) {
-        await world.at(1_000 * (seconds[index] ?? 0));
+        await world.setTime(1_000 * (seconds[index] ?? 0));
         await world.revoke(session);
       }
 
-      const lasted = (await world.store.measure())[PARTITION]?.lasted;
-      expect(LASTED_BUCKETS.map((name) => lasted?.get(name))).toEqual([
+      const lasted = (await world.store.measure())[PARTITION]?.lifetimes;
+      expect(LIFETIME_BUCKETS.map((name) => lasted?.get(name))).toEqual([
         1, 2, 2, 2, 2, 2, 2, 2, 2, 1,
       ]);
     });
@@ -81,7 +81,7 @@ export function describeStatistics(test: ContractCase): void {
       for (let tenant = 0; tenant < STATISTICS_TENANTS_MAX; tenant += 1) {
         await world.create({ tenantId: `made-up-${tenant}`, subject: "" });
       }
-      expect((await read(world)).days[0]?.isCrowded).toBe(false);
+      expect((await read(world)).days[0]?.hasTooManyTenants).toBe(false);
 
       await world.create();
 
@@ -97,8 +97,8 @@ export function describeStatistics(test: ContractCase): void {
       const session = await world.create();
 
       for (const atMs of [1, 60_000, 60_001, 120_000]) {
-        await world.at(atMs);
-        await world.use(session);
+        await world.setTime(atMs);
+        await world.touch(session);
       }
 
       expect(await world.store.sessions.read(session.sessionId)).toMatchObject({ recordedUses: 2 });
@@ -107,7 +107,7 @@ export function describeStatistics(test: ContractCase): void {
     test("measure() reports the reaper's lag, the records it deleted and the sessions' idle times", async (world) => {
       await world.create({ policy: LASTING });
       await world.revoke(await world.create({ policy: { retentionMs: 10_000 } }));
-      await world.at(15_000);
+      await world.setTime(15_000);
 
       const before = (await world.store.measure())[PARTITION];
       await world.reapAt(15_000);

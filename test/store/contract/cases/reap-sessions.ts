@@ -1,13 +1,13 @@
 import { describe, expect } from "vitest";
 
-import { SEED } from "../../../kit/seed.js";
+import { SEED } from "../../../kit/random/seed.js";
 import {
   cause,
   type ContractCase,
   mustBe,
   PARTITION,
+  type SessionCredential,
   START_MS,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -25,18 +25,18 @@ export function describeReap(test: ContractCase): void {
     test("the reaper does not process a session before its deadline", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000 } });
 
-      await world.at(59_999);
+      await world.setTime(59_999);
       expect(await reap(world)).toBe(0);
-      await world.at(60_000);
+      await world.setTime(60_000);
       expect(await reap(world)).toBe(1);
     });
 
     test("the reaper reschedules a session whose idle deadline was extended by activity", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(59_999);
-      await world.use(session);
+      await world.setTime(59_999);
+      await world.touch(session);
 
-      await world.at(60_000);
+      await world.setTime(60_000);
       expect(await reap(world)).toBe(1);
       expect(await reap(world)).toBe(0);
 
@@ -50,12 +50,12 @@ export function describeReap(test: ContractCase): void {
       test(`the reaper deletes a session past its ${name} deadline only after the retention period`, async (world) => {
         const session = await world.create({ policy });
 
-        await world.at(69_999);
+        await world.setTime(69_999);
         await reap(world);
         await reap(world);
         expect(await world.outcome(session)).toBe(`expired-${name}`);
 
-        await world.at(70_000);
+        await world.setTime(70_000);
         await reap(world);
         expect(await isGone(world, session)).toBe(true);
       });
@@ -66,10 +66,10 @@ export function describeReap(test: ContractCase): void {
         policy: { idleTimeoutMs: 60_000, retentionMs: 10_000, recoveryWindowMs: 3_600_000 },
       });
 
-      await world.at(3_659_999);
+      await world.setTime(3_659_999);
       await reap(world);
       expect(await world.outcome(session)).toBe("expired-idle");
-      await world.at(3_660_000);
+      await world.setTime(3_660_000);
       await reap(world);
       expect(await isGone(world, session)).toBe(true);
     });
@@ -78,7 +78,7 @@ export function describeReap(test: ContractCase): void {
       for (let count = 0; count < 7; count += 1) {
         await world.create({ subject: "", policy: { idleTimeoutMs: 1_000, retentionMs: 0 } });
       }
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await reap(world, 3)).toBe(3);
       expect(await reap(world, 3)).toBe(3);
@@ -88,7 +88,7 @@ export function describeReap(test: ContractCase): void {
 
     test("reaping one partition does not delete sessions in another", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 1_000, retentionMs: 0 } });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       await world.store.sessions.reap((PARTITION + 1) % 16, 1_000);
 
@@ -97,7 +97,7 @@ export function describeReap(test: ContractCase): void {
 
     test("the reaper logs no event for an expiry, because clients already know the deadline", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 1_000, retentionMs: 0 } });
-      await world.at(1_000);
+      await world.setTime(1_000);
       await reap(world);
 
       expect(await world.events()).toEqual([]);
@@ -112,7 +112,7 @@ export function describeReap(test: ContractCase): void {
       await world.revokeSubject();
       const login = await world.create({ policy: { idleTimeoutMs: 3_600_000 } });
 
-      await world.at(60_000);
+      await world.setTime(60_000);
       await reap(world);
       await world.revoke(login);
 
@@ -125,9 +125,9 @@ export function describeReap(test: ContractCase): void {
 
     test("a session that the reaper rescheduled can still be revoked with its subject", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(59_999);
-      await world.use(session);
-      await world.at(60_000);
+      await world.setTime(59_999);
+      await world.touch(session);
+      await world.setTime(60_000);
       expect(await reap(world)).toBe(1);
 
       await world.revokeSubject();
@@ -181,7 +181,7 @@ export function describeReap(test: ContractCase): void {
         const policy = { retentionMs: 600_000 };
         const idle = await world.create({ policy: { ...policy, idleTimeoutMs: 60_000 } });
         const absolute = await world.create({ policy: { ...policy, absoluteTimeoutMs: 60_000 } });
-        await world.at(60_000);
+        await world.setTime(60_000);
         await prune(world);
         const ends = [await world.validate(idle), await world.validate(absolute)];
         expect(ends).toMatchObject([
@@ -214,7 +214,7 @@ export function describeReap(test: ContractCase): void {
         const session = await world.create({
           policy: { idleTimeoutMs: 60_000, retentionMs: 600_000 },
         });
-        await world.at(60_000);
+        await world.setTime(60_000);
         await prune(world);
 
         expect((await world.revoke(session)).kind).toBe("revoked");
@@ -230,13 +230,13 @@ export function describeReap(test: ContractCase): void {
         const session = await world.create({
           policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 },
         });
-        await world.at(60_000);
+        await world.setTime(60_000);
         await prune(world);
 
-        await world.at(69_999);
+        await world.setTime(69_999);
         await reap(world);
         expect(await world.outcome(session)).toBe("expired-idle");
-        await world.at(70_000);
+        await world.setTime(70_000);
         await reap(world);
         expect(await isGone(world, session)).toBe(true);
       });
@@ -265,7 +265,7 @@ export function describeReap(test: ContractCase): void {
     test("a recoverable session can still be revoked with its subject after another login", async (world) => {
       const policy = { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 };
       const idle = await world.create({ policy });
-      await world.at(1_000);
+      await world.setTime(1_000);
       await world.revoke(await world.create({ policy }));
 
       await world.revokeSubject();
@@ -276,7 +276,7 @@ export function describeReap(test: ContractCase): void {
     test("a recoverable session can still be revoked with its subject after the reaper has run", async (world) => {
       const policy = { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 };
       const idle = await world.create({ policy });
-      await world.at(1_000);
+      await world.setTime(1_000);
       expect(await reap(world)).toBe(1);
 
       await world.revokeSubject();
@@ -288,9 +288,9 @@ export function describeReap(test: ContractCase): void {
       const session = await world.create({
         policy: { idleTimeoutMs: 0, absoluteTimeoutMs: 3_600_000 },
       });
-      await world.at(1);
+      await world.setTime(1);
       await world.revokeTenant();
-      await world.at(3_599_999);
+      await world.setTime(3_599_999);
       await reap(world);
 
       expect(await world.outcome(session)).toBe("revoked");
@@ -302,8 +302,8 @@ export function describeReap(test: ContractCase): void {
  * Randomly creates, uses, expires, revokes and reaps one subject's sessions, using the test seed.
  * Returns every session that it created.
  */
-async function liveThrough(world: World, steps: number): Promise<readonly Ticket[]> {
-  const sessions: Ticket[] = [];
+async function liveThrough(world: World, steps: number): Promise<readonly SessionCredential[]> {
+  const sessions: SessionCredential[] = [];
   let offsetMs = 0;
   let state = SEED;
   function below(max: number): number {
@@ -325,9 +325,9 @@ async function liveThrough(world: World, steps: number): Promise<readonly Ticket
       sessions.push(await world.create({ policy }));
     } else if (kind < 7) {
       offsetMs += below(4_000);
-      await world.at(offsetMs);
+      await world.setTime(offsetMs);
     } else if (kind === 7) {
-      await world.use(session);
+      await world.touch(session);
     } else if (kind === 8) {
       await world.store.sessions.reap(PARTITION, 1 + below(20));
     } else {

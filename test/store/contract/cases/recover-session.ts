@@ -7,10 +7,10 @@ import {
   mustBe,
   PARTITION,
   request,
+  type SessionCredential,
   START_MS,
   SUBJECT,
   TENANT,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -25,7 +25,7 @@ const POLICY = {
 };
 
 /** A session with the digest of its recovery token. */
-interface Recoverable extends Ticket {
+interface Recoverable extends SessionCredential {
   readonly recoveryDigest: string;
 }
 
@@ -76,14 +76,14 @@ export function describeRecover(test: ContractCase): void {
     test("a session recovered under a client id that was revoked earlier is returned as revoked", async (world) => {
       const former = await create(world);
       await world.revokeTenant({ clientId: "app" });
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       expect((await recover(world, former, { clientId: "app" })).record.state).toBe("revoked");
     });
 
     test('a recovery creates a new session and revokes the old one as "replaced" with one event', async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       const heir = await recover(world, former, { eventId: "a-recovery" });
 
@@ -105,11 +105,11 @@ export function describeRecover(test: ContractCase): void {
 
     test("a recovered session keeps the original creation time, authentication time and absolute deadline", async (world) => {
       const checked = { aal: 1, amr: ["pwd"], authenticationAgeMs: 5_000 };
-      const former = await create(world, { checked });
-      await world.at(IDLE_MS);
+      const former = await create(world, { authentication: checked });
+      await world.setTime(IDLE_MS);
 
       const heir = await recover(world, former, {
-        checked: { ...checked, authenticationAgeMs: 0 },
+        authentication: { ...checked, authenticationAgeMs: 0 },
       });
 
       expect(heir.record).toMatchObject({
@@ -124,7 +124,7 @@ export function describeRecover(test: ContractCase): void {
 
     test("a recovered session adopts the policy's absolute timeout if that has since been shortened", async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       const policy = { absoluteTimeoutMs: 120_000 };
       const heir = mustBe(await tryRecover(world, former, { policy }), "created");
@@ -140,7 +140,7 @@ export function describeRecover(test: ContractCase): void {
     ] as const) {
       test(`a recovery ${offsetMs - IDLE_MS} ms after the idle deadline, with a one-hour window, returns "${kind}"`, async (world) => {
         const former = await create(world);
-        await world.at(offsetMs);
+        await world.setTime(offsetMs);
 
         const result = await tryRecover(world, former);
 
@@ -153,14 +153,14 @@ export function describeRecover(test: ContractCase): void {
 
     test("a recovery is rejected after the absolute deadline, even if the session went idle first", async (world) => {
       const former = await create(world, { policy: { absoluteTimeoutMs: 2 * IDLE_MS } });
-      await world.at(2 * IDLE_MS);
+      await world.setTime(2 * IDLE_MS);
 
       expect(await tryRecover(world, former)).toMatchObject({ outcome: "expired-absolute" });
     });
 
     test("a recovery is rejected if the session was created without a recovery window", async (world) => {
       const former = await create(world, { policy: { recoveryWindowMs: 0 } });
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       expect(await tryRecover(world, former)).toMatchObject({
         kind: "unrecoverable",
@@ -170,7 +170,10 @@ export function describeRecover(test: ContractCase): void {
     });
 
     for (const [name, revoke] of [
-      ["the original session", async (world: World, ticket: Ticket) => await world.revoke(ticket)],
+      [
+        "the original session",
+        async (world: World, ticket: SessionCredential) => await world.revoke(ticket),
+      ],
       ["the session's subject", async (world: World) => await world.revokeSubject()],
       [
         "the session's device",
@@ -193,9 +196,9 @@ export function describeRecover(test: ContractCase): void {
       ] as const) {
         test(`a recovery is rejected if ${name} was revoked ${when} the idle deadline`, async (world) => {
           const former = await create(world);
-          await world.at(atMs);
+          await world.setTime(atMs);
           await revoke(world, former);
-          await world.at(IDLE_MS + 2);
+          await world.setTime(IDLE_MS + 2);
 
           expect(await tryRecover(world, former)).toMatchObject({
             kind: "unrecoverable",
@@ -207,7 +210,7 @@ export function describeRecover(test: ContractCase): void {
 
       test(`revoking ${name} after a recovery also revokes the recovered session`, async (world) => {
         const former = await create(world);
-        await world.at(IDLE_MS);
+        await world.setTime(IDLE_MS);
         const heir = await recover(world, former);
 
         await revoke(world, former);
@@ -218,7 +221,7 @@ export function describeRecover(test: ContractCase): void {
 
     test('only one of 16 concurrent recoveries succeeds, and the others return "rotated"', async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       const results = await Promise.all(
         Array.from({ length: 16 }, () => tryRecover(world, former)),
@@ -234,7 +237,7 @@ export function describeRecover(test: ContractCase): void {
 
     test("a retried recovery returns the same result until the recovered session is revoked", async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
       const first = await recover(world, former, { request: request("a") });
 
       const repeats = await Promise.all(
@@ -266,11 +269,11 @@ export function describeRecover(test: ContractCase): void {
     ] as const) {
       test(`reusing a recovery token ${name} after its first use returns "${outcome}"`, async (world) => {
         const former = await create(world);
-        await world.at(IDLE_MS);
+        await world.setTime(IDLE_MS);
         const second = await recover(world, former);
-        await world.at(2 * IDLE_MS);
+        await world.setTime(2 * IDLE_MS);
         const third = await recover(world, second);
-        await world.at(2 * IDLE_MS + lateMs);
+        await world.setTime(2 * IDLE_MS + lateMs);
 
         const refusal = mustBe(await tryRecover(world, second), "unrecoverable");
 
@@ -288,7 +291,7 @@ export function describeRecover(test: ContractCase): void {
 
     test('a recovery with the wrong token, session id, tenant or subject returns "not-found"', async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       const refusals = [
         await tryRecover(world, { ...former, recoveryDigest: freshDigest() }),
@@ -313,7 +316,7 @@ export function describeRecover(test: ContractCase): void {
 
     test("an anonymous session can be recovered, and revoking its old id revokes the new session", async (world) => {
       const former = await create(world, { subject: "" });
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       const heir = await recover(world, former, { subject: "" });
       await world.revoke(former);
@@ -325,7 +328,7 @@ export function describeRecover(test: ContractCase): void {
       const former = await create(world);
       const recoveryDigest = freshDigest();
       await world.rotate(former, "periodic", { recoveryDigest });
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
 
       expect(await tryRecover(world, former)).toMatchObject({ outcome: "not-found" });
       expect((await recover(world, { ...former, recoveryDigest })).kind).toBe("created");
@@ -333,7 +336,7 @@ export function describeRecover(test: ContractCase): void {
 
     test("a recovery writes audit entries for both the new session and the replaced one", async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
       const audit = { method: "coatcheck.v1.SessionService/RecoverSession", caller: "orders" };
 
       const heir = await recover(world, former, { audit, eventId: "a-recovery" });
@@ -353,7 +356,7 @@ export function describeRecover(test: ContractCase): void {
         const line = [await create(world)];
         const startMs = named * 10 * IDLE_MS;
         for (const turn of [1, 2, 3]) {
-          await world.at(startMs + turn * IDLE_MS);
+          await world.setTime(startMs + turn * IDLE_MS);
           line.push(await recover(world, line.at(-1) ?? expect.fail()));
         }
         const [newest, session] = [line[3], line[named]];
@@ -371,13 +374,13 @@ export function describeRecover(test: ContractCase): void {
           kind: "already-revoked",
           revision: revoked.revision,
         });
-        await world.at(startMs + 10 * IDLE_MS);
+        await world.setTime(startMs + 10 * IDLE_MS);
       }
     });
 
     test("logging out with a pre-recovery token revokes the recovered session, idempotently", async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
       const heir = await recover(world, former);
       const logout = { presentedDigest: former.tokenDigest, request: request("logout") };
 
@@ -393,24 +396,24 @@ export function describeRecover(test: ContractCase): void {
 
     test("the records of replaced sessions are kept while the recovered session exists, then deleted", async (world) => {
       const first = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
       const second = await recover(world, first);
-      await world.at(2 * IDLE_MS);
+      await world.setTime(2 * IDLE_MS);
       const third = await recover(world, second);
       for (const turn of [2.5, 3, 3.5, 4]) {
-        await world.at(turn * IDLE_MS);
+        await world.setTime(turn * IDLE_MS);
         await reap(world);
-        await world.use(third);
+        await world.touch(third);
       }
 
       const { recoveredAs } = mustBe(await world.revoke(first), "revoked");
 
       expect(recoveredAs).toBe(third.sessionId);
-      await world.at(4 * IDLE_MS + POLICY.retentionMs - 1);
+      await world.setTime(4 * IDLE_MS + POLICY.retentionMs - 1);
       await reap(world);
       expect(await world.state(first)).toBe("revoked");
       // The reaper next checks the replaced sessions at the newest session's former idle deadline.
-      await world.at(5 * IDLE_MS);
+      await world.setTime(5 * IDLE_MS);
       await reap(world);
       expect(await Promise.all([first, second, third].map((each) => world.state(each)))).toEqual([
         "gone",
@@ -423,7 +426,7 @@ export function describeRecover(test: ContractCase): void {
       const device = { id: "phone", ipAddress: "", userAgent: "" };
       const unlimited = { maxSessionsPerSubject: 0 };
       const former = await create(world, { device, policy: unlimited });
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
       // These creations move the recoverable session to the end of the index, beyond the first
       // batch.
       for (let count = 0; count < 120; count += 1) {
@@ -451,7 +454,7 @@ export function describeRecover(test: ContractCase): void {
       const policy = { maxSessionsPerSubject: 1 };
       let session = await create(world, { policy });
       for (const turn of [1, 2, 3]) {
-        await world.at(turn * IDLE_MS);
+        await world.setTime(turn * IDLE_MS);
         // A tenant cap of 16 allows one session per partition.
         session = await recover(world, session, { tenantSessionsMax: 16 });
       }
@@ -468,7 +471,7 @@ export function describeRecover(test: ContractCase): void {
 
     test("a recovery is subject to the session limit, so it is denied or evicts another session", async (world) => {
       const former = await create(world);
-      await world.at(IDLE_MS);
+      await world.setTime(IDLE_MS);
       const later = await create(world, { policy: { maxSessionsPerSubject: 1 } });
 
       const denied = { maxSessionsPerSubject: 1, limitAction: "deny" } as const;

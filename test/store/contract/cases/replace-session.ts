@@ -1,12 +1,12 @@
-import type { ReplaceResult } from "#server/store/commands/replace-session.js";
+import type { ReplaceResult } from "#server/store/commands/rotate-session.js";
 import { describe, expect } from "vitest";
 
 import {
   type ContractCase,
   freshDigest,
   mustBe,
+  type SessionCredential,
   START_MS,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -14,7 +14,7 @@ import {
 export function describeReplace(test: ContractCase): void {
   async function replace(
     world: World,
-    ticket: Ticket,
+    ticket: SessionCredential,
     successorId: string,
   ): Promise<ReplaceResult> {
     return await world.store.sessions.replace({
@@ -29,7 +29,7 @@ export function describeReplace(test: ContractCase): void {
     test('replacing a session revokes it, and its token then validates as "rotated"', async (world) => {
       const anonymous = await world.create({ subject: "" });
       const successor = await world.create();
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const { revision } = mustBe(await replace(world, anonymous, successor.sessionId), "replaced");
 
@@ -99,7 +99,7 @@ export function describeReplace(test: ContractCase): void {
       const revoked = await world.create({ subject: "" });
       const idle = await world.create({ subject: "", policy: { idleTimeoutMs: 1_000 } });
       await world.revoke(revoked);
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await replace(world, revoked, "successor")).toMatchObject({
         kind: "refused",

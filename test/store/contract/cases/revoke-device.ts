@@ -1,4 +1,7 @@
-import type { DeviceProgress, RevokeDeviceCommand } from "#server/store/commands/revoke-device.js";
+import type {
+  DeviceProgress,
+  RevokeDeviceCommand,
+} from "#server/store/commands/revoke-sessions.js";
 import { describe, expect } from "vitest";
 
 import {
@@ -69,7 +72,7 @@ export function describeRevokeDevice(test: ContractCase): void {
         await world.create({ device: device("phone"), subject: "bob" }),
         await world.create({ device: device("phone"), tenantId: "umbrella" }),
       ];
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const result = await batch(world, {
         deviceId: "phone",
@@ -132,7 +135,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       const session = await world.create({
         policy: { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 },
       });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       await revokeAll(world);
 
@@ -178,7 +181,7 @@ export function describeRevokeDevice(test: ContractCase): void {
         device: device("phone"),
         policy: { maxSessionsPerSubject: 0 },
       });
-      await world.at(1_000);
+      await world.setTime(1_000);
       const later = await createMany(world, 3, "phone");
 
       await revokeAll(world, { deviceId: "phone", progress: first.progress });
@@ -194,7 +197,7 @@ export function describeRevokeDevice(test: ContractCase): void {
       const title = `a running device revocation still revokes a session created ${age} that a subject revocation exempts between batches`;
       test(title, async (world) => {
         const phones = await createMany(world, 150, "phone");
-        await world.at(ageMs);
+        await world.setTime(ageMs);
         const first = await batch(world, { deviceId: "phone" });
         const last = phones.toSorted().at(-1) ?? expect.fail("no session");
         await world.revokeSubject({ exceptSessionId: last });
@@ -209,7 +212,7 @@ export function describeRevokeDevice(test: ContractCase): void {
     test("a device revocation does not revoke a later login, even if its first batch matched nothing", async (world) => {
       await createMany(world, 101, "laptop");
       const first = await batch(world, { deviceId: "phone" });
-      await world.at(1_000);
+      await world.setTime(1_000);
       const later = await createMany(world, 1, "phone");
 
       await revokeAll(world, { deviceId: "phone", progress: first.progress });

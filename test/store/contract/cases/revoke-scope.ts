@@ -19,7 +19,7 @@ function describeSubject(test: ContractCase): void {
         await world.create({ tenantId: "umbrella" }),
         await world.create({ subject: "" }),
       ];
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const revoked = mustBe(
         await world.revokeSubject({ cause: cause("credential-change") }),
@@ -324,7 +324,7 @@ function describeCreatedBefore(test: ContractCase): void {
     test("a createdBefore revocation revokes older sessions but not one created exactly at that time", async (world) => {
       const sessions = [];
       for (const offsetMs of [999, 1_000, 1_001]) {
-        await world.at(offsetMs);
+        await world.setTime(offsetMs);
         sessions.push(await world.create());
       }
 
@@ -336,7 +336,7 @@ function describeCreatedBefore(test: ContractCase): void {
 
     test("a createdBefore revocation logs its time bound and no cutoff revision", async (world) => {
       await world.create();
-      await world.at(2_000);
+      await world.setTime(2_000);
 
       const { revision } = mustBe(
         await world.revokeTenant({ createdBeforeMs: START_MS + 1_000 }),
@@ -354,11 +354,11 @@ function describeCreatedBefore(test: ContractCase): void {
 
     test("a createdBefore time in the future is clamped to the present", async (world) => {
       const before = await world.create();
-      await world.at(1_000);
+      await world.setTime(1_000);
       await world.revokeTenant({ createdBeforeMs: START_MS + 3_600_000 });
 
       const login = await world.create();
-      await world.at(2_000);
+      await world.setTime(2_000);
 
       expect(await world.outcome(before)).toBe("revoked");
       expect(await world.outcome(login)).toBe("valid");
@@ -369,7 +369,7 @@ function describeCreatedBefore(test: ContractCase): void {
 
     test("a later revocation with an earlier createdBefore time does not revive sessions", async (world) => {
       const session = await world.create();
-      await world.at(2_000);
+      await world.setTime(2_000);
       const first = mustBe(
         await world.revokeTenant({ createdBeforeMs: START_MS + 1_000 }),
         "revoked",
@@ -386,7 +386,7 @@ function describeCreatedBefore(test: ContractCase): void {
     test("a createdBefore revocation with a client id leaves other clients' sessions valid", async (world) => {
       const web = await world.create({ clientId: "web" });
       const tv = await world.create({ clientId: "tv" });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       await world.revokeTenant({ clientId: "tv", createdBeforeMs: START_MS + 1 });
 
@@ -397,7 +397,7 @@ function describeCreatedBefore(test: ContractCase): void {
     test("a createdBefore revocation also revokes a session that a subject revocation exempted", async (world) => {
       const spared = await world.create();
       await world.revokeSubject({ exceptSessionId: spared.sessionId });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       await world.revokeTenant({ createdBeforeMs: START_MS + 1 });
 

@@ -37,7 +37,7 @@ export function describeRevoke(test: ContractCase): void {
   describe("revoking one session", () => {
     test('every validation that starts after a revocation returns "revoked", R1', async (world) => {
       const session = await world.create();
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const revoked = mustBe(
         await world.revoke(session, { cause: cause("account-disabled"), eventId: "the end" }),
@@ -114,7 +114,7 @@ export function describeRevoke(test: ContractCase): void {
       const session = await world.create();
 
       expect(
-        await world.revoke(session, { presentedDigest: freshDigest(), tellsCaches: true }),
+        await world.revoke(session, { presentedDigest: freshDigest(), notifiesCaches: true }),
       ).toEqual({
         kind: "not-found",
       });
@@ -130,7 +130,10 @@ export function describeRevoke(test: ContractCase): void {
     test("revoking an unknown session id with tellsCaches logs a CHANGED event for caches, R1", async (world) => {
       const { sessionId } = world.createCommand();
 
-      const { revision } = mustBe(await world.revoke({ sessionId }, { tellsCaches: true }), "told");
+      const { revision } = mustBe(
+        await world.revoke({ sessionId }, { notifiesCaches: true }),
+        "told",
+      );
 
       expect(await world.events()).toMatchObject([
         { revision, kind: "changed", target: { kind: "session", sessionId }, tenantId: "" },
@@ -142,7 +145,7 @@ export function describeRevoke(test: ContractCase): void {
       const precondition = { tenantIds: ["globex", "initech"] };
 
       for (const session of [foreign, world.createCommand()]) {
-        mustBe(await world.revoke(session, { precondition, tellsCaches: true }), "told");
+        mustBe(await world.revoke(session, { precondition, notifiesCaches: true }), "caches-notified");
       }
 
       const told = (await world.events()).map(({ tenantId }) => tenantId);
@@ -152,7 +155,7 @@ export function describeRevoke(test: ContractCase): void {
 
     test("an expired session can still be revoked", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 1_000 } });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await world.revoke(session)).toMatchObject({ kind: "revoked" });
       expect(await world.validate(session)).toMatchObject({
@@ -241,14 +244,14 @@ export function describeRevoke(test: ContractCase): void {
   describe("a revoked session", () => {
     test('a revoked session validates as "revoked" until its retention ends, and then as "not-found"', async (world) => {
       const session = await world.create({ policy: { retentionMs: 10_000 } });
-      await world.at(1_000);
+      await world.setTime(1_000);
       await world.revoke(session);
 
-      await world.at(10_999);
+      await world.setTime(10_999);
       await world.store.sessions.reap(PARTITION, 100);
       expect(await world.outcome(session)).toBe("revoked");
 
-      await world.at(11_000);
+      await world.setTime(11_000);
       await world.store.sessions.reap(PARTITION, 100);
       expect(await world.outcome(session)).toBe("not-found");
       expect(await world.store.sessions.read(session.sessionId)).toBeUndefined();
@@ -258,8 +261,8 @@ export function describeRevoke(test: ContractCase): void {
       const session = await world.create({ request: request("create") });
       await world.revoke(session);
 
-      await world.at(120_000);
-      await world.use(session);
+      await world.setTime(120_000);
+      await world.touch(session);
       await world.store.sessions.touch(PARTITION, [{ ...session, idleForMs: 0 }]);
       await world.update(session);
       await world.tryRotate(session, "periodic");
@@ -276,7 +279,7 @@ export function describeRevoke(test: ContractCase): void {
       for (let round = 0; round < 20; round += 1) {
         const session = await world.create({ subject: "" });
         const others = Array.from({ length: 5 }, () => [
-          world.use(session),
+          world.touch(session),
           world.store.sessions.touch(PARTITION, [{ ...session, idleForMs: 0 }]),
           world.update(session),
           world.tryRotate(session, "periodic"),

@@ -17,7 +17,7 @@ export function describeRewrite(test: ContractCase): void {
       const { sessionId } = session;
       await world.update(session, { historyVersions: 1 });
       await world.revoke(session);
-      await world.at(1_000);
+      await world.setTime(1_000);
       const [before, events] = [await sessions.read(sessionId), await world.events()];
 
       expect(await sessions.rewrite({ sessionId, expectedVersion: 2, ...BYTES })).toBe("rewritten");
@@ -31,13 +31,18 @@ export function describeRewrite(test: ContractCase): void {
 
     test("a rewrite replaces private attributes only if it has some", async (world) => {
       const { sessions } = world.store;
-      const { sessionId } = await world.create({ privateFacts: Buffer.from("first") });
+      const { sessionId } = await world.create({ privateData: Buffer.from("first") });
       const stored = [];
 
-      for (const privateFacts of [undefined, Buffer.from("second")]) {
-        await sessions.rewrite({ sessionId, expectedVersion: 1, ...BYTES, privateFacts });
-        const read = await sessions.read(sessionId, undefined, { privateFacts: true });
-        stored.push(read?.privateFacts?.toString());
+      for (const privateData of [undefined, Buffer.from("second")]) {
+        await sessions.rewrite({
+          sessionId,
+          expectedVersion: 1,
+          ...BYTES,
+          privateData,
+        });
+        const read = await sessions.read(sessionId, undefined, { privateData: true });
+        stored.push(read?.privateData?.toString());
       }
 
       expect(stored).toEqual(["first", "second"]);

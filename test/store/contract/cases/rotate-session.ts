@@ -6,8 +6,8 @@ import {
   freshDigest,
   mustBe,
   request,
+  type SessionCredential,
   START_MS,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -31,7 +31,7 @@ function describePeriodic(test: ContractCase): void {
   describe("a PERIODIC rotation", () => {
     test("a PERIODIC rotation issues a new token and keeps the old one valid for the grace period", async (world) => {
       const session = await world.create({ policy: { rotationGraceMs: 30_000 } });
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const next = await world.rotate(session, "periodic", { eventId: "the rotation" });
 
@@ -65,7 +65,7 @@ function describePeriodic(test: ContractCase): void {
         const session = await world.create({ policy: { rotationGraceMs: 30_000 } });
         const next = await world.rotate(session, "periodic");
 
-        await world.at(30_000 + offsetMs);
+        await world.setTime(30_000 + offsetMs);
 
         const reply = await world.validate(session);
         expect(reply).toMatchObject({ outcome, graceLeftMs });
@@ -86,7 +86,7 @@ function describePeriodic(test: ContractCase): void {
     test("a PERIODIC rotation with a token in its grace period returns the same new token again", async (world) => {
       const session = await world.create();
       const first = await world.rotate(session, "periodic");
-      await world.at(10_000);
+      await world.setTime(10_000);
 
       const second = await world.rotate(session, "periodic");
 
@@ -114,7 +114,7 @@ function describePeriodic(test: ContractCase): void {
     test("a second PERIODIC rotation ends the grace period of the first token", async (world) => {
       const first = await world.create();
       const second = await world.rotate(first, "periodic");
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const third = await world.rotate(second, "periodic");
 
@@ -132,7 +132,7 @@ function describePeriodic(test: ContractCase): void {
 
     test("a PERIODIC rotation keeps the session's id, version, creation time and absolute deadline", async (world) => {
       const session = await world.create();
-      await world.at(60_000);
+      await world.setTime(60_000);
 
       const { record } = await world.rotate(session, "periodic");
 
@@ -144,7 +144,7 @@ function describePeriodic(test: ContractCase): void {
         issued: session.record.issued,
         state: "active",
       });
-      expect(record.facts).toEqual(session.record.facts);
+      expect(record.data).toEqual(session.record.data);
     });
   });
 }
@@ -224,10 +224,10 @@ function describeFixationDefence(test: ContractCase): void {
         checked: { aal: 2, amr: ["otp"], authenticationAgeMs: 0 },
       };
 
-      const next = await world.rotate(session, "reauthentication", { raised });
+      const next = await world.rotate(session, "reauthentication", { dataUpdate: raised });
 
       expect(next.record).toMatchObject({ version: 2 });
-      expect(next.record.facts).toEqual(Buffer.from("raised"));
+      expect(next.record.data).toEqual(Buffer.from("raised"));
       expect(
         await world.validate(next, {
           requirements: { minAal: 2, maxAuthAgeMs: 0, requiredAmr: ["otp"] },
@@ -237,13 +237,13 @@ function describeFixationDefence(test: ContractCase): void {
 
     test("a rotation without an authentication time keeps the previous authentication time", async (world) => {
       const session = await world.create({
-        checked: { aal: 1, amr: [], authenticationAgeMs: 5_000 },
+        authentication: { aal: 1, amr: [], authenticationAgeMs: 5_000 },
       });
-      await world.at(60_000);
+      await world.setTime(60_000);
       const checked = { aal: 2, amr: [], authenticationAgeMs: undefined };
       const raised = { facts: Buffer.from("raised"), expectedVersion: 1, checked };
 
-      const next = await world.rotate(session, "privilege-change", { raised });
+      const next = await world.rotate(session, "privilege-change", { dataUpdate: raised });
 
       expect(await world.validate(next)).toMatchObject({ authenticatedAtMs: START_MS - 5_000 });
     });
@@ -257,7 +257,7 @@ function describeFixationDefence(test: ContractCase): void {
         checked: { aal: 2, amr: [], authenticationAgeMs: undefined },
       };
 
-      expect(await world.tryRotate(session, "login", { raised })).toEqual({
+      expect(await world.tryRotate(session, "login", { dataUpdate: raised })).toEqual({
         kind: "version-conflict",
         version: 2,
       });
@@ -269,10 +269,10 @@ function describeFixationDefence(test: ContractCase): void {
       const session = await world.create({
         policy: { absoluteTimeoutMs: 60_000, idleTimeoutMs: 0 },
       });
-      await world.at(59_999);
+      await world.setTime(59_999);
       const next = await world.rotate(session, "login");
 
-      await world.at(60_000);
+      await world.setTime(60_000);
 
       expect(await world.outcome(next)).toBe("expired-absolute");
     });
@@ -288,10 +288,10 @@ function describeReuse(test: ContractCase): void {
     ] as const) {
       test(`rotating with a token ${30_000 + offsetMs} ms after it was retired returns "${outcome}"`, async (world) => {
         const session = await world.create();
-        await world.at(1_000);
+        await world.setTime(1_000);
         const next = await world.rotate(session, "login");
 
-        await world.at(31_000 + offsetMs);
+        await world.setTime(31_000 + offsetMs);
 
         expect(await world.tryRotate(session, "login")).toMatchObject({ kind: "refused", outcome });
         expect(await world.outcome(next)).toBe(outcome === "rotated" ? "valid" : "revoked");
@@ -302,16 +302,16 @@ function describeReuse(test: ContractCase): void {
       const session = await world.create({ policy: { rotationGraceMs: 10_000 } });
       await world.rotate(session, "periodic");
 
-      await world.at(39_999);
+      await world.setTime(39_999);
       expect(await world.tryRotate(session, "periodic")).toMatchObject({ outcome: "rotated" });
-      await world.at(40_000);
+      await world.setTime(40_000);
       expect(await world.tryRotate(session, "periodic")).toMatchObject({ outcome: "revoked" });
     });
 
     test('reusing a retired token for rotation revokes the session with one "token-reuse" event', async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "login");
-      await world.at(30_000);
+      await world.setTime(30_000);
 
       const reuse = mustBe(
         await world.tryRotate(session, "periodic", { eventId: "the reuse" }),
@@ -340,7 +340,7 @@ function describeReuse(test: ContractCase): void {
     test('validating a retired token returns "rotated" and does not revoke the session', async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "login");
-      await world.at(60_000);
+      await world.setTime(60_000);
 
       expect(await world.validate(session, { touch: true })).toMatchObject({
         outcome: "rotated",
@@ -353,7 +353,7 @@ function describeReuse(test: ContractCase): void {
     });
 
     test('the last four retired tokens validate as "rotated", and an older one as "not-found"', async (world) => {
-      const tickets: Ticket[] = [await world.create()];
+      const tickets: SessionCredential[] = [await world.create()];
       for (let count = 0; count < 5; count += 1) {
         tickets.push(await world.rotate(tickets.at(-1) ?? expect.fail("no ticket"), "login"));
       }
@@ -367,11 +367,11 @@ function describeReuse(test: ContractCase): void {
     });
 
     test("rotating with a token older than the last four retired ones does not revoke the session", async (world) => {
-      const tickets: Ticket[] = [await world.create()];
+      const tickets: SessionCredential[] = [await world.create()];
       for (let count = 0; count < 5; count += 1) {
         tickets.push(await world.rotate(tickets.at(-1) ?? expect.fail("no ticket"), "login"));
       }
-      await world.at(60_000);
+      await world.setTime(60_000);
 
       expect(await world.tryRotate(tickets[0] ?? expect.fail("no ticket"), "login")).toMatchObject({
         kind: "refused",
@@ -424,7 +424,7 @@ function describeRotationRefusals(test: ContractCase): void {
         policy: { idleTimeoutMs: 0, absoluteTimeoutMs: 1_000 },
       });
       await world.revoke(revoked);
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await world.tryRotate(revoked, "periodic")).toMatchObject({
         kind: "refused",
@@ -468,7 +468,7 @@ function describeRotationRepeats(test: ContractCase): void {
     async function rotateTwice(
       world: World,
       trigger: RotationTrigger,
-    ): Promise<readonly [Ticket, Awaited<ReturnType<World["rotate"]>>]> {
+    ): Promise<readonly [SessionCredential, Awaited<ReturnType<World["rotate"]>>]> {
       const session = await world.create();
       return [session, await world.rotate(session, trigger, { request: request("rotate") })];
     }
@@ -492,7 +492,7 @@ function describeRotationRepeats(test: ContractCase): void {
 
     test("a rotation retried after 60 s is not treated as token reuse", async (world) => {
       const [session, first] = await rotateTwice(world, "login");
-      await world.at(60_000);
+      await world.setTime(60_000);
 
       const again = await world.rotate(session, "login", { request: request("rotate") });
 

@@ -18,7 +18,7 @@ export function describeIncident(test: ContractCase): void {
 
     test("a read of the log returns the incident mode and its remaining time", async (world) => {
       const result = await set(world, { maxStalenessMs: 1_000, stopCreating: true });
-      await world.at(20_000);
+      await world.setTime(20_000);
 
       expect(result).toEqual({
         endsAtMs: START_MS + MINUTE_MS,
@@ -36,9 +36,9 @@ export function describeIncident(test: ContractCase): void {
     test("an incident mode is active 1 ms before its end time and inactive at that time", async (world) => {
       await set(world, { stopCaching: true });
 
-      await world.at(MINUTE_MS - 1);
+      await world.setTime(MINUTE_MS - 1);
       expect(await pulled(world)).toMatchObject({ leftMs: 1, maxStalenessMs: undefined });
-      await world.at(MINUTE_MS);
+      await world.setTime(MINUTE_MS);
       expect(await pulled(world)).toBeUndefined();
     });
 

@@ -44,9 +44,9 @@ export function describeShippedPolicies(test: ContractCase): void {
           everyMs: idleTimeoutMs === 0 ? DAY_MS : idleTimeoutMs / 2,
         });
 
-        await world.at(absoluteTimeoutMs - 1);
+        await world.setTime(absoluteTimeoutMs - 1);
         expect(await world.outcome(session)).toBe("valid");
-        await world.at(absoluteTimeoutMs);
+        await world.setTime(absoluteTimeoutMs);
         expect(await world.outcome(session)).toBe("expired-absolute");
         expect(absoluteTimeoutMs).toBeLessThanOrEqual(overallMs);
       });
@@ -55,9 +55,9 @@ export function describeShippedPolicies(test: ContractCase): void {
       test(`an idle session under the ${name} policy expires within the NIST ${level} inactivity timeout`, async (world) => {
         const session = await world.create({ policy });
 
-        await world.at(policy.idleTimeoutMs - 1);
+        await world.setTime(policy.idleTimeoutMs - 1);
         expect(await world.outcome(session)).toBe("valid");
-        await world.at(policy.idleTimeoutMs);
+        await world.setTime(policy.idleTimeoutMs);
         expect(await world.outcome(session)).toBe("expired-idle");
         expect(policy.idleTimeoutMs).toBeLessThanOrEqual(inactivityMs);
       });
@@ -67,11 +67,11 @@ export function describeShippedPolicies(test: ContractCase): void {
 
 async function useUntil(
   world: World,
-  session: Parameters<World["use"]>[0],
+  session: Parameters<World["touch"]>[0],
   { endMs, everyMs }: { readonly endMs: number; readonly everyMs: number },
 ): Promise<void> {
   for (let atMs = everyMs; atMs < endMs; atMs += everyMs) {
-    await world.at(atMs);
-    expect((await world.use(session)).outcome).toBe("valid");
+    await world.setTime(atMs);
+    expect((await world.touch(session)).outcome).toBe("valid");
   }
 }

@@ -125,21 +125,21 @@ export function describeTenantCap(test: ContractCase): void {
     test("an expired session counts towards the tenant cap until it is reaped, and is subtracted once", async (world) => {
       const policy = { idleTimeoutMs: 60_000, retentionMs: 600_000 };
       const [, second, third] = await fill(world, { policy });
-      await world.at(50_000);
+      await world.setTime(50_000);
       if (second === undefined || third === undefined) throw new Error("nothing was created");
-      await world.use(second);
-      await world.use(third);
+      await world.touch(second);
+      await world.touch(third);
 
-      await world.at(60_000);
+      await world.setTime(60_000);
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
       await reap(world);
       expect((await tryCreate(world, { policy })).kind).toBe("created");
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
 
       // Delete every record, including the first one, whose expiry was recorded long ago.
-      await world.at(900_000);
+      await world.setTime(900_000);
       await reap(world);
-      await world.at(1_800_000);
+      await world.setTime(1_800_000);
       await reap(world);
       await fill(world, { policy });
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
@@ -148,7 +148,7 @@ export function describeTenantCap(test: ContractCase): void {
     test("a login frees the tenant cap slots of the same subject's expired sessions", async (world) => {
       await fill(world, { policy: { idleTimeoutMs: 60_000 }, subject: "alice" });
 
-      await world.at(60_000);
+      await world.setTime(60_000);
 
       expect((await tryCreate(world, { subject: "alice" })).kind).toBe("created");
       await create(world);
@@ -163,7 +163,7 @@ export function describeTenantCap(test: ContractCase): void {
       [
         "sessions older than a given time",
         async (world: World) => {
-          await world.at(1);
+          await world.setTime(1);
           await world.revokeTenant({ createdBeforeMs: START_MS + 1 });
         },
       ],
@@ -175,7 +175,7 @@ export function describeTenantCap(test: ContractCase): void {
         await fill(world);
 
         expect((await tryCreate(world)).kind).toBe("tenant-full");
-        while ((await world.store.sessions.settle(PARTITION, 0)).nextInMs !== undefined);
+        while ((await world.store.sessions.sweep(PARTITION, 0)).nextInMs !== undefined);
         expect((await tryCreate(world)).kind).toBe("tenant-full");
       });
     }
@@ -191,7 +191,7 @@ export function describeTenantCap(test: ContractCase): void {
       await world.revoke(first ?? expect.fail("nothing was created"));
       await create(world);
       expect((await tryCreate(world)).kind).toBe("tenant-full");
-      while ((await world.store.sessions.settle(PARTITION, 0)).nextInMs !== undefined);
+      while ((await world.store.sessions.sweep(PARTITION, 0)).nextInMs !== undefined);
       expect((await tryCreate(world)).kind).toBe("tenant-full");
     });
 
@@ -223,10 +223,10 @@ export function describeTenantCap(test: ContractCase): void {
       const policy = { idleTimeoutMs: 60_000, recoveryWindowMs: 600_000 };
       await fill(world, { policy });
 
-      await world.at(659_999);
+      await world.setTime(659_999);
       await reap(world);
       expect((await tryCreate(world)).kind).toBe("tenant-full");
-      await world.at(660_000);
+      await world.setTime(660_000);
       await reap(world);
 
       await fill(world);
@@ -245,7 +245,7 @@ export function describeTenantCap(test: ContractCase): void {
       const first = await create(world, { policy: { idleTimeoutMs: 60_000 } });
       await create(world);
       await create(world);
-      await world.at(60_000);
+      await world.setTime(60_000);
       await reap(world);
 
       await world.revoke(first);

@@ -1,14 +1,14 @@
-import type { Precondition } from "#server/store/commands/precondition.js";
+import type { Precondition } from "#server/store/commands/common.js";
 import { describe, expect } from "vitest";
 
 import {
   type ContractCase,
   PARTITION,
   request,
+  type SessionCredential,
   START_MS,
   SUBJECT,
   TENANT,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -19,7 +19,7 @@ const OWN = { tenantIds: ["globex", TENANT] };
 export function describeTenants(test: ContractCase): void {
   async function touch(
     world: World,
-    { sessionId, tokenDigest }: Ticket,
+    { sessionId, tokenDigest }: SessionCredential,
     tenantIds: readonly string[] | undefined,
   ): Promise<readonly string[]> {
     const uses = [{ sessionId, tokenDigest, idleForMs: 0 }];
@@ -28,7 +28,7 @@ export function describeTenants(test: ContractCase): void {
 
   async function read(
     world: World,
-    { sessionId }: Ticket,
+    { sessionId }: SessionCredential,
     precondition: Precondition,
   ): Promise<string> {
     return (await world.store.sessions.read(sessionId, precondition))?.state ?? "nothing";
@@ -36,7 +36,7 @@ export function describeTenants(test: ContractCase): void {
 
   async function revoke(
     world: World,
-    { sessionId }: Ticket,
+    { sessionId }: SessionCredential,
     overrides: Partial<Parameters<World["store"]["sessions"]["revoke"]>[0]>,
   ): Promise<string> {
     const result = await world.store.sessions.revoke({
@@ -75,7 +75,7 @@ export function describeTenants(test: ContractCase): void {
       const first = await world.create();
       const second = await world.rotate(first, "login");
       // By now, reusing the retired token would revoke the session if the tenant check came second.
-      await world.at(31_000);
+      await world.setTime(31_000);
 
       for (const ticket of [first, second]) {
         expect(await world.tryRotate(ticket, "periodic", { precondition: FOREIGN })).toEqual({
@@ -144,7 +144,7 @@ export function describeTenants(test: ContractCase): void {
       const revoked = { request: request("revoke") };
       await world.rotate(session, "login", rotated);
       await revoke(world, session, revoked);
-      await world.at(70_000);
+      await world.setTime(70_000);
       await world.store.sessions.reap(PARTITION, 1_000);
       await world.store.sessions.reap(PARTITION, 1_000);
       expect(await world.state(session)).toBe("gone");
@@ -165,12 +165,12 @@ export function describeTenants(test: ContractCase): void {
 
     test('touching another tenant\'s session returns "not-found" and does not extend its idle deadline', async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(50_000);
+      await world.setTime(50_000);
 
       expect(await touch(world, session, FOREIGN.tenantIds)).toEqual(["not-found"]);
       expect(await touch(world, session, [])).toEqual(["not-found"]);
 
-      await world.at(60_000);
+      await world.setTime(60_000);
       expect(await world.outcome(session)).toBe("expired-idle");
     });
   });
@@ -201,7 +201,7 @@ export function describeTenants(test: ContractCase): void {
     test("a touch that names a tenant applies only if the session belongs to that tenant", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       const { sessionId, tokenDigest } = session;
-      await world.at(50_000);
+      await world.setTime(50_000);
       const use = { sessionId, tokenDigest, idleForMs: 0 };
       const named = [{ ...use, tenantId: "globex" }, { ...use, tenantId: "globex" }, use];
 

@@ -5,8 +5,8 @@ import {
   type ContractCase,
   freshDigest,
   PARTITION,
+  type SessionCredential,
   START_MS,
-  type Ticket,
   type World,
 } from "../world.js";
 
@@ -16,7 +16,7 @@ import {
 export function describeTouch(test: ContractCase): void {
   async function report(
     world: World,
-    ticket: Ticket,
+    ticket: SessionCredential,
     idleForMs = 0,
   ): Promise<ValidationOutcome | undefined> {
     const { sessionId, tokenDigest } = ticket;
@@ -24,7 +24,7 @@ export function describeTouch(test: ContractCase): void {
     return (await world.store.sessions.touch(PARTITION, uses))[0];
   }
 
-  async function lastSeenMs(world: World, ticket: Ticket): Promise<number> {
+  async function lastSeenMs(world: World, ticket: SessionCredential): Promise<number> {
     const record = await world.store.sessions.read(ticket.sessionId);
     return (record?.lastSeenAtMs ?? Number.NaN) - START_MS;
   }
@@ -32,21 +32,21 @@ export function describeTouch(test: ContractCase): void {
   describe("reporting session activity (touch)", () => {
     test("a touch extends the idle deadline from the time of the activity, not of the report, S-17", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(50_000);
+      await world.setTime(50_000);
 
       expect(await report(world, session, 5_000)).toBe("valid");
 
       expect(await lastSeenMs(world, session)).toBe(45_000);
-      await world.at(104_999);
+      await world.setTime(104_999);
       expect(await world.outcome(session)).toBe("valid");
-      await world.at(105_000);
+      await world.setTime(105_000);
       expect(await world.outcome(session)).toBe("expired-idle");
     });
 
     test("a touch for older activity never moves the idle deadline back", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(50_000);
-      await world.use(session);
+      await world.setTime(50_000);
+      await world.touch(session);
 
       expect(await report(world, session, 20_000)).toBe("valid");
 
@@ -55,7 +55,7 @@ export function describeTouch(test: ContractCase): void {
 
     test("of two touches for one session in a batch, the more recent activity wins", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(50_000);
+      await world.setTime(50_000);
 
       await world.store.sessions.touch(PARTITION, [
         { ...session, idleForMs: 0 },
@@ -67,7 +67,7 @@ export function describeTouch(test: ContractCase): void {
 
     test("a touch dated before the session's creation changes nothing", async (world) => {
       const session = await world.create();
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await report(world, session, 3_600_000)).toBe("valid");
 
@@ -78,7 +78,7 @@ export function describeTouch(test: ContractCase): void {
       const idle = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       const revoked = await world.create({ policy: { idleTimeoutMs: 600_000 } });
       await world.revoke(revoked);
-      await world.at(60_000);
+      await world.setTime(60_000);
 
       expect(await report(world, idle, 30_000)).toBe("expired-idle");
       expect(await report(world, revoked, 30_000)).toBe("revoked");
@@ -91,7 +91,7 @@ export function describeTouch(test: ContractCase): void {
       const first = await world.create();
       const second = await world.rotate(first, "periodic");
       const third = await world.rotate(second, "periodic");
-      await world.at(20_000);
+      await world.setTime(20_000);
 
       const outcomes = await world.store.sessions.touch(
         PARTITION,
@@ -106,7 +106,7 @@ export function describeTouch(test: ContractCase): void {
     test("a touch with a retired or unknown token records no activity", async (world) => {
       const session = await world.create();
       await world.rotate(session, "login");
-      await world.at(120_000);
+      await world.setTime(120_000);
 
       await report(world, session);
       await report(world, { ...session, tokenDigest: freshDigest() });

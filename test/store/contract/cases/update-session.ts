@@ -7,7 +7,7 @@ export function describeUpdate(test: ContractCase): void {
   describe("updating a session", () => {
     test("an update replaces the session data and increments the version", async (world) => {
       const session = await world.create();
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const updated = mustBe(await world.update(session), "updated");
 
@@ -16,14 +16,14 @@ export function describeUpdate(test: ContractCase): void {
         updatedAtMs: START_MS + 1_000,
         lastSeenAtMs: START_MS,
       });
-      expect(updated.record.facts).toEqual(Buffer.from("new facts"));
-      expect((await world.validate(session)).record?.facts).toEqual(Buffer.from("new facts"));
+      expect(updated.record.data).toEqual(Buffer.from("new facts"));
+      expect((await world.validate(session)).record?.data).toEqual(Buffer.from("new facts"));
     });
 
     test("private attributes are returned only by a read that asks for them", async (world) => {
       const { sessions } = world.store;
-      const privateFacts = Buffer.from([0, 255, 10]);
-      const session = await world.create({ privateFacts });
+      const privateData = Buffer.from([0, 255, 10]);
+      const session = await world.create({ privateData });
       const updated = mustBe(await world.update(session, { historyVersions: 1 }), "updated");
 
       const records = [
@@ -32,14 +32,14 @@ export function describeUpdate(test: ContractCase): void {
         await sessions.read(session.sessionId, undefined, { history: true }),
       ];
       await world.revoke(session);
-      const read = await sessions.read(session.sessionId, undefined, { privateFacts: true });
+      const read = await sessions.read(session.sessionId, undefined, { privateData: true });
 
-      for (const record of records) expect(record).not.toHaveProperty("privateFacts");
-      expect(read).toMatchObject({ state: "revoked", privateFacts });
+      for (const record of records) expect(record).not.toHaveProperty("privateData");
+      expect(read).toMatchObject({ state: "revoked", privateData });
     });
 
     test("an update replaces or deletes private attributes, but not on a version conflict", async (world) => {
-      const session = await world.create({ privateFacts: Buffer.from("first") });
+      const session = await world.create({ privateData: Buffer.from("first") });
       const stored = [];
 
       for (const [expectedVersion, text] of [
@@ -47,11 +47,11 @@ export function describeUpdate(test: ContractCase): void {
         [1, "stale"],
         [2, ""],
       ] as const) {
-        await world.update(session, { expectedVersion, privateFacts: Buffer.from(text) });
+        await world.update(session, { expectedVersion, privateData: Buffer.from(text) });
         const read = await world.store.sessions.read(session.sessionId, undefined, {
-          privateFacts: true,
+          privateData: true,
         });
-        stored.push(read?.privateFacts?.toString());
+        stored.push(read?.privateData?.toString());
       }
 
       expect(stored).toEqual(["second", "second", undefined]);
@@ -62,9 +62,9 @@ export function describeUpdate(test: ContractCase): void {
       const kept = [];
 
       for (const [index, historyVersions] of [2, 2, 2, 1, 0].entries()) {
-        await world.at(1_000 * (index + 1));
+        await world.setTime(1_000 * (index + 1));
         const facts = Buffer.alloc(index + 2);
-        await world.update(session, { facts, expectedVersion: index + 1, historyVersions });
+        await world.update(session, { data: facts, expectedVersion: index + 1, historyVersions });
         const read = await world.store.sessions.read(session.sessionId, undefined, {
           history: true,
         });
@@ -118,12 +118,12 @@ export function describeUpdate(test: ContractCase): void {
       await world.update(session);
 
       const result = await world.update(session, {
-        facts: Buffer.from("lost"),
+        data: Buffer.from("lost"),
         invalidateCaches: true,
       });
 
       expect(result).toEqual({ kind: "version-conflict", version: 2 });
-      expect((await world.store.sessions.read(session.sessionId))?.facts).toEqual(
+      expect((await world.store.sessions.read(session.sessionId))?.data).toEqual(
         Buffer.from("new facts"),
       );
       expect(await world.events()).toEqual([]);
@@ -139,10 +139,10 @@ export function describeUpdate(test: ContractCase): void {
 
     test("an update without changes keeps the version and logs no event", async (world) => {
       const session = await world.create();
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       const updated = mustBe(
-        await world.update(session, { facts: undefined, invalidateCaches: true }),
+        await world.update(session, { data: undefined, invalidateCaches: true }),
         "updated",
       );
 
@@ -155,7 +155,7 @@ export function describeUpdate(test: ContractCase): void {
       const revoked = await world.create();
       const idle = await world.create({ policy: { idleTimeoutMs: 1_000 } });
       await world.revoke(revoked);
-      await world.at(1_000);
+      await world.setTime(1_000);
 
       expect(await world.update(revoked)).toMatchObject({
         kind: "not-live",

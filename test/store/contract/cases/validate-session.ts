@@ -12,7 +12,7 @@ export function describeValidate(test: ContractCase): void {
   describe("validating a token", () => {
     test("validating an active session returns its record, without warnings or a grace period", async (world) => {
       const session = await world.create({
-        checked: { aal: 2, amr: ["pwd"], authenticationAgeMs: 5_000 },
+        authentication: { aal: 2, amr: ["pwd"], authenticationAgeMs: 5_000 },
       });
 
       const reply = await world.validate(session);
@@ -50,7 +50,7 @@ export function describeValidate(test: ContractCase): void {
 
     test("validating an unknown token records no activity and leaves the session valid, S-02", async (world) => {
       const session = await world.create();
-      await world.at(120_000);
+      await world.setTime(120_000);
 
       await world.validate({ ...session, tokenDigest: freshDigest() }, { touch: true });
 
@@ -172,7 +172,7 @@ function describePrecedence(test: ContractCase): void {
     test('a session that is both revoked and expired validates as "revoked"', async (world) => {
       const session = await createWeak(world);
       await world.revoke(session);
-      await world.at(20_000);
+      await world.setTime(20_000);
 
       expect(await world.outcome(session, everything)).toBe("revoked");
     });
@@ -180,7 +180,7 @@ function describePrecedence(test: ContractCase): void {
     test('an expired session that was revoked with its subject validates as "revoked"', async (world) => {
       const session = await createWeak(world);
       await world.revokeSubject();
-      await world.at(20_000);
+      await world.setTime(20_000);
 
       expect(await world.outcome(session, everything)).toBe("revoked");
     });
@@ -188,7 +188,7 @@ function describePrecedence(test: ContractCase): void {
     test('a session past both its deadlines validates as "expired-absolute"', async (world) => {
       const session = await createWeak(world);
 
-      await world.at(20_000);
+      await world.setTime(20_000);
 
       expect(await world.outcome(session, everything)).toBe("expired-absolute");
     });
@@ -196,7 +196,7 @@ function describePrecedence(test: ContractCase): void {
     test('a retired token of an expired session validates as expired rather than "rotated"', async (world) => {
       const session = await createWeak(world);
 
-      await world.at(10_000);
+      await world.setTime(10_000);
 
       expect(await world.outcome(session, everything)).toBe("expired-idle");
     });
@@ -228,7 +228,7 @@ function describeDeadlines(test: ContractCase): void {
       test(`a validation at ${offsetMs} ms from the idle deadline returns "${outcome}" (S-07)`, async (world) => {
         const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
 
-        await world.at(60_000 + offsetMs);
+        await world.setTime(60_000 + offsetMs);
 
         expect(await world.outcome(session)).toBe(outcome);
       });
@@ -244,7 +244,7 @@ function describeDeadlines(test: ContractCase): void {
           policy: { idleTimeoutMs: 0, absoluteTimeoutMs: 60_000 },
         });
 
-        await world.at(60_000 + offsetMs);
+        await world.setTime(60_000 + offsetMs);
 
         expect(await world.outcome(session)).toBe(outcome);
       });
@@ -252,7 +252,7 @@ function describeDeadlines(test: ContractCase): void {
 
     test("an expired session reports its deadline as the end time, with no revocation reason", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(90_000);
+      await world.setTime(90_000);
 
       const reply = await world.validate(session);
 
@@ -272,31 +272,31 @@ function describeDeadlines(test: ContractCase): void {
       const session = await world.create({
         policy: { idleTimeoutMs: 60_000, absoluteTimeoutMs: 100_000 },
       });
-      await world.at(59_999);
-      await world.use(session);
+      await world.setTime(59_999);
+      await world.touch(session);
 
-      await world.at(99_999);
-      expect(await world.use(session)).toMatchObject({
+      await world.setTime(99_999);
+      expect(await world.touch(session)).toMatchObject({
         outcome: "valid",
         record: { absoluteDeadlineMs: START_MS + 100_000 },
       });
-      await world.at(100_000);
+      await world.setTime(100_000);
       expect(await world.outcome(session)).toBe("expired-absolute");
     });
 
     test("an idle timeout of 0 disables idle expiry", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 0 } });
 
-      await world.at(12 * 3_600_000 - 1);
+      await world.setTime(12 * 3_600_000 - 1);
 
       expect(await world.outcome(session)).toBe("valid");
     });
 
     test("activity after the idle deadline does not revive the session", async (world) => {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
-      await world.at(60_000);
+      await world.setTime(60_000);
 
-      await world.use(session);
+      await world.touch(session);
 
       expect(await world.outcome(session)).toBe("expired-idle");
     });
@@ -321,9 +321,9 @@ function describeTouching(test: ContractCase): void {
       ] as const) {
         test(`a validation ${written ? "records" : "does not record"} activity at ${offsetMs} ms from the end of ${name}`, async (world) => {
           const session = await world.create({ policy });
-          await world.at(dueMs + offsetMs);
+          await world.setTime(dueMs + offsetMs);
 
-          const { record } = await world.use(session);
+          const { record } = await world.touch(session);
 
           const lastSeenAtMs = START_MS + (written ? dueMs + offsetMs : 0);
           expect(record?.lastSeenAtMs).toBe(lastSeenAtMs);
@@ -336,7 +336,7 @@ function describeTouching(test: ContractCase): void {
 
     test("a validation in peek mode records no activity", async (world) => {
       const session = await world.create();
-      await world.at(120_000);
+      await world.setTime(120_000);
 
       await world.validate(session, { touch: false });
 
@@ -345,7 +345,7 @@ function describeTouching(test: ContractCase): void {
 
     test("a rejected validation records no activity", async (world) => {
       const session = await world.create();
-      await world.at(120_000);
+      await world.setTime(120_000);
 
       await world.validate(session, {
         touch: true,
@@ -358,9 +358,9 @@ function describeTouching(test: ContractCase): void {
 
     test("recording activity does not change the session's version or log an event", async (world) => {
       const session = await world.create();
-      await world.at(120_000);
+      await world.setTime(120_000);
 
-      const { record } = await world.use(session);
+      const { record } = await world.touch(session);
 
       expect(record).toMatchObject({ version: 1, updatedAtMs: START_MS });
       expect(await world.events()).toEqual([]);
@@ -475,7 +475,7 @@ function describeRequirements(test: ContractCase): void {
   describe("authentication requirements", () => {
     test("an authentication time before 1970 is clamped to 0 rather than treated as unknown", async (world) => {
       const session = await world.create({
-        checked: { aal: 0, amr: [], authenticationAgeMs: START_MS + 1 },
+        authentication: { aal: 0, amr: [], authenticationAgeMs: START_MS + 1 },
       });
 
       expect(await world.validate(session)).toMatchObject({ authenticatedAtMs: 0 });
@@ -487,7 +487,7 @@ function describeRequirements(test: ContractCase): void {
         for (const amr of [[], ["pwd"], ["pwd", "otp"]]) {
           for (const authAgeMs of [undefined, 1_000, 9_000]) {
             const session = await world.create({
-              checked: { aal, amr, authenticationAgeMs: authAgeMs },
+              authentication: { aal, amr, authenticationAgeMs: authAgeMs },
               policy: { maxSessionsPerSubject: 0 },
             });
             sessions.push({ session, aal, amr, authAgeMs });
@@ -529,9 +529,9 @@ function describeRequirements(test: ContractCase): void {
     ] as const) {
       test(`a validation at ${offsetMs} ms from the maximum authentication age returns "${outcome}"`, async (world) => {
         const session = await world.create({
-          checked: { aal: 0, amr: [], authenticationAgeMs: 0 },
+          authentication: { aal: 0, amr: [], authenticationAgeMs: 0 },
         });
-        await world.at(300_000 + offsetMs);
+        await world.setTime(300_000 + offsetMs);
 
         expect(
           await world.outcome(session, {

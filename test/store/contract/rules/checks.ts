@@ -1,28 +1,28 @@
 import type { BindingMode } from "#server/session/policy.js";
 import {
-  type BindingPresented,
+  type AuthenticationRequirements,
   type BindingRules,
-  type CheckedFacts,
   evaluateBinding,
   evaluateRequirements,
-  type RequestedRequirements,
+  type PresentedDevice,
+  type StoredAuthentication,
 } from "#server/session/rules/checks.js";
 
 import { around, type Row, rule } from "./rule.js";
 
 interface Comparison extends BindingRules {
-  readonly presented: BindingPresented;
+  readonly presented: PresentedDevice;
 }
 
 const DEVICE = { id: "laptop", ipAddress: "192.0.2.7", userAgent: "Firefox" };
 const UNKNOWN_DEVICE = { id: "", ipAddress: "", userAgent: "" };
-const HOME: BindingPresented = {
+const HOME: PresentedDevice = {
   ipAddress: "192.0.2.7",
   userAgent: "Firefox",
   deviceId: "laptop",
 };
-const AWAY: BindingPresented = { ipAddress: "198.51.100.1", userAgent: "Safari", deviceId: "" };
-const NOTHING: BindingPresented = { ipAddress: "", userAgent: "", deviceId: "" };
+const AWAY: PresentedDevice = { ipAddress: "198.51.100.1", userAgent: "Safari", deviceId: "" };
+const NOTHING: PresentedDevice = { ipAddress: "", userAgent: "", deviceId: "" };
 
 /** Builds the binding modes for the IP address, the user agent and the device id. */
 function modes(
@@ -144,16 +144,20 @@ export const BINDING = rule({
 });
 
 interface Demand {
-  readonly asked: RequestedRequirements;
-  readonly facts: CheckedFacts;
+  readonly asked: AuthenticationRequirements;
+  readonly facts: StoredAuthentication;
   readonly nowMs: number;
 }
 
-const FACTS: CheckedFacts = { aal: 2, amr: ["pwd", "otp"], authenticatedAtMs: 1_000 };
-const NO_FACTS: CheckedFacts = { aal: 0, amr: [], authenticatedAtMs: undefined };
-const NO_DEMAND: RequestedRequirements = { minAal: 0, maxAuthAgeMs: undefined, requiredAmr: [] };
+const FACTS: StoredAuthentication = { aal: 2, amr: ["pwd", "otp"], authenticatedAtMs: 1_000 };
+const NO_FACTS: StoredAuthentication = { aal: 0, amr: [], authenticatedAtMs: undefined };
+const NO_DEMAND: AuthenticationRequirements = {
+  minAal: 0,
+  maxAuthAgeMs: undefined,
+  requiredAmr: [],
+};
 
-function ask(asked: Partial<RequestedRequirements>, facts = FACTS, nowMs = 5_000): Demand {
+function ask(asked: Partial<AuthenticationRequirements>, facts = FACTS, nowMs = 5_000): Demand {
   return { asked: { ...NO_DEMAND, ...asked }, facts, nowMs };
 }
 

@@ -2,7 +2,7 @@
 // libraries in the same way as the production scripts.
 
 import { randomBase62 } from "#server/base/random.js";
-import { spliceLibraries } from "#server/store/redis/scripts/scripts.js";
+import { spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 

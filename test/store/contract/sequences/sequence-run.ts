@@ -4,17 +4,14 @@ import type { InitiatingEntity, RevocationReason } from "#server/session/outcome
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
 import type { Revision } from "#server/session/revision.js";
 import { mintSessionId } from "#server/session/token.js";
-import type { SessionFilter } from "#server/store/commands/find-sessions.js";
-import type { ListCursor } from "#server/store/commands/list-sessions.js";
-import type { Precondition } from "#server/store/commands/precondition.js";
-import type { RequestRecord } from "#server/store/commands/request.js";
-import type { RevocationCause } from "#server/store/commands/revocation-cause.js";
-import type { RevocationScope } from "#server/store/commands/revoke-scope.js";
+import type { IdempotentRequest, Precondition } from "#server/store/commands/common.js";
+import type { ListCursor, SessionFilter } from "#server/store/commands/read-sessions.js";
+import type { RevocationCause, RevocationScope } from "#server/store/commands/revoke-sessions.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import type { ValidateCommand } from "#server/store/commands/validate-session.js";
 import { DAY_MS } from "#server/store/statistics.js";
 
-import type { StoreHarness } from "../../../kit/store-harness.js";
+import type { StoreHarness } from "../../../kit/store/store-harness.js";
 import { PARTITION, START_MS, SUBJECT, TENANT } from "../world.js";
 import { NormalForm } from "./normal-form.js";
 import type { Step } from "./step.js";
@@ -140,7 +137,7 @@ export class SequenceRun {
         return await sessions.rewrite({
           sessionId: this.#ticket(step).sessionId,
           expectedVersion: pick([1, 1, 2, 3], step.time),
-          facts: storedFacts(step),
+          data: storedFacts(step),
           history: pick(
             [[], [{ version: 1, updatedAtMs: START_MS, facts: storedFacts(step) }]],
             step.token,
@@ -159,7 +156,7 @@ export class SequenceRun {
         return this.#keep(
           await sessions.update({
             sessionId: this.#ticket(step).sessionId,
-            facts: pick([Buffer.from(`facts ${step.variant}`), undefined], step.variant),
+            data: pick([Buffer.from(`facts ${step.variant}`), undefined], step.variant),
             expectedVersion: pick([1, 1, 2, 3], step.time),
             precondition: preconditionOf(step),
             historyVersions: step.token % 4,
@@ -189,7 +186,7 @@ export class SequenceRun {
             sessionId: this.#ticket(step).sessionId,
             presentedDigest: step.variant % 2 === 0 ? undefined : this.#ticket(step).tokenDigest,
             precondition: preconditionOf(step),
-            tellsCaches: step.variant % 3 === 0,
+            notifiesCaches: step.variant % 3 === 0,
             cause: causeOf(step),
             request: this.#request(step),
             eventId: this.#eventId(),
@@ -214,7 +211,7 @@ export class SequenceRun {
       case "revoke-device":
         return await this.#revokeDevice(step);
       case "settle":
-        return await sessions.settle(PARTITION, 0);
+        return await sessions.sweep(PARTITION, 0);
       case "reap":
         return await sessions.reap(PARTITION, pick([1, 3, 100], step.variant));
       case "set-incident":
@@ -278,7 +275,7 @@ export class SequenceRun {
     for (let more = 0; more <= step.time % 3; more += 1) {
       await sessions.update({
         sessionId,
-        facts: storedFacts({ ...step, variant: step.variant + more }),
+        data: storedFacts({ ...step, variant: step.variant + more }),
         expectedVersion: version + more,
         historyVersions: pick([2, 1, 3, 10, 0], step.token),
         invalidateCaches: false,
@@ -334,12 +331,12 @@ export class SequenceRun {
       clientId: pick(CLIENTS, step.variant >> 4),
       device: { id: pick(DEVICES, step.time), ipAddress: "192.0.2.7", userAgent: "Firefox" },
       policy: policyOf(step),
-      checked: {
+      authentication: {
         aal: step.variant % 3,
         amr: pick([[], ["pwd"]], step.time),
         authenticationAgeMs: pick([undefined, 5_000], step.token),
       },
-      facts: Buffer.from(`facts of ${this.#count}`),
+      data: Buffer.from(`facts of ${this.#count}`),
       tokenDigest,
       nonce: digest(`nonce of ${this.#count}`),
       recoveryDigest,
@@ -374,11 +371,11 @@ export class SequenceRun {
       successorDigest: digest(`successor ${this.#count}`),
       nonce: digest(`nonce ${this.#count}`).slice(0, 32),
       recoveryDigest,
-      raised: isRaised
+      dataUpdate: isRaised
         ? {
-            facts: Buffer.from(`raised ${this.#count}`),
+            data: Buffer.from(`raised ${this.#count}`),
             expectedVersion: pick([1, 2, 3], step.time),
-            checked: {
+            authentication: {
               aal: 2,
               amr: ["otp"],
               authenticationAgeMs: pick([undefined, 0], step.variant),
@@ -466,7 +463,7 @@ export class SequenceRun {
       tenantId: pick([undefined, TENANT, "globex"], step.variant),
       state: pick([undefined, "active", "revoked", "expired"] as const, step.variant >> 2),
       createdBeforeMs: pick([undefined, START_MS + this.#nowMs], step.time),
-      factsWith: pick([[], [Buffer.from("1")]], step.token),
+      dataContains: pick([[], [Buffer.from("1")]], step.token),
     };
     const records = new Map<string, SessionRecord>();
     let ofTenant = 0;
@@ -475,7 +472,7 @@ export class SequenceRun {
       const query = { partition: PARTITION, filter, after, most: 10 };
       const found = await this.#harness.store.sessions.find(query);
       for (const record of found.records) records.set(record.sessionId, record);
-      ({ ofTenant, next: after } = found);
+      ({ tenantSessions: ofTenant, next: after } = found);
     } while (after !== undefined);
     const inOrder = [...records].toSorted(([a], [b]) => (a < b ? -1 : 1));
     return { ofTenant, records: inOrder.map(([, record]) => record) };
@@ -489,7 +486,7 @@ export class SequenceRun {
     };
   }
 
-  #request(step: Step): RequestRecord | undefined {
+  #request(step: Step): IdempotentRequest | undefined {
     if (step.request === 0) return undefined;
     const { sessionId, tokenDigest } = this.#ticket(step);
     return {

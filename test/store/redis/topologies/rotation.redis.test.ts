@@ -1,12 +1,12 @@
 // What follows a replaced password file: a cluster failover, or the expiry of a token (S-49).
 
-import { createPlainClient } from "#server/store/redis/connection/connection.js";
+import { createPlainClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
-import { connectionsTo, startStore, untilServing } from "../../../kit/redis-clients.js";
-import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/sample-redis.js";
+import { connectionsTo, startStore, untilServing } from "../../../kit/redis/clients.js";
+import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.js";
+import { eventually } from "../../../kit/time/eventually.js";
 
 const FIRST = passwordOf("coatcheck");
 
@@ -105,7 +105,7 @@ describe.each(["redis", "redis+cluster"])("an open %s connection", (scheme) => {
     ["keeps its login if Redis refuses the new token", ">another", 4],
   ])("%s", async (_, rule, refusals) => {
     const { node, store } = await start();
-    const { breaks } = store.condition();
+    const { disconnects: breaks } = store.health();
     await node.admin.config("RESETSTAT");
 
     await changeUser([node], rule);
@@ -113,6 +113,6 @@ describe.each(["redis", "redis+cluster"])("an open %s connection", (scheme) => {
 
     expect(await untilRenewed(node)).toBe(refusals);
     await untilServing(store);
-    expect(store.condition().breaks).toBe(breaks);
+    expect(store.health().disconnects).toBe(breaks);
   });
 });

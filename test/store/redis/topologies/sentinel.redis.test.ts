@@ -3,20 +3,20 @@
 import type { Store } from "#server/store/store.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
 import {
   connectionsTo,
+  type RedisAccess,
   runDoctor,
-  type Setup,
   startStore,
   untilServing,
-} from "../../../kit/redis-clients.js";
+} from "../../../kit/redis/clients.js";
 import {
   passwordOf,
   type SampleNode,
   SampleRedis,
   type SampleSentinel,
-} from "../../../kit/sample-redis.js";
+} from "../../../kit/redis/samples.js";
+import { eventually } from "../../../kit/time/eventually.js";
 
 let redis: SampleRedis;
 
@@ -28,7 +28,7 @@ afterEach(async () => {
   await redis.stop();
 });
 
-function through(sentinels: readonly SampleSentinel[]): Setup {
+function through(sentinels: readonly SampleSentinel[]): RedisAccess {
   const hosts = sentinels.map(({ port }) => `127.0.0.1:${port}`).join(",");
   return { url: `redis+sentinel://coatcheck:${passwordOf("coatcheck")}@${hosts}/main` };
 }
@@ -48,7 +48,7 @@ async function shield({ admin }: SampleNode): Promise<void> {
 }
 
 /** Starts a store, and has it open all four of its connections to the primary. */
-async function connectAll(setup: Setup, primary: SampleNode): Promise<Store> {
+async function connectAll(setup: RedisAccess, primary: SampleNode): Promise<Store> {
   const { store } = await startStore(setup);
   await store.replicate(await untilServing(store), 100);
   await untilAllAt(primary);
@@ -134,7 +134,7 @@ describe("after SENTINEL FAILOVER", () => {
     await sentinel.process.waitForLine(/\+switch-master other/);
 
     await untilServing(store);
-    expect(store.condition().breaks).toBe(0);
+    expect(store.health().disconnects).toBe(0);
   });
 });
 

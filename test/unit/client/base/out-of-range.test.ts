@@ -1,7 +1,7 @@
 import { createSessionClient, InvalidArgumentError } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { createBench, TOKEN } from "../support/client-bench.js";
+import { createBench, TOKEN } from "../support/client-harness.js";
 
 function errorFor(options: object): unknown {
   try {

@@ -1,9 +1,9 @@
-import { EntryTable, type Entry } from "#client/cache/entry-table.js";
+import { type CacheEntry, EntryTable } from "#client/cache/entry-table.js";
 import { describe, expect, it } from "vitest";
 
 import { at, L_MS, reply, rev, session } from "../support/fixtures.js";
 
-function entry(name: string, { digest = name, tenantId = "acme" } = {}): Entry {
+function entry(name: string, { digest = name, tenantId = "acme" } = {}): CacheEntry {
   const facts = {
     ...reply(),
     session: session({ sessionId: `00${name}`, tenantId }),
@@ -12,7 +12,7 @@ function entry(name: string, { digest = name, tenantId = "acme" } = {}): Entry {
   };
   return {
     digest,
-    facts,
+    snapshot: facts,
     sentAt: at(0),
     sentTick: 0,
     grantedMs: L_MS,
@@ -26,10 +26,10 @@ describe("the table of entries", () => {
     const table = new EntryTable(8);
     const first = entry("a", { digest: "same start" });
     table.put(first);
-    expect(table.ofDigest("same start")).toBe(first);
-    expect(table.ofDigest("same start, another end")).toBeUndefined();
+    expect(table.findByDigest("same start")).toBe(first);
+    expect(table.findByDigest("same start, another end")).toBeUndefined();
     table.put(entry("a", { digest: "rotated" }));
-    expect(table.ofDigest("same start")).toBeUndefined();
+    expect(table.findByDigest("same start")).toBeUndefined();
   });
 
   it("lists the entries of a subject in one tenant", () => {

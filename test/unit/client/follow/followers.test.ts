@@ -9,8 +9,8 @@ import {
   SESSION_ID,
   TOKEN,
   yes,
-} from "../support/client-bench.js";
-import { failed } from "../support/fake-transport.js";
+} from "../support/client-harness.js";
+import { authorityError } from "../support/fake-transport.js";
 import { L_MS, rev, session } from "../support/fixtures.js";
 
 /** The name of the token's family, as the authority tells it. */
@@ -34,7 +34,7 @@ describe("follow", () => {
     await bench.clock.advanceAsync(0);
     expect(signal.aborted).toBe(false);
 
-    bench.transport.say(batch(0, 1, ended(1)));
+    bench.transport.emit(batch(0, 1, ended(1)));
     await bench.clock.advanceAsync(0);
 
     expect(signal.reason).toMatchObject({ kind: "invalid", outcome: "revoked" });
@@ -46,7 +46,7 @@ describe("follow", () => {
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
 
-    bench.transport.say(batch(3, 4));
+    bench.transport.emit(batch(3, 4));
     await bench.clock.advanceAsync(L_MS + 1);
     bench.transport.lastValidation.reply.resolve(
       yes({ outcome: "revoked", session: undefined, asOf: rev(4, 1, PARTITION) }),
@@ -61,9 +61,9 @@ describe("follow", () => {
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
     // An update triggers a recheck after the followed token's grace period.
-    bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed" }));
+    bench.transport.emit(batch(1, 2, { ...ended(2), kind: "changed" }));
     await bench.clock.advanceAsync(0);
     bench.transport.lastValidation.reply.resolve(rotated(2));
     await bench.clock.advanceAsync(0);
@@ -76,11 +76,11 @@ describe("follow", () => {
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
-    bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed", trigger: "login" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(1, 2, { ...ended(2), kind: "changed", trigger: "login" }));
     await bench.clock.advanceAsync(0);
     // A periodic rotation during the recheck does not make the old token valid again.
-    bench.transport.say(batch(2, 3, { ...ended(3), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(2, 3, { ...ended(3), kind: "changed", trigger: "periodic" }));
     bench.transport.lastValidation.reply.resolve(rotated(3));
     await bench.clock.advanceAsync(0);
 
@@ -92,8 +92,8 @@ describe("follow", () => {
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
-    bench.transport.say(batch(3, 4));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(3, 4));
     await bench.clock.advanceAsync(L_MS);
     bench.transport.lastValidation.reply.resolve(rotated(4));
     await bench.clock.advanceAsync(0);
@@ -106,8 +106,8 @@ describe("follow", () => {
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(3, 4));
-    bench.transport.say(batch(4, 5, { ...ended(5), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(3, 4));
+    bench.transport.emit(batch(4, 5, { ...ended(5), kind: "changed", trigger: "periodic" }));
     await bench.clock.advanceAsync(L_MS);
     bench.transport.lastValidation.reply.resolve(rotated(5));
     await bench.clock.advanceAsync(0);
@@ -119,11 +119,11 @@ describe("follow", () => {
     await using bench = await createBench();
     const { signal } = bench.client.follow(TOKEN);
     // The event of the rotation that issued this token arrives during the first validation.
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "login" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "login" }));
     bench.transport.lastValidation.reply.resolve(yes({ asOf: rev(1, 1, PARTITION) }));
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed", trigger: "periodic" }));
-    bench.transport.say(batch(2, 3, { ...ended(3), kind: "changed" }));
+    bench.transport.emit(batch(1, 2, { ...ended(2), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(2, 3, { ...ended(3), kind: "changed" }));
     await bench.clock.advanceAsync(0);
     bench.transport.lastValidation.reply.resolve(rotated(3));
     await bench.clock.advanceAsync(0);
@@ -137,7 +137,7 @@ describe("follow", () => {
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
     follow.close();
-    bench.transport.say(batch(0, 1, ended(1)));
+    bench.transport.emit(batch(0, 1, ended(1)));
     await bench.clock.advanceAsync(0);
 
     expect(follow.signal.aborted).toBe(false);
@@ -156,7 +156,7 @@ describe("follow", () => {
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes({ tokenFamily: FAMILY }));
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed" }));
     await bench.clock.advanceAsync(0);
 
     const { call, reply } = bench.transport.lastValidation;
@@ -177,7 +177,7 @@ describe("follow", () => {
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes({ tokenFamily: FAMILY }));
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "login" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "login" }));
     await bench.clock.advanceAsync(0);
     bench.transport.lastValidation.reply.resolve(rotated(1));
     await bench.clock.advanceAsync(0);
@@ -200,9 +200,9 @@ describe("follow", () => {
     bench.transport.lastValidation.reply.resolve(yes({ session: idle, validForMs: 600_000 }));
     await bench.clock.advanceAsync(200_000);
     // The session has been used since, so its idle deadline is later.
-    bench.transport.stored = session({ ...told, idleExpiresAtMs: authorityMs + 700_000 });
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
-    bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed" }));
+    bench.transport.storedSession = session({ ...told, idleExpiresAtMs: authorityMs + 700_000 });
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(1, 2, { ...ended(2), kind: "changed" }));
     await bench.clock.advanceAsync(0);
     bench.transport.lastValidation.reply.resolve(rotated(2));
     await bench.clock.advanceAsync(0);
@@ -225,16 +225,16 @@ describe("follow", () => {
     const answer = { session: first, validForMs: 600_000, tokenFamily: FAMILY };
     bench.transport.lastValidation.reply.resolve(yes(answer));
     await bench.clock.advanceAsync(200_000);
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
-    bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(1, 2, { ...ended(2), kind: "changed" }));
     await bench.clock.advanceAsync(0);
     // The session has been used since, so it outlives the deadline that the client knows.
     const inFamily = { asOf: rev(2, 1, PARTITION), session: undefined, validForMs: 600_000 };
     bench.transport.lastValidation.reply.resolve(yes({ ...inFamily, tokenFamily: FAMILY }));
     await bench.clock.advanceAsync(0);
     // An older authority instance responds, which does not support token families.
-    bench.transport.stored = session({ ...told, idleExpiresAtMs: authorityMs + 800_000 });
-    bench.transport.say(batch(2, 3, { ...ended(3), kind: "changed" }));
+    bench.transport.storedSession = session({ ...told, idleExpiresAtMs: authorityMs + 800_000 });
+    bench.transport.emit(batch(2, 3, { ...ended(3), kind: "changed" }));
     await bench.clock.advanceAsync(0);
     for (let question = 0; question < 2; question += 1) {
       bench.transport.lastValidation.reply.resolve(rotated(3));
@@ -250,12 +250,12 @@ describe("follow", () => {
 
   it("does not call GetSession again after permission was denied", async () => {
     await using bench = await createBench();
-    bench.transport.stored = failed("caller-not-allowed");
+    bench.transport.storedSession = authorityError("caller-not-allowed");
     const { signal } = bench.client.follow(TOKEN);
     bench.transport.lastValidation.reply.resolve(yes());
     await bench.clock.advanceAsync(0);
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
-    bench.transport.say(batch(1, 2, { ...ended(2), kind: "changed" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "periodic" }));
+    bench.transport.emit(batch(1, 2, { ...ended(2), kind: "changed" }));
     for (let elapsedMs = 0; elapsedMs < 32_000; elapsedMs += 1_000) {
       await bench.clock.advanceAsync(0);
       bench.transport.lastValidation.reply.resolve(rotated(2));

@@ -8,8 +8,8 @@ import {
   RECOVERY_TOKEN,
   SESSION_ID,
   TOKEN,
-} from "../support/client-bench.js";
-import { failed } from "../support/fake-transport.js";
+} from "../support/client-harness.js";
+import { authorityError } from "../support/fake-transport.js";
 import { L_MS, rev, session } from "../support/fixtures.js";
 
 const HEIR_ID = "07aaaaaaaaaaaaaaaaaaaaaa";
@@ -52,9 +52,9 @@ describe("a recovery", () => {
       ended: end,
     });
 
-    transport.recoverReply = failed("session-still-live");
+    transport.recoverReply = authorityError("session-still-live");
     expect(await client.recover(RECOVERY_TOKEN)).toEqual({ kind: "live" });
-    transport.recoverReply = failed("recovery-not-allowed");
+    transport.recoverReply = authorityError("recovery-not-allowed");
     await expect(client.recover(RECOVERY_TOKEN)).rejects.toMatchObject({
       reason: "recovery-not-allowed",
     });
@@ -104,27 +104,27 @@ describe("own mutations", () => {
     await bench.client.revoke({ token: TOKEN }, { reason: "user-logout" });
 
     expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "revoked" });
-    bench.transport.say(batch(0, 1, ended(1)));
+    bench.transport.emit(batch(0, 1, ended(1)));
     expect(heard).toEqual(["session"]);
   });
 
   it("read no session of another owner from an authority that does not compare", async () => {
     await using bench = await createBench();
     const { client, transport } = bench;
-    transport.stored = session({ sessionId: SESSION_ID, subject: "alice" });
-    expect(await client.get(SESSION_ID, { subject: "alice" })).toBe(transport.stored);
+    transport.storedSession = session({ sessionId: SESSION_ID, subject: "alice" });
+    expect(await client.get(SESSION_ID, { subject: "alice" })).toBe(transport.storedSession);
     const notFound = { reason: "session-not-found", applied: "no" };
 
     await expect(client.get(SESSION_ID, { subject: "bob" })).rejects.toMatchObject(notFound);
     await expect(client.get(SESSION_ID, { anonymous: true })).rejects.toMatchObject(notFound);
-    transport.stored = session({ sessionId: SESSION_ID, tenantId: "globex" });
+    transport.storedSession = session({ sessionId: SESSION_ID, tenantId: "globex" });
     await expect(client.get(SESSION_ID)).rejects.toMatchObject(notFound);
   });
 
   it("of unknown outcome make memory ask again", async () => {
     await using bench = await createBench();
     await bench.warm();
-    bench.transport.revokeReply = failed("timeout");
+    bench.transport.revokeReply = authorityError("timeout");
 
     await expect(bench.client.revoke({ token: TOKEN })).rejects.toMatchObject({
       reason: "timeout",
@@ -233,7 +233,7 @@ describe("own mutations", () => {
           ...{ matchedEstimate: 0, sampled: false, achieved: "committed" as const },
           ...{ effectiveWithinMs: 3_000, revisions: [rev(1, 1, PARTITION)] },
         }
-      : failed("timeout");
+      : authorityError("timeout");
 
     const call = bench.client.revokeTenant(options);
     if (isKnown) await call;

@@ -43,12 +43,15 @@ interface FakeStream {
 }
 
 /** A failure as the transport would report it. */
-export function failed(reason: FailureReason, retryAfterMs?: number): SessionAuthorityError {
+export function authorityError(
+  reason: FailureReason,
+  retryAfterMs?: number,
+): SessionAuthorityError {
   return new SessionAuthorityError({ reason, applied: "unknown", message: reason, retryAfterMs });
 }
 
 /** A promise and its ends. */
-export function pending<T>(): Pending<T> {
+export function deferred<T>(): Pending<T> {
   let ends: Omit<Pending<T>, "promise"> | undefined;
   const promise = new Promise<T>((resolve, reject) => {
     ends = { resolve, reject };
@@ -58,7 +61,7 @@ export function pending<T>(): Pending<T> {
 }
 
 /** Every partition at a sequence of one generation. */
-export function everywhere(sequence: number, generation = 1): Revision[] {
+export function allPartitionsAt(sequence: number, generation = 1): Revision[] {
   return Array.from({ length: 16 }, (_, partition) => rev(sequence, generation, partition));
 }
 
@@ -82,20 +85,20 @@ export class FakeTransport implements Transport {
   isClosed = false;
   touchOutcome: ValidationOutcome | Error = "valid";
   createReply: CreateReply | undefined;
-  rotateReply: RotateReply | Error = failed("internal");
+  rotateReply: RotateReply | Error = authorityError("internal");
   readonly recoveries: RecoverCall[] = [];
-  recoverReply: RecoverReply | Error = failed("internal");
-  revokeReply: RevokeReply | Error = failed("internal");
-  revokeSubjectReply: RevokeSubjectReply | Error = failed("internal");
-  revokeTenantReply: RevokeTenantReply | Error = failed("internal");
-  updateReply: UpdateReply | Error = failed("internal");
-  stored: Session | Error = session();
+  recoverReply: RecoverReply | Error = authorityError("internal");
+  revokeReply: RevokeReply | Error = authorityError("internal");
+  revokeSubjectReply: RevokeSubjectReply | Error = authorityError("internal");
+  revokeTenantReply: RevokeTenantReply | Error = authorityError("internal");
+  updateReply: UpdateReply | Error = authorityError("internal");
+  storedSession: Session | Error = session();
   readonly reads: string[] = [];
   /** Answers Syncs by itself, at this position. */
-  syncAt: Revision[] | undefined = everywhere(0);
+  syncAt: Revision[] | undefined = allPartitionsAt(0);
 
   async validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply> {
-    const reply = pending<ValidationReply>();
+    const reply = deferred<ValidationReply>();
     this.validations.push({ call, options, reply });
     return await reply.promise;
   }
@@ -113,16 +116,16 @@ export class FakeTransport implements Transport {
 
   async create(call: CreateCall): Promise<CreateReply> {
     this.creates.push(call);
-    return await settle<CreateReply>(this.createReply ?? failed("internal"));
+    return await settle<CreateReply>(this.createReply ?? authorityError("internal"));
   }
 
   async get({ sessionId }: GetCall): Promise<Session> {
     this.reads.push(sessionId);
-    return await settle(this.stored);
+    return await settle(this.storedSession);
   }
 
   async list(): Promise<ListReply> {
-    return { sessions: [await settle(this.stored)], nextPageToken: "" };
+    return { sessions: [await settle(this.storedSession)], nextPageToken: "" };
   }
 
   async update(): Promise<UpdateReply> {
@@ -142,7 +145,7 @@ export class FakeTransport implements Transport {
   }
 
   async history(): Promise<never> {
-    return await Promise.reject(failed("not-implemented"));
+    return await Promise.reject(authorityError("not-implemented"));
   }
 
   async recover(call: RecoverCall): Promise<RecoverReply> {
@@ -165,7 +168,7 @@ export class FakeTransport implements Transport {
   }
 
   async sync(call: SyncCall, options: CallOptions): Promise<SyncReply> {
-    const reply = pending<SyncReply>();
+    const reply = deferred<SyncReply>();
     this.syncs.push({ call, options, reply });
     if (this.syncAt !== undefined) reply.resolve(emptySync(this.syncAt));
     return await reply.promise;
@@ -201,7 +204,7 @@ export class FakeTransport implements Transport {
   }
 
   /** Says something on the latest stream. Syncs that are answered by themselves are at that place, too. */
-  say(message: WatchMessage): void {
+  emit(message: WatchMessage): void {
     const told = message.kind === "batch" ? message.ranges.map(({ through }) => through) : [];
     this.syncAt = this.syncAt?.map(
       (head) => told.find(({ partition }) => partition === head.partition) ?? head,
@@ -210,9 +213,9 @@ export class FakeTransport implements Transport {
   }
 
   /** Opens the latest stream where every partition is at a sequence. */
-  sayOpened(sequence = 0, deploymentId = "d"): void {
-    const position = everywhere(sequence);
-    this.say({ kind: "opened", position, deploymentId, maxStalenessMs: L_MS });
+  emitOpened(sequence = 0, deploymentId = "d"): void {
+    const position = allPartitionsAt(sequence);
+    this.emit({ kind: "opened", position, deploymentId, maxStalenessMs: L_MS });
   }
 }
 

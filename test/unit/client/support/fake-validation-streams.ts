@@ -1,9 +1,8 @@
 import { EventEmitter } from "node:events";
 
 import type { Clock } from "#client/base/clock.js";
-import { OpenCalls } from "#client/transport/open-calls.js";
 import { RetryBudget } from "#client/transport/retry.js";
-import type { CallParts } from "#client/transport/unary-call.js";
+import { type CallContext, OpenCalls } from "#client/transport/unary-call.js";
 import {
   StreamValidationsRequest,
   type SessionServiceClient,
@@ -72,15 +71,15 @@ export class FakeValidationChannel {
   }
 
   /** Returns the dependencies of the code under test, with a new retry budget. */
-  parts(clock: Clock): CallParts<SessionServiceClient> {
+  context(clock: Clock): CallContext<SessionServiceClient> {
     const retries = {
       clock,
       randomness: { fraction: () => 0.5 },
       budget: new RetryBudget(),
       ejector: { hasJustMoved: false, isMixed: false, suspect: () => undefined },
     };
-    const parts = { channel: this, open: new OpenCalls(), retries };
-    return parts as unknown as CallParts<SessionServiceClient>;
+    const context = { channel: this, open: new OpenCalls(), retries };
+    return context as unknown as CallContext<SessionServiceClient>;
   }
 
   replace(): void {

@@ -157,17 +157,17 @@ export function warm(
   given: { readonly now?: Instant; readonly reply?: ValidationReply } = {},
 ): PendingValidation {
   const now = given.now ?? at(0);
-  const question = cache.ask(SESSION_ID, now);
+  const question = cache.beginValidation(SESSION_ID, now);
   cache.fill(question, { digest: DIGEST, reply: given.reply ?? reply() }, now);
   return question;
 }
 
 /** Syncs, sent and answered at one instant, with nothing new. */
 export function sync(cache: ValidationCache, head: Revision, now: Instant): void {
-  cache.applySync(cache.askSync(now), syncReply(head), now);
+  cache.applySync(cache.beginSync(now), syncReply(head), now);
 }
 
 /** Asks memory for the session at an instant. */
 export function hit(cache: ValidationCache, now: Instant, digest = DIGEST): string {
-  return cache.hit({ sessionId: SESSION_ID, digest }, now).kind;
+  return cache.lookup({ sessionId: SESSION_ID, digest }, now).kind;
 }

@@ -1,16 +1,16 @@
 import { describe, expect, it } from "vitest";
 
-import { batch, createBench, ended, PARTITION } from "../support/client-bench.js";
-import { failed } from "../support/fake-transport.js";
+import { batch, createBench, ended, PARTITION } from "../support/client-harness.js";
+import { authorityError } from "../support/fake-transport.js";
 import { rev } from "../support/fixtures.js";
 
 describe("the stream", () => {
   it("is opened again from the position reached, through any end", async () => {
     await using bench = await createBench();
-    bench.transport.say(batch(0, 3));
+    bench.transport.emit(batch(0, 3));
     for (const reason of ["unreachable", "watcher-too-slow", "cancelled", "internal"] as const) {
       const streams = bench.transport.streams.length;
-      bench.transport.lastStream.listener.onEnd(failed(reason));
+      bench.transport.lastStream.listener.onEnd(authorityError(reason));
       await bench.clock.advanceAsync(2_000);
 
       expect(bench.transport.streams.length).toBe(streams + 1);
@@ -22,11 +22,11 @@ describe("the stream", () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     for (let attempt = 0; attempt < 10; attempt += 1) {
-      transport.lastStream.listener.onEnd(failed("unreachable"));
+      transport.lastStream.listener.onEnd(authorityError("unreachable"));
       await clock.advanceAsync(2_000);
     }
     const streams = transport.streams.length;
-    transport.lastStream.listener.onEnd(failed("unreachable"));
+    transport.lastStream.listener.onEnd(authorityError("unreachable"));
     await clock.advanceAsync(999);
     expect(transport.streams.length).toBe(streams);
     await clock.advanceAsync(1);
@@ -36,7 +36,7 @@ describe("the stream", () => {
   it("waits as long as the authority asks, and a random time on top", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
-    transport.lastStream.listener.onEnd(failed("too-many-watchers", 1_000));
+    transport.lastStream.listener.onEnd(authorityError("too-many-watchers", 1_000));
     // Half of the first 50 ms of backoff.
     await clock.advanceAsync(1_024);
     expect(transport.streams.length).toBe(1);
@@ -47,13 +47,13 @@ describe("the stream", () => {
   it("is replaced within the window of a goodbye before the old one is let go", async () => {
     await using bench = await createBench();
     const old = bench.transport.lastStream;
-    bench.transport.say({ kind: "goaway", reconnectWithinMs: 1_000 });
+    bench.transport.emit({ kind: "goaway", reconnectWithinMs: 1_000 });
     await bench.clock.advanceAsync(499);
     expect(bench.transport.streams.length).toBe(1);
     await bench.clock.advanceAsync(1);
     expect(bench.transport.streams.length).toBe(2);
     expect(old.isCancelled).toBe(false);
-    bench.transport.sayOpened();
+    bench.transport.emitOpened();
 
     expect(old.isCancelled).toBe(true);
     expect(bench.client.status().isStreaming).toBe(true);
@@ -63,11 +63,11 @@ describe("the stream", () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     const old = transport.lastStream;
-    transport.say({ kind: "goaway", reconnectWithinMs: 1_000 });
+    transport.emit({ kind: "goaway", reconnectWithinMs: 1_000 });
     await clock.advanceAsync(500);
     for (let attempt = 0; attempt < 3; attempt += 1) {
       const streams = transport.streams.length;
-      transport.lastStream.listener.onEnd(failed("unreachable"));
+      transport.lastStream.listener.onEnd(authorityError("unreachable"));
       await clock.advanceAsync(2_000);
 
       expect(transport.streams.length).toBe(streams + 1);
@@ -76,14 +76,14 @@ describe("the stream", () => {
     old.listener.onMessage(batch(0, 1, ended(1)));
     expect(bench.client.status().tombstones).toBe(1);
 
-    transport.sayOpened(1);
+    transport.emitOpened(1);
     expect(old.isCancelled).toBe(true);
   });
 
   it("is heard no more once it was given up", async () => {
     await using bench = await createBench();
     const old = bench.transport.lastStream;
-    old.listener.onEnd(failed("unreachable"));
+    old.listener.onEnd(authorityError("unreachable"));
     old.listener.onMessage(batch(0, 1, ended(1)));
 
     expect(bench.client.status().tombstones).toBe(0);

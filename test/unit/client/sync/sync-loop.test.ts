@@ -1,11 +1,16 @@
-import { RETRY_AFTER_MAX_MS } from "#client/base/retry-after.js";
+import { RETRY_AFTER_MAX_MS } from "#client/base/errors.js";
 import { SDK_VERSION } from "#client/options/client-options.js";
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
-import { batch, createBench, PARTITION, TOKEN, yes } from "../support/client-bench.js";
-import { emptySync, everywhere, failed, FakeTransport } from "../support/fake-transport.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { batch, createBench, PARTITION, TOKEN, yes } from "../support/client-harness.js";
+import {
+  allPartitionsAt,
+  authorityError,
+  emptySync,
+  FakeTransport,
+} from "../support/fake-transport.js";
 import { L_MS } from "../support/fixtures.js";
 
 describe("the Sync loop", () => {
@@ -34,7 +39,7 @@ describe("the Sync loop", () => {
   it("asks at most 33 times a second, and waits for answers, however little is granted", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
-    const granted = { ...emptySync(everywhere(0)), maxStalenessMs: 0.000_001 };
+    const granted = { ...emptySync(allPartitionsAt(0)), maxStalenessMs: 0.000_001 };
     transport.syncAt = undefined;
     await clock.advanceAsync(1_000);
     const before = transport.syncs.length;
@@ -46,8 +51,8 @@ describe("the Sync loop", () => {
     expect(transport.syncs.length - before).toBeLessThanOrEqual(33);
     expect(transport.lastSync.options.deadlineMs).toBe(50);
     expect(bench.client.status()).toMatchObject({ state: "jeopardy", maxStalenessMs: 100 });
-    transport.syncAt = everywhere(0);
-    transport.lastSync.reply.resolve(emptySync(everywhere(0)));
+    transport.syncAt = allPartitionsAt(0);
+    transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0)));
     await clock.advanceAsync(100);
     expect(bench.client.status()).toMatchObject({ state: "fresh", maxStalenessMs: L_MS });
   });
@@ -62,7 +67,7 @@ describe("the Sync loop", () => {
       [600_000, RETRY_AFTER_MAX_MS],
     ] as const) {
       const before = transport.syncs.length;
-      transport.lastSync.reply.reject(failed("overloaded", toldMs));
+      transport.lastSync.reply.reject(authorityError("overloaded", toldMs));
       await clock.advanceAsync(waitedMs - 1);
       expect(transport.syncs.length).toBe(before);
       await clock.advanceAsync(1);
@@ -78,7 +83,7 @@ describe("the Sync loop", () => {
     for (let timeouts = 0; timeouts < 8; timeouts += 1) {
       const before = transport.syncs.length;
       await clock.advanceAsync(L_MS / 4);
-      transport.lastSync.reply.reject(failed("timeout"));
+      transport.lastSync.reply.reject(authorityError("timeout"));
       await clock.advanceAsync(50);
       expect(transport.syncs.length).toBe(before + 1);
     }
@@ -87,7 +92,7 @@ describe("the Sync loop", () => {
   it("keeps the cache fresh without a stream (F-06)", async () => {
     await using bench = await createBench();
     await bench.warm();
-    bench.transport.lastStream.listener.onEnd(failed("unreachable"));
+    bench.transport.lastStream.listener.onEnd(authorityError("unreachable"));
     await bench.clock.advanceAsync(10 * L_MS);
 
     expect(bench.client.status().state).toBe("fresh");
@@ -100,13 +105,13 @@ describe("the Sync loop", () => {
     await bench.clock.advanceAsync(L_MS / 2);
     expect(bench.client.status().state).toBe("fresh");
     for (let ms = 0; ms < L_MS; ms += 100) {
-      bench.transport.say({ kind: "progress", ranges: [] });
+      bench.transport.emit({ kind: "progress", ranges: [] });
       await bench.clock.advanceAsync(100);
     }
 
     expect(bench.client.status().state).toBe("jeopardy");
-    bench.transport.lastSync.reply.resolve(emptySync(everywhere(0)));
-    bench.transport.syncAt = everywhere(0);
+    bench.transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0)));
+    bench.transport.syncAt = allPartitionsAt(0);
     await bench.clock.advanceAsync(L_MS / 3);
     expect(bench.client.status().state).toBe("fresh");
   });
@@ -124,8 +129,8 @@ describe("the Sync loop", () => {
     });
     const first = client.validate(TOKEN);
     await clock.advanceAsync(0);
-    transport.lastSync.reply.reject(failed("not-implemented"));
-    transport.sayOpened();
+    transport.lastSync.reply.reject(authorityError("not-implemented"));
+    transport.emitOpened();
     transport.lastValidation.reply.resolve(yes());
     await first;
     const sentAt = clock.monotonicMs();
@@ -133,7 +138,8 @@ describe("the Sync loop", () => {
     for (let elapsed = 0; elapsed < L_MS; elapsed += 100) {
       expect(client.peek(TOKEN)?.kind).toBe("valid");
       await clock.advanceAsync(100);
-      if (transport.syncs.length > 1) transport.lastSync.reply.reject(failed("not-implemented"));
+      if (transport.syncs.length > 1)
+        transport.lastSync.reply.reject(authorityError("not-implemented"));
     }
     await clock.advanceAsync(1);
 
@@ -150,7 +156,7 @@ describe("the Sync loop", () => {
     const asked = bench.transport.syncs.length;
     bench.transport.lastSync.reply.resolve({
       ...emptySync(
-        everywhere(0).map((at) => (at.partition === PARTITION ? { ...at, sequence: 9 } : at)),
+        allPartitionsAt(0).map((at) => (at.partition === PARTITION ? { ...at, sequence: 9 } : at)),
       ),
       ranges: [batch(0, 4).ranges[0]].flatMap((stretch) => stretch ?? []),
     });
@@ -164,12 +170,12 @@ describe("the Sync loop", () => {
     await bench.warm();
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(1_000);
-    bench.transport.lastSync.reply.resolve(emptySync(everywhere(0), "another"));
+    bench.transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0), "another"));
     await bench.clock.advanceAsync(0);
 
     expect(bench.client.status().state).toBe("cold");
     expect(bench.client.peek(TOKEN)).toBeUndefined();
-    bench.transport.syncAt = everywhere(0);
+    bench.transport.syncAt = allPartitionsAt(0);
     await bench.clock.advanceAsync(2_000);
     expect(bench.transport.lastStream.call).toMatchObject({ deploymentId: "d" });
     expect(bench.client.status().state).toBe("fresh");
@@ -179,11 +185,11 @@ describe("the Sync loop", () => {
     await using bench = await createBench();
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(1_000);
-    bench.transport.lastSync.reply.reject(failed("wrong-deployment"));
+    bench.transport.lastSync.reply.reject(authorityError("wrong-deployment"));
     await bench.clock.advanceAsync(2_000);
 
     expect(bench.transport.lastSync.call).toMatchObject({ position: [], deploymentId: "" });
-    bench.transport.lastSync.reply.reject(failed("invalid-field"));
+    bench.transport.lastSync.reply.reject(authorityError("invalid-field"));
     const streams = bench.transport.streams.length;
     await bench.clock.advanceAsync(100);
     expect(bench.transport.streams.length).toBe(streams);

@@ -3,14 +3,14 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { openIdentity, openRoots, openServiceKey } from "#client/transport/credential-files.js";
-import type { LiveFiles } from "#client/transport/live-files.js";
+import type { LiveFiles } from "#client/transport/reloadable-files.js";
 import { createSessionClient, type SessionClientOptions } from "@coatcheck/client";
 import { afterAll, describe, expect, it } from "vitest";
 
-import { newServiceKey } from "../../../kit/callers.js";
-import { type Renewal, RenewedFiles, TestCa } from "../../../kit/certificates.js";
-import { startChild } from "../../../kit/child.js";
-import { ShiftedClock } from "../../../kit/shifted-clock.js";
+import { newServiceKey } from "../../../kit/deployment/callers.js";
+import { startChild } from "../../../kit/process/child.js";
+import { ShiftedClock } from "../../../kit/time/shifted-clock.js";
+import { type Renewal, RenewedFiles, TestCa } from "../../../kit/tls/certificates.js";
 
 const ca = new TestCa();
 const [first, second] = [ca.issue({ names: "DNS:a" }), ca.issue({ names: "DNS:a" })];

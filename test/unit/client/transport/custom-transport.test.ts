@@ -1,9 +1,9 @@
 import { createSessionClient, type SessionClient, type Transport } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
-import { RECOVERY_TOKEN, SESSION_ID, TOKEN, yes } from "../support/client-bench.js";
-import { failed, FakeTransport } from "../support/fake-transport.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { RECOVERY_TOKEN, SESSION_ID, TOKEN, yes } from "../support/client-harness.js";
+import { authorityError, FakeTransport } from "../support/fake-transport.js";
 import { session } from "../support/fixtures.js";
 
 const STORED = session({ sessionId: SESSION_ID });
@@ -56,7 +56,7 @@ function clientOf(transport: Transport, tenantIds = ["acme"]): SessionClient {
 
 beforeEach(() => {
   inner = new FakeTransport();
-  inner.stored = STORED;
+  inner.storedSession = STORED;
   sent = [];
   client = clientOf(olderTransport());
 });
@@ -122,7 +122,7 @@ describe("a custom transport of the older shape", () => {
   });
 
   it("neither shows nor changes the session of another tenant by its id", async () => {
-    inner.stored = session({ sessionId: SESSION_ID, tenantId: "globex" });
+    inner.storedSession = session({ sessionId: SESSION_ID, tenantId: "globex" });
     const notFound = { reason: "session-not-found" };
 
     await expect(client.get(SESSION_ID)).rejects.toMatchObject(notFound);
@@ -132,14 +132,14 @@ describe("a custom transport of the older shape", () => {
   });
 
   it("is not sent a change if reading the session's tenant fails", async () => {
-    inner.stored = failed("unreachable");
+    inner.storedSession = authorityError("unreachable");
 
     await expect(client.revoke(STORED)).rejects.toMatchObject({ reason: "unreachable" });
     expect(sent).not.toContain("revoke");
   });
 
   it("is sent a change if its get is a stub", async () => {
-    inner.stored = new Error("not needed in this test");
+    inner.storedSession = new Error("not needed in this test");
 
     expect(await client.revoke(STORED)).toMatchObject({ found: true });
   });

@@ -4,7 +4,7 @@ import { changeOwned, type Naming } from "#client/transport/owned-session.js";
 import type { CallOptions } from "#client/transport/transport.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
 import { session } from "../support/fixtures.js";
 
 const DEADLINE_MS = 1_000;

@@ -2,7 +2,7 @@ import { RedialingChannel } from "#client/transport/redialing-channel.js";
 import { connectivityState, Metadata, status as Code, type ServiceError } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
 
 /** A client of grpc-js whose handshakes succeed when the test says so. */
 class FakeClient {

@@ -2,7 +2,7 @@ import { SessionAuthorityError } from "#client/base/errors.js";
 import { type Ejection, RetryBudget, withRetries } from "#client/transport/retry.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
 
 function surroundings(clock = new ManualClock()) {
   const randomness = { fraction: () => 1, requestId: () => "", secret: () => Buffer.alloc(32) };

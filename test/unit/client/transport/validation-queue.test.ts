@@ -2,10 +2,10 @@ import type { SessionClientOptions } from "#client/options/client-options.js";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { tokenIn, yesTo } from "../support/batching-bench.js";
-import { emptySync, everywhere } from "../support/fake-transport.js";
+import { tokenInPartition, yesTo } from "../support/batching-transport.js";
+import { allPartitionsAt, emptySync } from "../support/fake-transport.js";
 import { range } from "../support/fixtures.js";
-import { createStreamBench, failureOf, resultOf } from "../support/stream-bench.js";
+import { createStreamBench, failureOf, resultOf } from "../support/stream-harness.js";
 
 const VALID = { kind: "valid" };
 
@@ -21,7 +21,9 @@ async function start(options: Partial<SessionClientOptions> = {}) {
   }
   /** Validates new tokens in one turn. By default, they are spread over the partitions. */
   async function ask(count: number, partition?: number) {
-    const tokens = Array.from({ length: count }, () => tokenIn(partition ?? next % 16, next++));
+    const tokens = Array.from({ length: count }, () =>
+      tokenInPartition(partition ?? next % 16, next++),
+    );
     const results = tokens.map((token) => client.validate(token));
     await pass();
     return { tokens, results: Promise.all(results) };
@@ -120,7 +122,7 @@ describe("the send time of a validation (P-112)", () => {
     await open(1);
     await ask(1, 1);
     await ask(1, 0);
-    transport.say({ kind: "batch", ranges: [range(0, 1)], events: [] });
+    transport.emit({ kind: "batch", ranges: [range(0, 1)], events: [] });
     await answer(1);
     await answer(1);
     expect(client.status().counters.discarded).toEqual({ behind: 1 });
@@ -220,7 +222,7 @@ describe("a failed validation (P-113)", () => {
 describe("the queue (P-114)", () => {
   it("drops an expired request instead of sending it", async () => {
     const { client, clock, channel, pass } = await start();
-    const result = client.validate(tokenIn(0, 0));
+    const result = client.validate(tokenInPartition(0, 0));
     // The event loop is blocked past the deadline, and the timer has not fired yet.
     vi.spyOn(clock, "monotonicMs").mockReturnValue(clock.monotonicMs() + 1_000);
     await pass();
@@ -239,7 +241,7 @@ describe("the queue (P-114)", () => {
     await pass();
     expect(client.status()).toMatchObject({ state: "jeopardy", inFlight: 3 });
 
-    transport.lastSync.reply.resolve(emptySync(everywhere(0)));
+    transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0)));
     await pass();
     await answer();
     expect(await queued).toMatchObject(Array(2).fill({ kind: "valid", source: "cache" }));
@@ -316,7 +318,9 @@ describe("a stream is replaced (P-115)", () => {
     const tenantIds = Array.from({ length: 64 }, (_, index) => String(index).padEnd(128, "t"));
     const { client, channel, pass } = await start({ tenantIds });
     channel.onCall = (call) => setImmediate(call.respond.bind(call));
-    const results = Array.from({ length: 80 }, (_, at) => client.validateAnyTenant(tokenIn(0, at)));
+    const results = Array.from({ length: 80 }, (_, at) =>
+      client.validateAnyTenant(tokenInPartition(0, at)),
+    );
     for (let turn = 0; turn < 12; turn += 1) await pass();
     expect(channel.calls.flatMap(({ items }) => items)).toHaveLength(results.length);
     expect(channel.calls.map(({ state }) => state)).toEqual(["half-closed", "open"]);

@@ -2,9 +2,9 @@ import { SessionAuthorityError } from "#client/base/errors.js";
 import type { SessionClientOptions } from "#client/options/client-options.js";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { BatchingTransport, tokenIn, yesTo } from "../support/batching-bench.js";
-import { createBench } from "../support/client-bench.js";
-import { failed } from "../support/fake-transport.js";
+import { BatchingTransport, tokenInPartition, yesTo } from "../support/batching-transport.js";
+import { createBench } from "../support/client-harness.js";
+import { authorityError } from "../support/fake-transport.js";
 import { rev } from "../support/fixtures.js";
 
 async function start(options: Partial<SessionClientOptions> = {}) {
@@ -15,7 +15,7 @@ async function start(options: Partial<SessionClientOptions> = {}) {
   /** Validates new tokens at once, and lets no time pass. */
   async function ask(count: number, partition = 0) {
     const answers = Array.from({ length: count }, () =>
-      client.validate(tokenIn(partition, next++)),
+      client.validate(tokenInPartition(partition, next++)),
     );
     await clock.advanceAsync(0);
     return { answers };
@@ -48,7 +48,7 @@ describe("concurrent misses on a custom transport with validateBatch", () => {
   it("go alone with a least revision", async () => {
     const { client, clock, transport } = await start();
     const answers = [0, 1].map((index) =>
-      client.validate(tokenIn(0, index), { minRevision: rev(0) }),
+      client.validate(tokenInPartition(0, index), { minRevision: rev(0) }),
     );
     await clock.advanceAsync(0);
     expect(transport.validations).toHaveLength(answers.length);
@@ -56,7 +56,7 @@ describe("concurrent misses on a custom transport with validateBatch", () => {
 
   it("are sent singly if they accept any tenant", async () => {
     const { client, clock, transport } = await start({ tenantIds: "*" });
-    const answers = [0, 1].map((index) => client.validateAnyTenant(tokenIn(0, index)));
+    const answers = [0, 1].map((index) => client.validateAnyTenant(tokenInPartition(0, index)));
     await clock.advanceAsync(0);
     expect(transport.validations).toHaveLength(answers.length);
   });
@@ -64,7 +64,7 @@ describe("concurrent misses on a custom transport with validateBatch", () => {
   it("are joined while they wait, and lose nothing by a caller who gives up", async () => {
     const { client, transport, ask, settle } = await start();
     const aborter = new AbortController();
-    const impatient = client.validate(tokenIn(0, 0), { signal: aborter.signal });
+    const impatient = client.validate(tokenInPartition(0, 0), { signal: aborter.signal });
     aborter.abort();
     const { answers } = await ask(2);
     expect(await impatient).toMatchObject({ reason: "cancelled" });
@@ -91,7 +91,7 @@ describe("a batch that fails", () => {
       const { clock, transport, ask, settle } = await start();
       const { answers } = await ask(2);
       await clock.advanceAsync(100);
-      await settle(failed(reason));
+      await settle(authorityError(reason));
       expect(transport.validations.map(({ options }) => options.deadlineMs)).toEqual([900, 900]);
       transport.lastValidation.reply.resolve(yesTo(transport.lastValidation.call));
       expect(await answers[1]).toMatchObject({ kind: "valid", ageMs: 0 });
@@ -99,8 +99,8 @@ describe("a batch that fails", () => {
   );
 
   it.each([
-    ["the authority sheds load", failed("overloaded", 500), 0],
-    ["its time is nearly over", failed("timeout"), 995],
+    ["the authority sheds load", authorityError("overloaded", 500), 0],
+    ["its time is nearly over", authorityError("timeout"), 995],
   ])("is not asked again where %s", async (_, error, afterMs) => {
     const { clock, transport, ask, settle } = await start();
     const { answers } = await ask(2);
@@ -119,11 +119,15 @@ describe("a batch that fails", () => {
       message: "",
       retryable: true,
     });
-    transport.batches[0]?.reply.resolve([failed("rate-limited", 500), away, failed("internal")]);
+    transport.batches[0]?.reply.resolve([
+      authorityError("rate-limited", 500),
+      away,
+      authorityError("internal"),
+    ]);
     await clock.advanceAsync(0);
     expect(transport.validations.map(({ call }) => call.token)).toEqual([
-      tokenIn(0, 1),
-      tokenIn(0, 2),
+      tokenInPartition(0, 1),
+      tokenInPartition(0, 2),
     ]);
     expect(await answers[0]).toMatchObject({ reason: "rate-limited", retryAfterMs: 500 });
   });

@@ -9,12 +9,12 @@ import { ValidationOutcome } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
-import { SEED } from "../../../kit/seed.js";
-import { pick, seededRandom } from "../../../kit/seeded-random.js";
-import { tokenIn, yesTo } from "../support/batching-bench.js";
-import { createBench } from "../support/client-bench.js";
-import { failed, FakeTransport } from "../support/fake-transport.js";
+import { SEED } from "../../../kit/random/seed.js";
+import { pick, seededRandom } from "../../../kit/random/seeded-random.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { tokenInPartition, yesTo } from "../support/batching-transport.js";
+import { createBench } from "../support/client-harness.js";
+import { authorityError, FakeTransport } from "../support/fake-transport.js";
 import type { FakeValidationCall, WrittenItem } from "../support/fake-validation-streams.js";
 import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
 import {
@@ -22,15 +22,19 @@ import {
   failureOf,
   resultOf,
   type ItemResult,
-} from "../support/stream-bench.js";
+} from "../support/stream-harness.js";
 
 const SCHEDULES = 60;
 const STEPS = 60;
-const TOKENS = Array.from({ length: 24 }, (_, index) => tokenIn(0, index));
+const TOKENS = Array.from({ length: 24 }, (_, index) => tokenInPartition(0, index));
 const DELAYS_MS = [0, 0, 1, 2, 4, 6, 40, 400, 2_000];
 const CREDITS = [1, 2, 8, 256];
 const STREAM_FAILURES = [status.UNAVAILABLE, status.CANCELLED, status.UNKNOWN];
-const FAILURES = [failed("unreachable"), failed("internal"), failed("rate-limited", 20)];
+const FAILURES = [
+  authorityError("unreachable"),
+  authorityError("internal"),
+  authorityError("rate-limited", 20),
+];
 
 /** An authority behind a network that keeps no deadline. */
 class SlowAuthority extends FakeTransport {
@@ -86,7 +90,7 @@ class SlowAuthority extends FakeTransport {
     const { size } = this.ends.set(token, { atMs: this.clock.monotonicMs(), isTold });
     const target = { kind: "session", sessionId: sessionIdOf(token) ?? "" } as const;
     const events = [revoked(rev(size), { target })];
-    if (isTold) this.say({ kind: "batch", ranges: [range(size - 1, size)], events });
+    if (isTold) this.emit({ kind: "batch", ranges: [range(size - 1, size)], events });
   }
 
   #answer(call: ValidateCall): ValidationReply {

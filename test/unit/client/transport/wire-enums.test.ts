@@ -22,7 +22,7 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { membersOf, nameOf } from "../../../kit/wire-enums.js";
+import { enumMembers, internalName } from "../../../kit/clients/wire-enums.js";
 
 // The SDK's own tables, held against the names in the contract as the authority's are.
 
@@ -38,10 +38,10 @@ const UNSENT: Readonly<Record<string, number>> = { RotationTrigger: 1, Propagati
 
 describe("the numbers that the SDK sends", () => {
   it.each(Object.keys(SENT) as (keyof typeof SENT)[])("are those of %s", (name) => {
-    const members = membersOf(SENT[name]).slice(UNSENT[name] ?? 0);
+    const members = enumMembers(SENT[name]).slice(UNSENT[name] ?? 0);
 
     expect(TABLES[name]).toEqual(
-      Object.fromEntries(members.map(([member, number]) => [nameOf(member), number])),
+      Object.fromEntries(members.map(([member, number]) => [internalName(member), number])),
     );
   });
 });
@@ -56,10 +56,10 @@ describe("the numbers that the SDK reads", () => {
     ["SessionState", SessionState, fromState],
     ["BindingMode", BindingMode, fromBindingMode],
   ] as const)("have the names of %s", (_name, members, read) => {
-    const known = membersOf(members).slice(1);
+    const known = enumMembers(members).slice(1);
 
     expect(known.map(([, number]) => (read as (value: number) => unknown)(number))).toEqual(
-      known.map(([member]) => nameOf(member)),
+      known.map(([member]) => internalName(member)),
     );
   });
 });

@@ -1,5 +1,5 @@
 import type { BindingMode } from "#client/base/session.js";
-import type { Facts } from "#client/cache/entry-table.js";
+import type { SessionSnapshot } from "#client/cache/entry-table.js";
 import { checkConditions, type ResolvedConditions } from "#client/validation/conditions.js";
 import { describe, expect, it } from "vitest";
 
@@ -13,7 +13,7 @@ const NOTHING: ResolvedConditions = {
   requiredAmr: [],
 };
 
-function facts(overrides: Partial<Facts> = {}): Facts {
+function facts(overrides: Partial<SessionSnapshot> = {}): SessionSnapshot {
   return {
     session: session({ aal: 2, amr: ["pwd", "otp"], clientId: "web" }),
     asOf: rev(0),

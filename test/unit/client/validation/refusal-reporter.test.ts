@@ -2,8 +2,8 @@ import { RefusalReporter } from "#client/validation/refusal-reporter.js";
 import { createValidationCounters } from "#client/validation/validation-counters.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
-import { failed, FakeTransport } from "../support/fake-transport.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { authorityError, FakeTransport } from "../support/fake-transport.js";
 
 const FLUSH_MS = 5_000;
 
@@ -60,10 +60,10 @@ describe("refusals found here", () => {
 
   it("wait for the next report where one failed, as long as the authority asks", async () => {
     const { clock, transport, reporter } = createReporter();
-    transport.reportOutcome = failed("overloaded", 60_000);
+    transport.reportOutcome = authorityError("overloaded", 60_000);
     reporter.noteMismatch("a", ["ip_address"]);
     await clock.advanceAsync(FLUSH_MS);
-    transport.reportOutcome = failed("unreachable");
+    transport.reportOutcome = authorityError("unreachable");
     await clock.advanceAsync(FLUSH_MS);
     transport.reportOutcome = undefined;
     reporter.noteMismatch("a", ["ip_address"]);
@@ -76,7 +76,7 @@ describe("refusals found here", () => {
     "are not sent for ten minutes after %s, and none of them waits",
     async (reason) => {
       const { clock, transport, counters, reporter } = createReporter();
-      transport.reportOutcome = failed(reason);
+      transport.reportOutcome = authorityError(reason);
       reporter.noteMismatch("a", ["ip_address"]);
       await clock.advanceAsync(FLUSH_MS);
       transport.reportOutcome = undefined;
@@ -106,7 +106,7 @@ describe("refusals found here", () => {
     for (const outcome of ["revoked", "not-found", "revoked"] as const) {
       reporter.noteRoutine(outcome);
     }
-    transport.reportOutcome = failed("unreachable");
+    transport.reportOutcome = authorityError("unreachable");
     await clock.advanceAsync(FLUSH_MS);
     transport.reportOutcome = undefined;
     reporter.noteRoutine("insufficient-aal");
@@ -123,7 +123,7 @@ describe("refusals found here", () => {
 
   it("are counted as dropped where the authority is away at the close", async () => {
     const { transport, counters, reporter } = createReporter();
-    transport.reportOutcome = failed("unreachable");
+    transport.reportOutcome = authorityError("unreachable");
     for (let seen = 0; seen < 3; seen += 1) reporter.noteMismatch("a", ["ip_address"]);
     reporter.noteRoutine("rotated");
 
@@ -144,7 +144,7 @@ describe("refusals found here", () => {
     await clock.advanceAsync(FLUSH_MS);
 
     const closing = reporter.close();
-    answers[0]?.(failed("unreachable"));
+    answers[0]?.(authorityError("unreachable"));
     await closing;
 
     expect(transport.reports).toMatchObject([{ refusals: [{ sessionId: "a", count: 1 }] }]);

@@ -1,20 +1,20 @@
-import { RETRY_AFTER_MAX_MS } from "#client/base/retry-after.js";
+import { RETRY_AFTER_MAX_MS } from "#client/base/errors.js";
 import { describe, expect, it } from "vitest";
 
-import { batch, createBench, ended, yes } from "../support/client-bench.js";
-import { failed } from "../support/fake-transport.js";
+import { batch, createBench, ended, yes } from "../support/client-harness.js";
+import { fakeToken } from "../support/fake-token.js";
+import { authorityError } from "../support/fake-transport.js";
 import { L_MS } from "../support/fixtures.js";
-import { madeUpToken } from "../support/made-up-token.js";
 
 /** A token of a session that nobody made. */
-const OTHER = madeUpToken(0).token;
+const OTHER = fakeToken(0).token;
 
 describe("validate", () => {
   it("asks nothing more about a token that was refused until the authority may be asked", async () => {
     await using bench = await createBench();
     const { validations } = bench.transport;
     const refused = bench.ask();
-    bench.transport.lastValidation.reply.reject(failed("overloaded", 400));
+    bench.transport.lastValidation.reply.reject(authorityError("overloaded", 400));
     expect(await refused).toEqual({ kind: "unavailable", reason: "overloaded", retryAfterMs: 400 });
 
     await bench.clock.advanceAsync(399);
@@ -26,7 +26,7 @@ describe("validate", () => {
     );
     const other = bench.client.validate(OTHER);
     expect(validations.length).toBe(2);
-    bench.transport.lastValidation.reply.reject(failed("rate-limited", 60_000));
+    bench.transport.lastValidation.reply.reject(authorityError("rate-limited", 60_000));
     await other;
     await bench.clock.advanceAsync(1);
     const answer = bench.ask();
@@ -36,7 +36,7 @@ describe("validate", () => {
     await bench.clock.advanceAsync(RETRY_AFTER_MAX_MS - 1);
     const bounded = bench.client.validate(OTHER);
     expect(validations.length).toBe(4);
-    bench.transport.lastValidation.reply.reject(failed("unreachable"));
+    bench.transport.lastValidation.reply.reject(authorityError("unreachable"));
     await bounded;
   });
 
@@ -47,12 +47,12 @@ describe("validate", () => {
     await bench.clock.advanceAsync(L_MS + 2_000);
     const opted = { maxStaleOnErrorMs: 30_000 };
     const first = bench.ask(opted);
-    bench.transport.lastValidation.reply.reject(failed("rate-limited", 4_000));
+    bench.transport.lastValidation.reply.reject(authorityError("rate-limited", 4_000));
     expect((await first).kind).toBe("stale");
     expect((await bench.ask(opted)).kind).toBe("stale");
     expect((await bench.ask()).kind).toBe("unavailable");
 
-    bench.transport.say(batch(0, 1, ended(1)));
+    bench.transport.emit(batch(0, 1, ended(1)));
 
     expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "revoked" });
     expect(await bench.ask(opted)).toMatchObject({ kind: "invalid", outcome: "revoked" });
@@ -60,8 +60,8 @@ describe("validate", () => {
 
   it("asks again at once after a failure that names no time, or is no refusal", async () => {
     await using bench = await createBench();
-    const away = failed("store-unavailable", 100);
-    for (const error of [failed("overloaded"), away, away]) {
+    const away = authorityError("store-unavailable", 100);
+    for (const error of [authorityError("overloaded"), away, away]) {
       const before = bench.transport.validations.length;
       const answer = bench.ask();
       expect(bench.transport.validations.length).toBe(before + 1);

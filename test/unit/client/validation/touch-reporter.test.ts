@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
 
-import { createBench, SESSION_ID, TOKEN, yes } from "../support/client-bench.js";
-import { failed } from "../support/fake-transport.js";
+import { createBench, SESSION_ID, TOKEN, yes } from "../support/client-harness.js";
+import { fakeToken } from "../support/fake-token.js";
+import { authorityError } from "../support/fake-transport.js";
 import { rev, session } from "../support/fixtures.js";
-import { madeUpToken } from "../support/made-up-token.js";
 
 /** Well-formed tokens of sessions that nobody made. */
-const MANY = Array.from({ length: 1_500 }, (_, index) => madeUpToken(index));
+const MANY = Array.from({ length: 1_500 }, (_, index) => fakeToken(index));
 /** A use that is reported, because the question itself is none. */
 const PEEKED = { requirements: { minAal: 1 } };
 
@@ -40,7 +40,7 @@ describe("touches", () => {
     await using bench = await createBench();
     await bench.warm();
     bench.client.peek(TOKEN);
-    bench.transport.touchOutcome = failed("unreachable");
+    bench.transport.touchOutcome = authorityError("unreachable");
     await bench.clock.advanceAsync(5_000);
     bench.transport.touchOutcome = "valid";
     await bench.clock.advanceAsync(5_000);
@@ -51,7 +51,7 @@ describe("touches", () => {
   it("wait as long as the authority asks, however near an idle deadline is", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
-    transport.touchOutcome = failed("overloaded", 700);
+    transport.touchOutcome = authorityError("overloaded", 700);
     for (let uses = 0; uses < 20; uses += 1) {
       const answer = bench.ask({ requirements: { minAal: 1 } });
       transport.lastValidation.reply.resolve(yes({ validForMs: 5_000 }));
@@ -70,7 +70,7 @@ describe("touches", () => {
   it("give up at the first failure when the client closes, however many wait", async () => {
     const { client, transport } = await createBench();
     const { touches } = transport;
-    transport.touchOutcome = failed("timeout");
+    transport.touchOutcome = authorityError("timeout");
     for (const { token, session_id: sessionId } of MANY) {
       const answer = client.validate(token, PEEKED);
       const partition = Number.parseInt(sessionId.slice(0, 2), 16);

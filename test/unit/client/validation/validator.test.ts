@@ -9,8 +9,8 @@ import {
   SESSION_ID,
   TOKEN,
   yes,
-} from "../support/client-bench.js";
-import { everywhere, failed } from "../support/fake-transport.js";
+} from "../support/client-harness.js";
+import { allPartitionsAt, authorityError } from "../support/fake-transport.js";
 import { L_MS, rev, session } from "../support/fixtures.js";
 
 describe("validate", () => {
@@ -38,7 +38,7 @@ describe("validate", () => {
     const answer = bench.ask();
 
     expect(bench.transport.lastValidation.options.deadlineMs).toBe(L_MS / 2);
-    bench.transport.lastValidation.reply.reject(failed("timeout"));
+    bench.transport.lastValidation.reply.reject(authorityError("timeout"));
     expect(await answer).toEqual({ kind: "unavailable", reason: "timeout" });
   });
 
@@ -138,7 +138,7 @@ describe("validate", () => {
     await using bench = await createBench();
     const before = bench.ask();
     const { reply: early } = bench.transport.lastValidation;
-    bench.transport.say(batch(0, 1, { ...ended(1), kind: "changed", trigger: "login" }));
+    bench.transport.emit(batch(0, 1, { ...ended(1), kind: "changed", trigger: "login" }));
 
     const after = bench.ask();
     expect(bench.transport.validations.length).toBe(2);
@@ -152,7 +152,7 @@ describe("validate", () => {
 
   it("retries a response that is older than the applied events, up to three attempts", async () => {
     await using bench = await createBench();
-    bench.transport.say(batch(0, 5));
+    bench.transport.emit(batch(0, 5));
     const answer = bench.ask();
     for (let asked = 1; asked <= 3; asked += 1) {
       expect(bench.transport.validations.length).toBe(asked);
@@ -184,7 +184,7 @@ describe("validate", () => {
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(2 * L_MS);
     const answer = bench.ask();
-    bench.transport.lastValidation.reply.reject(failed("unreachable", 250));
+    bench.transport.lastValidation.reply.reject(authorityError("unreachable", 250));
 
     expect(await answer).toEqual({ kind: "unavailable", reason: "unreachable", retryAfterMs: 250 });
     expect(bench.client.status().state).toBe("jeopardy");
@@ -196,12 +196,12 @@ describe("validate", () => {
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(L_MS + 2_000);
     const opted = bench.ask({ maxStaleOnErrorMs: 30_000 });
-    bench.transport.lastValidation.reply.reject(failed("unreachable"));
+    bench.transport.lastValidation.reply.reject(authorityError("unreachable"));
 
     expect(await opted).toMatchObject({ kind: "stale", session: { sessionId: SESSION_ID } });
     expect(bench.client.status().counters.staleAccepts).toBe(1);
-    bench.transport.syncAt = everywhere(0);
-    bench.transport.lastSync.reply.reject(failed("unreachable"));
+    bench.transport.syncAt = allPartitionsAt(0);
+    bench.transport.lastSync.reply.reject(authorityError("unreachable"));
     await bench.clock.advanceAsync(100);
     expect(bench.transport.lastSync.call).toMatchObject({ staleAllowed: true, staleAccepts: 1 });
   });
@@ -212,7 +212,7 @@ describe("validate", () => {
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(L_MS + 2_000);
     const answer = bench.ask({ maxStaleOnErrorMs: 30_000 });
-    bench.transport.lastValidation.reply.reject(failed("caller-not-allowed"));
+    bench.transport.lastValidation.reply.reject(authorityError("caller-not-allowed"));
 
     expect(await answer).toEqual({ kind: "unavailable", reason: "caller-not-allowed" });
   });

@@ -6,8 +6,8 @@ import { checkpointRevision } from "#client/watch/checkpoint.js";
 import type { WatchEvent } from "#client/watch/watch-event.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { batch, createBench, ended, PARTITION, SESSION_ID } from "../support/client-bench.js";
-import { everywhere, failed } from "../support/fake-transport.js";
+import { batch, createBench, ended, PARTITION, SESSION_ID } from "../support/client-harness.js";
+import { allPartitionsAt, authorityError } from "../support/fake-transport.js";
 import { rev } from "../support/fixtures.js";
 
 let bench: Awaited<ReturnType<typeof createBench>>;
@@ -36,7 +36,7 @@ async function say(...messages: readonly WatchMessage[]): Promise<void> {
   await bench.clock.advanceAsync(0);
 }
 
-function opened(position = everywhere(0)): WatchMessage {
+function opened(position = allPartitionsAt(0)): WatchMessage {
   return { kind: "opened", position, deploymentId: "d", maxStalenessMs: 3_000 };
 }
 
@@ -61,7 +61,7 @@ describe("a checkpoint", () => {
 
     expect(bench.transport.lastStream.call).toMatchObject({
       deploymentId: "d",
-      position: everywhere(40),
+      position: allPartitionsAt(40),
     });
   });
 
@@ -104,9 +104,9 @@ describe("a gap", () => {
 
   it("is not reported for a partition that starts before the first checkpoint", async () => {
     const events = consume();
-    await say(opened(everywhere(0).slice(0, PARTITION)));
+    await say(opened(allPartitionsAt(0).slice(0, PARTITION)));
     expect(events).toEqual([]);
-    const ranges = everywhere(0).map((at) => ({ fromExclusive: at, through: at }));
+    const ranges = allPartitionsAt(0).map((at) => ({ fromExclusive: at, through: at }));
     await say({ kind: "progress", ranges });
 
     expect(kinds(events)).toEqual(["connected"]);
@@ -115,7 +115,12 @@ describe("a gap", () => {
   it("is reported for a partition that starts later, even after a restart", async () => {
     const first = consume();
     const idle: WatchMessage = { kind: "progress", ranges: [] };
-    await say(opened(everywhere(0).filter((at) => at.partition !== PARTITION)), idle, idle, idle);
+    await say(
+      opened(allPartitionsAt(0).filter((at) => at.partition !== PARTITION)),
+      idle,
+      idle,
+      idle,
+    );
     const second = consume(first[0]?.checkpoint);
     await say(opened());
 
@@ -126,11 +131,11 @@ describe("a gap", () => {
   it("for a refused position is not lost in the checkpoint of a failed reconnection", async () => {
     const events = consume(STORED);
     for (const reason of ["invalid-field", "unreachable"] as const) {
-      bench.transport.lastStream.listener.onEnd(failed(reason));
+      bench.transport.lastStream.listener.onEnd(authorityError(reason));
       await bench.clock.advanceAsync(100);
     }
     expect(bench.transport.lastStream.call.position).toEqual([]);
-    await say(opened(everywhere(2)));
+    await say(opened(allPartitionsAt(2)));
 
     expect(kinds(events)).toEqual(["disconnected", "gap position-refused", "connected"]);
     expect(reached(events)).toEqual([40, 2, 2]);
@@ -145,7 +150,7 @@ describe("the stream of a watch", () => {
     await bench.clock.advanceAsync(25_000);
 
     expect(silent.isCancelled).toBe(true);
-    expect(bench.transport.lastStream.call.position).toEqual(everywhere(0));
+    expect(bench.transport.lastStream.call.position).toEqual(allPartitionsAt(0));
     expect(kinds(events)).toEqual(["connected", "disconnected"]);
   });
 
@@ -200,18 +205,18 @@ describe("onRevoked", () => {
   it("reports the gap of a resynchronization once the client has a position again", async () => {
     const gaps: RevocationGap[] = [];
     bench.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
-    bench.transport.sayOpened(0, "another deployment");
+    bench.transport.emitOpened(0, "another deployment");
     expect(gaps).toEqual([]);
     await bench.clock.advanceAsync(2_000);
 
-    expect(gaps).toEqual([{ reason: "unspecified", revisions: everywhere(0) }]);
+    expect(gaps).toEqual([{ reason: "unspecified", revisions: allPartitionsAt(0) }]);
   });
 
   it("emits a process warning if there is neither onGap nor a logger", async () => {
     await using unlogged = await createBench();
     using emit = vi.spyOn(process, "emitWarning").mockReturnValue();
     unlogged.client.onRevoked(() => undefined);
-    unlogged.transport.say(reset);
+    unlogged.transport.emit(reset);
 
     expect(emit.mock.calls).toEqual([
       [expect.stringMatching(/missed/), { code: "COATCHECK_REVOCATION_GAP" }],

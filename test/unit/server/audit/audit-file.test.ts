@@ -17,9 +17,9 @@ import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { CollectedLog } from "../../../kit/collected-log.js";
-import { eventually } from "../../../kit/eventually.js";
-import { ManualClock } from "../../../kit/manual-clock.js";
+import { CollectedLog } from "../../../kit/telemetry/collected-log.js";
+import { eventually } from "../../../kit/time/eventually.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
 
 const CALL = { method: "coatcheck.v1.SessionService/GetSession", caller: "shop" };
 

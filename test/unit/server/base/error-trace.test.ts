@@ -1,4 +1,4 @@
-import { traceOf } from "#server/base/error-trace.js";
+import { safeStackTrace } from "#server/base/error-trace.js";
 import { describe, expect, it } from "vitest";
 
 const CANARY = "canary-10.0.0.7:6379";
@@ -7,7 +7,7 @@ class OddError extends Error {}
 
 describe("traceOf", () => {
   it("names the class and the first frames", () => {
-    const trace = traceOf(new OddError(CANARY), 2);
+    const trace = safeStackTrace(new OddError(CANARY), 2);
 
     expect(trace).toMatch(/^OddError \| at .*error-trace\.test\.ts:\d+:\d+\)? \| at [^|]+$/);
   });
@@ -22,7 +22,7 @@ describe("traceOf", () => {
     ["a text", CANARY],
     ["an object", { message: CANARY, stack: `    at ${CANARY}` }],
   ])("does not reveal %s (S-44)", (_name, thrown) => {
-    expect(traceOf(thrown, 10)).not.toContain(CANARY);
+    expect(safeStackTrace(thrown, 10)).not.toContain(CANARY);
   });
 
   it("returns no stack frames if the message was changed after the error was created", () => {
@@ -30,7 +30,7 @@ describe("traceOf", () => {
     error.stack = `Error: first\n    at ${CANARY}\n    at somewhere (file:1:1)`;
     error.message = "second";
 
-    expect(traceOf(error, 10)).toBe("Error");
+    expect(safeStackTrace(error, 10)).toBe("Error");
   });
 
   it.each([
@@ -38,6 +38,6 @@ describe("traceOf", () => {
     ["a number", 1],
     ["null", null],
   ])("returns only the type of the thrown value %s", (_name, thrown) => {
-    expect(traceOf(thrown, 1)).toBe(typeof thrown);
+    expect(safeStackTrace(thrown, 1)).toBe(typeof thrown);
   });
 });

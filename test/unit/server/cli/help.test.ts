@@ -1,4 +1,4 @@
-import { createProgram } from "#server/cli/operator/program.js";
+import { createProgram } from "#server/cli/program.js";
 import { type VariableDefinition, VARIABLES } from "#server/configuration/environment/variables.js";
 import { describe, expect, it } from "vitest";
 

@@ -2,15 +2,15 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { toCommandError } from "#server/cli/operator/call-error.js";
-import { exitCodeOf } from "#server/cli/operator/exit.js";
-import { createPrinter } from "#server/cli/operator/print.js";
-import { runOperator } from "#server/cli/operator/program.js";
+import { toCommandError } from "#server/cli/common/call-error.js";
+import { exitCodeOf } from "#server/cli/common/exit.js";
+import { createPrinter } from "#server/cli/common/print.js";
+import { runOperator } from "#server/cli/program.js";
 import { CONNECTION_FAILURES } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { TestCa } from "../../../kit/certificates.js";
+import { TestCa } from "../../../kit/tls/certificates.js";
 
 let stdout = "";
 let stderr = "";

@@ -1,6 +1,5 @@
-import { GrantedBound } from "#server/cli/probe/granted-bound.js";
 import { subjectsOf } from "#server/cli/probe/issuer.js";
-import { judgeRound, measure } from "#server/cli/probe/round.js";
+import { GrantedBound, judgeRound, measure } from "#server/cli/probe/round.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import { describe, expect, it } from "vitest";
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { readSessionIds } from "#server/cli/operator/session-list.js";
+import { readSessionIds } from "#server/cli/common/session-list.js";
 import { formatToken } from "#server/session/token.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 

@@ -18,7 +18,7 @@ import { LiveFile } from "#server/configuration/live-file.js";
 import { FILE_BYTES_MAX, parseConfigurationFile } from "#server/configuration/read-file.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../kit/eventually.js";
+import { eventually } from "../../../kit/time/eventually.js";
 
 const GOOD = "tenants: [{ id: first }]\n";
 const NEXT = "tenants: [{ id: second }]\n";

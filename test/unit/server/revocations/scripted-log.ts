@@ -70,7 +70,7 @@ export class ScriptedLog implements RevocationLog {
     return result;
   }
 
-  onNudge(listener: (partition: number) => void): () => void {
+  onNotification(listener: (partition: number) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }

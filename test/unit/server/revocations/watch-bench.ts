@@ -1,14 +1,13 @@
 import { RevocationHub } from "#server/revocations/log/revocation-hub.js";
 import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
 import { resolveWatchOptions, type WatchOptions } from "#server/revocations/log/watch-options.js";
-import type { WatchSink } from "#server/revocations/stream/watch-sink.js";
 import { WatcherRegistry } from "#server/revocations/stream/watcher-registry.js";
-import type { CloseCause } from "#server/revocations/stream/watcher-state.js";
+import type { CloseCause, WatchSink } from "#server/revocations/stream/watcher-types.js";
 import { eventCodec } from "#server/rpc/wire/event-codec.js";
 import type { Revision } from "#server/session/revision.js";
 import { type RevocationEvent, WatchRevocationsResponse } from "@coatcheck/proto";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
 import { ScriptedLog } from "./scripted-log.js";
 
 /** L in these tests, in ms. */

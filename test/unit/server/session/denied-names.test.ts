@@ -1,7 +1,7 @@
-import { denyNames, findDeniedName } from "#server/session/denied-names.js";
+import { compileDeniedNames, findDeniedName } from "#server/session/denied-names.js";
 import { describe, expect, it } from "vitest";
 
-const denied = denyNames();
+const denied = compileDeniedNames();
 
 describe("a denied name", () => {
   it.each([
@@ -58,11 +58,11 @@ describe("a denied name", () => {
   });
 
   it("has no exceptions if the configuration lists it", () => {
-    expect(findDeniedName("has_password", denyNames(["password"]))).toBe("password");
+    expect(findDeniedName("has_password", compileDeniedNames(["password"]))).toBe("password");
   });
 
   it("may be any", () => {
-    expect(findDeniedName("home_iban", denyNames(["IBAN"]))).toBe("IBAN");
-    expect(findDeniedName("password", denyNames([]))).toBeUndefined();
+    expect(findDeniedName("home_iban", compileDeniedNames(["IBAN"]))).toBe("IBAN");
+    expect(findDeniedName("password", compileDeniedNames([]))).toBeUndefined();
   });
 });

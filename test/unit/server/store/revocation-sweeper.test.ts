@@ -1,8 +1,8 @@
-import type { SettleResult } from "#server/store/commands/settle-sessions.js";
+import type { SweepResult } from "#server/store/commands/cleanup.js";
 import { RevocationSweeper } from "#server/store/revocation-sweeper.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/manual-clock.js";
+import { ManualClock } from "../../../kit/time/manual-clock.js";
 
 const INTERVAL_MS = 1_000;
 const STEP_MS = 2;
@@ -24,19 +24,19 @@ class FakeStore {
     });
   }
 
-  async #settle(partition: number, pauseMs: number): Promise<SettleResult> {
+  async #settle(partition: number, pauseMs: number): Promise<SweepResult> {
     await Promise.resolve();
     this.looks += 1;
     if (this.isAway) throw new Error("away");
     const left = this.left.get(partition) ?? 0;
     const waitMs = (this.notBeforeMs.get(partition) ?? 0) - this.clock.monotonicMs();
-    if (left === 0) return { settled: 0, nextInMs: undefined };
-    if (waitMs > 0) return { settled: 0, nextInMs: waitMs };
+    if (left === 0) return { swept: 0, nextInMs: undefined };
+    if (waitMs > 0) return { swept: 0, nextInMs: waitMs };
     this.steps += 1;
     this.clock.advance(STEP_MS);
     this.left.set(partition, left - 1);
     this.notBeforeMs.set(partition, this.clock.monotonicMs() + pauseMs);
-    return { settled: 50, nextInMs: left === 1 ? undefined : pauseMs };
+    return { swept: 50, nextInMs: left === 1 ? undefined : pauseMs };
   }
 
   fill(steps: number): void {

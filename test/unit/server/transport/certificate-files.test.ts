@@ -10,7 +10,7 @@ import {
 } from "#server/transport/certificate-files.js";
 import { afterAll, describe, expect, it } from "vitest";
 
-import { TestCa } from "../../../kit/certificates.js";
+import { TestCa } from "../../../kit/tls/certificates.js";
 
 const ca = new TestCa();
 const { cert, key, certPath } = ca.issue({ names: "DNS:localhost" });

@@ -68,7 +68,7 @@ export class CutoffTable {
   }
 
   /** Stores a cutoff, unless a stronger one of the same scope and kind exists. */
-  raise(scope: CutoffScope, cutoff: Omit<Cutoff, "canExempt">): void {
+  add(scope: CutoffScope, cutoff: Omit<Cutoff, "canExempt">): void {
     const field = fieldOf(scope, cutoff.createdBeforeMs !== undefined);
     const added = { ...cutoff, canExempt: scope.kind === "subject" };
     this.#cutoffs.set(field, strongerCutoff(this.#cutoffs.get(field), added));

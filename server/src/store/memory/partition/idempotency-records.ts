@@ -1,10 +1,10 @@
 import type { Revision } from "../../../session/revision.js";
 import {
+  type IdempotentRequest,
   REQUEST_ID_REUSED,
   type RequestIdReused,
-  type RequestRecord,
-} from "../../commands/request.js";
-import type { DeviceProgress } from "../../commands/revoke-device.js";
+} from "../../commands/common.js";
+import type { DeviceProgress } from "../../commands/revoke-sessions.js";
 
 /** How long a retry of a mutation returns the original result, in ms. */
 const REQUEST_TTL_MS = 600_000;
@@ -68,8 +68,8 @@ export class IdempotencyRecords {
    * Returns the stored result of a request, or undefined if there is none. Returns
    * `REQUEST_ID_REUSED` if the same request id was used with different arguments.
    */
-  recall(
-    request: RequestRecord | undefined,
+  find(
+    request: IdempotentRequest | undefined,
     nowMs: number,
   ): Remembered | RequestIdReused | undefined {
     const entry = request === undefined ? undefined : this.#entries.get(request.key);
@@ -80,7 +80,7 @@ export class IdempotencyRecords {
   }
 
   /** Stores the result of a request. A later batch of the same request replaces that result. */
-  remember(request: RequestRecord | undefined, result: Remembered, nowMs: number): void {
+  save(request: IdempotentRequest | undefined, result: Remembered, nowMs: number): void {
     if (request === undefined) {
       return;
     }

@@ -3,17 +3,16 @@ import type { SessionEnd } from "../../../session/outcome.js";
 import type { Revision } from "../../../session/revision.js";
 import { findExpiry, nextDeadlineMs } from "../../../session/rules/liveness.js";
 import { findToken } from "../../../session/rules/token-slots.js";
-import type { AuditOrigin } from "../../commands/audit-origin.js";
+import type { AuditOrigin } from "../../commands/common.js";
 import type { SessionRecord } from "../../commands/session-record.js";
+import type { IncidentMode } from "../../incident.js";
 import { TimeFloor } from "../../time-floor.js";
-import { MemoryArchive } from "../trail/memory-archive.js";
-import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../trail/memory-audit.js";
+import { MemoryArchive } from "../audit/memory-archive.js";
+import { type AuditLimits, MemoryAudit, type NewAuditEntry } from "../audit/memory-audit.js";
 import { CutoffTable } from "./cutoff-table.js";
 import { ExpiringMap } from "./expiring-map.js";
-import type { HeldIncident } from "./held-incident.js";
 import { IdempotencyRecords } from "./idempotency-records.js";
 import { ImportMappings } from "./import-mappings.js";
-import { LabelIndex } from "./label-index.js";
 import { MemoryLog, type NewEvent } from "./memory-log.js";
 import {
   type MemoryRecord,
@@ -24,7 +23,7 @@ import {
 } from "./memory-record.js";
 import { MemoryStatistics } from "./memory-statistics.js";
 import { ReapQueue } from "./reap-queue.js";
-import { SubjectIndex } from "./subject-index.js";
+import { LabelIndex, SubjectIndex } from "./session-index.js";
 import { TenantCounts } from "./tenant-counts.js";
 
 /** The options of one partition. */
@@ -83,20 +82,20 @@ export class MemoryPartition {
   readonly providerLogouts = new ExpiringMap<number>();
   readonly records = new Map<string, MemoryRecord>();
   readonly labels = new LabelIndex();
-  readonly queue = new ReapQueue();
+  readonly reapQueue = new ReapQueue();
   readonly counts = new TenantCounts();
   readonly statistics = new MemoryStatistics(this.counts);
   readonly archive = new MemoryArchive();
   readonly leaseMaxMs: number;
   /** The longest absolute timeout plus recovery window of any session created here, in ms. */
-  lifeMaxMs = 0;
+  lifetimeMaxMs = 0;
   /**
    * The sweep that marks the sessions covered by a cutoff as revoked, or undefined if none is
    * pending.
    */
-  settling: Settling | undefined;
+  pendingSweep: Settling | undefined;
   /** The most recently set incident mode. */
-  incident: HeldIncident = { mode: undefined, rank: 0 };
+  incident: IncidentState = { mode: undefined, rank: 0 };
   readonly #indexes = new Map<string, SubjectIndex>();
   readonly #clock: Clock;
   readonly #onAppend: (partition: number) => void;
@@ -136,7 +135,7 @@ export class MemoryPartition {
   }
 
   /** Writes a change to the audit trail, unless `origin` is undefined. */
-  audited(
+  appendAudit(
     origin: AuditOrigin | undefined,
     entry: Omit<NewAuditEntry, keyof AuditOrigin>,
     nowMs: number,
@@ -150,7 +149,7 @@ export class MemoryPartition {
    * Determines whether a session is live, or else how it ended. A revocation takes precedence over
    * an expiry.
    */
-  judge(record: MemoryRecord, nowMs: number): Verdict {
+  statusOf(record: MemoryRecord, nowMs: number): Verdict {
     if (record.ended !== undefined) {
       return { kind: "dead", ...record.ended };
     }
@@ -167,7 +166,7 @@ export class MemoryPartition {
 
   /** True if the session is live and the token is current or within its grace period. */
   isUsable(record: MemoryRecord | undefined, tokenDigest: string, nowMs: number): boolean {
-    if (record === undefined || this.judge(record, nowMs).kind === "dead") {
+    if (record === undefined || this.statusOf(record, nowMs).kind === "dead") {
       return false;
     }
     const { kind } = findToken(record.tokens, tokenDigest, nowMs);
@@ -175,8 +174,8 @@ export class MemoryPartition {
   }
 
   /** Converts a record to the `SessionRecord` that the store returns. */
-  show(record: MemoryRecord, nowMs: number): SessionRecord {
-    return toSessionRecord(record, this.judge(record, nowMs), nowMs);
+  snapshot(record: MemoryRecord, nowMs: number): SessionRecord {
+    return toSessionRecord(record, this.statusOf(record, nowMs), nowMs);
   }
 
   /** Appends an event and notifies the listeners. */
@@ -213,8 +212,8 @@ export class MemoryPartition {
       index.add(record);
       this.#indexes.set(record.subjectKey, index);
     }
-    this.lifeMaxMs = Math.max(
-      this.lifeMaxMs,
+    this.lifetimeMaxMs = Math.max(
+      this.lifetimeMaxMs,
       record.policy.absoluteTimeoutMs + record.policy.recoveryWindowMs,
     );
     this.schedule(record, nextDeadlineMs(record));
@@ -244,8 +243,8 @@ export class MemoryPartition {
       reasonAdmin: asked.reasonAdmin ?? "",
       revision,
     };
-    this.audited(asked.audit, entry, end.atMs);
-    this.settle(record, { outcome: outcomeOf(end), end, revision, successorId });
+    this.appendAudit(asked.audit, entry, end.atMs);
+    this.markEnded(record, { outcome: outcomeOf(end), end, revision, successorId });
     return revision;
   }
 
@@ -253,7 +252,7 @@ export class MemoryPartition {
    * Marks a record as ended and removes it from the subject's index. It appends no event, because a
    * revocation already has one and an expiry needs none.
    */
-  settle(record: MemoryRecord, ended: RecordedEnd): void {
+  markEnded(record: MemoryRecord, ended: RecordedEnd): void {
     if (record.ended === undefined) this.#conclude(record, ended);
     record.ended = ended;
     this.unindex(record);
@@ -264,7 +263,7 @@ export class MemoryPartition {
   delete(record: MemoryRecord): void {
     this.records.delete(record.sessionId);
     this.labels.remove(record);
-    this.queue.delete(record.sessionId);
+    this.reapQueue.delete(record.sessionId);
     this.unindex(record);
   }
 
@@ -320,7 +319,7 @@ export class MemoryPartition {
 
   /** Sets the time at which the reaper next checks a session. */
   schedule(record: MemoryRecord, atMs: number): void {
-    this.queue.set(record.sessionId, atMs);
+    this.reapQueue.set(record.sessionId, atMs);
   }
 }
 
@@ -339,4 +338,20 @@ export function whose({
  */
 function outcomeOf({ reason }: SessionEnd): "rotated" | "revoked" {
   return reason === "replaced" ? "rotated" : "revoked";
+}
+
+/**
+ * A partition's stored incident mode, which may have expired, and the rank of the call that set it.
+ * The rank orders concurrent calls.
+ */
+export interface IncidentState {
+  readonly mode: (Omit<IncidentMode, "leftMs"> & { readonly endsAtMs: number }) | undefined;
+  readonly rank: number;
+}
+
+/** Returns the incident mode that is in effect at `nowMs`, or undefined if there is none. */
+export function activeIncident({ mode }: IncidentState, nowMs: number): IncidentMode | undefined {
+  if (mode === undefined || mode.endsAtMs <= nowMs) return undefined;
+  const { endsAtMs, ...shown } = mode;
+  return { ...shown, leftMs: endsAtMs - nowMs };
 }

@@ -1,12 +1,12 @@
 import type { SessionEnd, ValidationOutcome } from "../../../session/outcome.js";
 import type { SessionPolicy } from "../../../session/policy.js";
 import type { Revision } from "../../../session/revision.js";
-import type { CheckedFacts } from "../../../session/rules/checks.js";
+import type { StoredAuthentication } from "../../../session/rules/checks.js";
 import { idleDeadlineMs, isTouchDue } from "../../../session/rules/liveness.js";
 import type { TokenSlots } from "../../../session/rules/token-slots.js";
+import type { Precondition } from "../../commands/common.js";
 import type { CreateCommand } from "../../commands/create-session.js";
-import type { Precondition } from "../../commands/precondition.js";
-import type { EarlierFacts, SessionRecord } from "../../commands/session-record.js";
+import type { EarlierVersion, SessionRecord } from "../../commands/session-record.js";
 
 /** A session as the memory store keeps it. Fields that never change are readonly. */
 export interface MemoryRecord {
@@ -36,11 +36,11 @@ export interface MemoryRecord {
    * `subject-index.ts`.
    */
   indexedFrom: number;
-  facts: Buffer;
-  privateFacts: Buffer | undefined;
+  data: Buffer;
+  privateData: Buffer | undefined;
   /** Earlier versions of the session data, newest first. */
-  history: readonly EarlierFacts[];
-  checked: CheckedFacts;
+  history: readonly EarlierVersion[];
+  authentication: StoredAuthentication;
   lastSeenAtMs: number;
   updatedAtMs: number;
   version: number;
@@ -115,7 +115,7 @@ export function toSessionRecord(
 ): SessionRecord {
   return {
     sessionId: record.sessionId,
-    facts: record.facts,
+    data: record.data,
     state: stateOf(verdict),
     createdAtMs: record.createdAtMs,
     lastSeenAtMs: record.lastSeenAtMs,

@@ -4,7 +4,7 @@ import {
   type Counts,
   DAY_MS,
   HOUR_MS,
-  LASTED_BUCKETS,
+  LIFETIME_BUCKETS,
   type PartitionStatistics,
   STATISTICS_DAYS_MAX,
   STATISTICS_TENANTS_MAX,
@@ -43,7 +43,7 @@ interface Happening {
  * equivalent.
  */
 export class MemoryStatistics {
-  readonly lasted = new Map(["lasted", ...LASTED_BUCKETS].map((name) => [name, 0]));
+  readonly lasted = new Map(["lasted", ...LIFETIME_BUCKETS].map((name) => [name, 0]));
   peak = 0;
   expired = 0;
   reaped = 0;
@@ -94,7 +94,7 @@ export class MemoryStatistics {
       return {
         counts: new Map(counts),
         subjects: subjects.size,
-        isCrowded: day?.isCrowded ?? false,
+        hasTooManyTenants: day?.isCrowded ?? false,
       };
     });
     return { subjects: all.size, days: read };

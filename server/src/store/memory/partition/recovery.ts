@@ -4,7 +4,7 @@ import { isReuse } from "../../../session/rules/token-reuse.js";
 import type { CreateCommand, CreateResult } from "../../commands/create-session.js";
 import type { MemoryPartition } from "./memory-partition.js";
 import { isForeign, isRecoverable, type MemoryRecord, retainedUntilMs } from "./memory-record.js";
-import { RECOVERED_FROM } from "./subject-index.js";
+import { RECOVERED_FROM } from "./session-index.js";
 
 /*
  * Recovery continues a session that expired through inactivity as a new session.
@@ -35,7 +35,7 @@ export function findRecoverable(
   ) {
     return refuse("not-found");
   }
-  const verdict = partition.judge(record, nowMs);
+  const verdict = partition.statusOf(record, nowMs);
   if (verdict.kind === "live") {
     return refuse("valid");
   }
@@ -68,7 +68,7 @@ export function isRevoked(
   record: MemoryRecord,
   nowMs: number,
 ): boolean {
-  const verdict = partition.judge(record, nowMs);
+  const verdict = partition.statusOf(record, nowMs);
   return verdict.kind === "dead" && verdict.revision !== undefined;
 }
 
@@ -90,7 +90,10 @@ export function inherit(latest: MemoryRecord, recovered: MemoryRecord): MemoryRe
     issued: recovered.issued,
     issuedFirst: recovered.issuedFirst,
     absoluteDeadlineMs: Math.min(latest.absoluteDeadlineMs, recovered.absoluteDeadlineMs),
-    checked: { ...latest.checked, authenticatedAtMs: recovered.checked.authenticatedAtMs },
+    authentication: {
+      ...latest.authentication,
+      authenticatedAtMs: recovered.authentication.authenticatedAtMs,
+    },
   };
 }
 
@@ -137,7 +140,7 @@ export function retainedForChainMs(
   if (latest === record) {
     return undefined;
   }
-  const verdict = partition.judge(latest, nowMs);
+  const verdict = partition.statusOf(latest, nowMs);
   const atMs = verdict.kind === "live" ? nextDeadlineMs(latest) : retainedUntilMs(latest, verdict);
   return atMs > nowMs ? atMs : undefined;
 }

@@ -1,7 +1,7 @@
 import { Cluster } from "ioredis";
 
 import type { Clock } from "../../../base/clock.js";
-import type { ScriptClient } from "../scripts/scripts.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
 
 /*
  * Retries scripts while a Redis Cluster slot moves between nodes.

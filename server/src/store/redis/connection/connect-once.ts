@@ -1,6 +1,6 @@
 import { Cluster, type Redis } from "ioredis";
 
-import { primariesOf, type ScriptClient } from "../scripts/scripts.js";
+import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { failureReason } from "./failure-reason.js";
 import type { RedisCredentials } from "./login.js";
 

@@ -120,7 +120,7 @@ export function isTlsFailure(reason: string): boolean {
 }
 
 /** Explains a reason code in words, for use after a colon in a message. */
-export function meaningOf(reason: string): string {
+export function explainReason(reason: string): string {
   if (/ALERT_(?:\w*CERTIFICATE|UNKNOWN_CA)/.test(reason)) {
     return "Redis requires a client certificate that it trusts. Check COATCHECK_REDIS_CERT and COATCHECK_REDIS_KEY";
   }

@@ -1,12 +1,10 @@
 import { keyDigest, partitionOf } from "../../../session/partition.js";
-import type { StatedFacts } from "../../../session/rules/checks.js";
-import type { Precondition } from "../../commands/precondition.js";
-import type { RequestRecord } from "../../commands/request.js";
-import type { RevocationCause } from "../../commands/revocation-cause.js";
-import type { RevocationScope } from "../../commands/revoke-scope.js";
+import type { StatedAuthentication } from "../../../session/rules/checks.js";
+import type { IdempotentRequest, Precondition } from "../../commands/common.js";
+import type { RevocationCause, RevocationScope } from "../../commands/revoke-sessions.js";
 import { ReplyList } from "../scripts/reply.js";
-import type { ScriptName } from "../scripts/scripts.js";
-import type { RedisLink } from "./redis-link.js";
+import type { ScriptName } from "../scripts/script-loader.js";
+import type { ScriptRunner } from "./script-runner.js";
 
 /** A script that appends to the log, with its arguments. */
 interface Mutation {
@@ -23,12 +21,12 @@ interface Mutation {
   readonly command: object;
   readonly facts?: Buffer | undefined;
   /** Sent after `facts`, and only together with them. */
-  readonly privateFacts?: Buffer | undefined;
+  readonly privateData?: Buffer | undefined;
 }
 
 /** Runs a script that appends to the log of its partition. */
-export async function mutate(link: RedisLink, mutation: Mutation): Promise<ReplyList> {
-  const { script, attempt, partition, keys, command, facts, privateFacts } = mutation;
+export async function mutate(link: ScriptRunner, mutation: Mutation): Promise<ReplyList> {
+  const { script, attempt, partition, keys, command, facts, privateData } = mutation;
   const reply = await link.run(script, {
     partition,
     attempt,
@@ -36,7 +34,7 @@ export async function mutate(link: RedisLink, mutation: Mutation): Promise<Reply
     args: [
       ...link.logArguments,
       JSON.stringify(Array.isArray(command) ? command : { partition, ...command }),
-      ...(facts === undefined ? [] : [facts, ...(privateFacts ? [privateFacts] : [])]),
+      ...(facts === undefined ? [] : [facts, ...(privateData ? [privateData] : [])]),
     ],
   });
   return new ReplyList(reply);
@@ -44,7 +42,7 @@ export async function mutate(link: RedisLink, mutation: Mutation): Promise<Reply
 
 /** Runs a script that changes one session. */
 export async function mutateSession(
-  link: RedisLink,
+  link: ScriptRunner,
   sessionId: string,
   mutation: Omit<Mutation, "partition" | "keys">,
 ): Promise<ReplyList> {
@@ -54,7 +52,7 @@ export async function mutateSession(
 }
 
 /** Encodes the idempotency key and the digest of the arguments for a script. */
-export function encodeRequest(request: RequestRecord | undefined): object {
+export function encodeRequest(request: IdempotentRequest | undefined): object {
   return request === undefined ? {} : { request: request.key, arguments: request.argumentsDigest };
 }
 
@@ -76,7 +74,7 @@ function ownerOf(tenantId: string, subject: string): string {
 /**
  * Encodes the authentication data (AAL, AMR and age) that validations check requirements against.
  */
-export function encodeChecked({ aal, amr, authenticationAgeMs }: StatedFacts): object {
+export function encodeChecked({ aal, amr, authenticationAgeMs }: StatedAuthentication): object {
   return { aal, amr: JSON.stringify(amr), auth: authenticationAgeMs };
 }
 

@@ -1,15 +1,14 @@
-import { systemClock } from "../../../base/clock.js";
-import { within } from "../../../base/within.js";
+import { systemClock, waitWithDeadline } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
-import type { StoreCondition } from "../../store-measure.js";
-import { preloadScripts, type ScriptClient } from "../scripts/scripts.js";
-import { type ConnectionOptions, createScriptClient } from "./connection.js";
+import type { StoreHealth } from "../../store-metrics.js";
+import { preloadScripts, type ScriptClient } from "../scripts/script-loader.js";
+import type { ConnectionState, LinkState } from "./availability-log.js";
+import { type ConnectionOptions, createScriptClient } from "./create-client.js";
 import { DatabaseError } from "./database.js";
 import { failureReason } from "./failure-reason.js";
-import type { ConnectionState, LinkState } from "./link-state.js";
 import { DISPUTED_WAIT_MS } from "./primary-choice.js";
-import { type LinkOptions, RedisLink } from "./redis-link.js";
 import type { RedisTarget } from "./redis-url.js";
+import { type LinkOptions, ScriptRunner } from "./script-runner.js";
 import { CONNECT_TIMEOUT_MS } from "./socket.js";
 
 /*
@@ -42,9 +41,9 @@ interface RedisConnectionsOptions extends Omit<
 /** The connections to Redis. */
 export class RedisConnections {
   /** The connection for everything except revocations. */
-  readonly calls: RedisLink;
+  readonly calls: ScriptRunner;
   /** The connection for revocations, and for pulls that read recent events or open a partition. */
-  readonly revocations: RedisLink;
+  readonly revocations: ScriptRunner;
   /** The client behind `calls`, for requests about Redis itself. */
   readonly client: ScriptClient;
   readonly #clients: readonly ScriptClient[];
@@ -72,7 +71,7 @@ export class RedisConnections {
   async connect(): Promise<void> {
     // Set a deadline, because a frozen Redis accepts the connection and then never replies.
     const deadlineMs = systemClock.monotonicMs() + this.#connectWaitMs;
-    await within(deadlineMs, this.#connectAll());
+    await waitWithDeadline(deadlineMs, this.#connectAll());
     if (this.#databaseError !== undefined) throw this.#databaseError;
   }
 
@@ -97,7 +96,7 @@ export class RedisConnections {
    * Returns the combined state of both connections. A partition counts as open only if it is open
    * on both.
    */
-  condition(): Pick<StoreCondition, "isConnected" | "openPartitions" | "outstanding" | "breaks"> {
+  condition(): Pick<StoreHealth, "isConnected" | "openPartitions" | "outstanding" | "disconnects"> {
     const links = [this.calls, this.revocations];
     const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
     return {
@@ -106,7 +105,7 @@ export class RedisConnections {
         links.every((link) => link.isOpen(partition)),
       ).length,
       outstanding: links.reduce((sum, { outstanding }) => sum + outstanding.weight, 0),
-      breaks: links.reduce((sum, { breaks }) => sum + breaks, 0),
+      disconnects: links.reduce((sum, { breaks }) => sum + breaks, 0),
     };
   }
 
@@ -150,10 +149,10 @@ function makeLink(
   client: ScriptClient,
   options: RedisConnectionsOptions,
   isOpenElsewhere: LinkOptions["isOpenElsewhere"],
-): RedisLink {
+): ScriptRunner {
   const state = options.states.addConnection();
   trackState(client, state);
-  return new RedisLink({
+  return new ScriptRunner({
     ...options,
     client,
     state,

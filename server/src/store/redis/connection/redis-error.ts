@@ -22,7 +22,7 @@ export class HistoryChangedError extends StoreUnavailableError {}
  * Redis replied, but there is no recent proof that its replicas still follow it, so it may have
  * been replaced as primary.
  */
-export class UnprovenError extends StoreUnavailableError {
+export class UnverifiedPrimaryError extends StoreUnavailableError {
   /** The reason code, which `failureReason` reads for the log. */
   readonly code: string;
 

@@ -1,9 +1,7 @@
-import { systemClock, type Timer } from "../../../base/clock.js";
-import { sleep } from "../../../base/sleep.js";
-import { within } from "../../../base/within.js";
+import { sleep, systemClock, type Timer, waitWithDeadline } from "../../../base/clock.js";
 import type { KeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/scripts.js";
-import { replyCode, UnprovenError } from "./redis-error.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
+import { replyCode, UnverifiedPrimaryError } from "./redis-error.js";
 import { countReplicas, type ReplicaDeclaration } from "./replica-declaration.js";
 
 /*
@@ -95,7 +93,7 @@ function stricter(one: Demand | undefined, other: Demand | undefined): Demand | 
 interface ProofOptions {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
-  readonly waitMaxMs: number;
+  readonly timeoutMs: number;
   readonly declaration: ReplicaDeclaration | undefined;
 }
 
@@ -119,17 +117,22 @@ export class ReplicaProofs {
   }
 
   /**
-   * Renews the proof now. Rejects with `UnprovenError` if that fails, because the primary may have
+   * Renews the proof now. Rejects with `UnverifiedPrimaryError` if that fails, because the primary may have
    * been replaced.
    */
   async renew({ partition, attempt }: { partition: number; attempt: string }): Promise<void> {
-    const { client, waitMaxMs } = this.#options;
+    const { client, timeoutMs } = this.#options;
     const place = client.isCluster ? partition : 0;
     const proof = this.#proofs.get(place) ?? new ReplicaProof(this.#options, place);
     this.#proofs.set(place, proof);
-    await within(systemClock.monotonicMs() + waitMaxMs, proof.renew(waitMaxMs)).catch(ignore);
+    await waitWithDeadline(systemClock.monotonicMs() + timeoutMs, proof.renew(timeoutMs)).catch(
+      ignore,
+    );
     if (!this.hold(partition)) {
-      throw new UnprovenError(attempt, proof.demand === undefined ? "TIMEOUT" : "NOREPLICAS");
+      throw new UnverifiedPrimaryError(
+        attempt,
+        proof.demand === undefined ? "TIMEOUT" : "NOREPLICAS",
+      );
     }
   }
 

@@ -1,5 +1,4 @@
-import { systemClock } from "../../../base/clock.js";
-import { within } from "../../../base/within.js";
+import { systemClock, waitWithDeadline } from "../../../base/clock.js";
 import type { Attempt } from "./connector.js";
 import { passwordsOf, type RedisCredentials } from "./login.js";
 import { type Choice, choosePrimary, isSameNode, type NamedPrimary } from "./primary-choice.js";
@@ -126,7 +125,7 @@ export class Sentinels {
       }
       const polled: readonly SentinelConnection[] = isElected ? listed : [...listed, ...peers];
       const polls = Promise.all(polled.map((sentinel) => sentinel.poll()));
-      await within(systemClock.monotonicMs() + POLL_MS, polls.then(ignore));
+      await waitWithDeadline(systemClock.monotonicMs() + POLL_MS, polls.then(ignore));
       const votes = polled.flatMap(({ named }, index) =>
         named === undefined ? [] : { ...named, isListed: index < listed.length },
       );

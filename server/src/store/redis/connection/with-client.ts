@@ -1,8 +1,8 @@
-import type { ScriptClient } from "../scripts/scripts.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
 import { connectOnce, UnreachablePrimaryError } from "./connect-once.js";
-import { createPlainClient } from "./connection.js";
+import { createPlainClient } from "./create-client.js";
 import { DatabaseError } from "./database.js";
-import { meaningOf } from "./failure-reason.js";
+import { explainReason } from "./failure-reason.js";
 import type { RedisCredentials } from "./login.js";
 import type { RedisTarget } from "./redis-url.js";
 
@@ -33,7 +33,7 @@ export async function withClient<Result>(
     return await work(client);
   } catch (error) {
     if (error instanceof UnreachablePrimaryError) {
-      throw new InspectionError(`${error.message}: ${meaningOf(error.code)}`);
+      throw new InspectionError(`${error.message}: ${explainReason(error.code)}`);
     }
     throw error instanceof DatabaseError ? error : new InspectionError(reasonOf(codeOf(error)));
   } finally {
@@ -58,6 +58,6 @@ function reasonOf(code = ""): string {
     return "Cannot reach Redis: the connection failed or timed out. Check that Redis is running at COATCHECK_REDIS_URL";
   }
   return code.startsWith("(")
-    ? `Cannot reach Redis ${code}: ${meaningOf(code.slice(1, -1))}`
-    : `Cannot inspect Redis (${code}): ${meaningOf(code)}`;
+    ? `Cannot reach Redis ${code}: ${explainReason(code.slice(1, -1))}`
+    : `Cannot inspect Redis (${code}): ${explainReason(code)}`;
 }

@@ -1,6 +1,6 @@
-import { type Denials, findDenials, type PermissionQuery } from "../connection/permissions.js";
 import { type Finding, ok, refuse, unreadable, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
+import { type Denials, findDenials, type PermissionQuery } from "./permissions.js";
 
 /** Warns if Coatcheck connects to Redis as the default user. */
 export function judgeUser({ user }: NodeState): Finding {

@@ -2,7 +2,7 @@ import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
 import { declaredDemand } from "../connection/replica-proofs.js";
 import { type Finding, ok, refuse, tooFewReplicas, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
-import { replicasNeeded, wasPromoted } from "./replaced-window.js";
+import { replicasNeeded, wasPromoted } from "./stale-primary.js";
 
 /** The `replicas` finding of one primary, and the bound that follows from it. */
 interface Verdict {

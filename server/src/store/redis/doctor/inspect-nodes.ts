@@ -1,7 +1,7 @@
 import type { Clock } from "../../../base/clock.js";
 import type { RedisTarget } from "../connection/redis-url.js";
 import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
-import { primariesOf, type ScriptClient } from "../scripts/scripts.js";
+import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { judgeDebugCommand, judgeUser } from "./access.js";
 import { judgeClock } from "./clock.js";
 import { judgeDeclaration } from "./declared-replicas.js";
@@ -9,8 +9,8 @@ import { type Finding, OVERRIDDEN, warn } from "./finding.js";
 import { judgeEviction, judgeListpack, judgeMemory } from "./memory.js";
 import { type NodeState, readNodeState } from "./node-state.js";
 import { judgePersistence } from "./persistence.js";
-import { replacedWindowMs } from "./replaced-window.js";
 import { findReplicaShortage, judgeReplicas, judgeRole } from "./replication.js";
+import { replacedWindowMs } from "./stale-primary.js";
 import { judgeVersion } from "./version.js";
 
 /** The result of inspecting all primaries of a Redis deployment. */

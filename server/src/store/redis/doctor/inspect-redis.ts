@@ -6,14 +6,14 @@ import { parseRedisUrl, type RedisTarget } from "../connection/redis-url.js";
 import { type DeclaredReplicas, ReplicaDeclaration } from "../connection/replica-declaration.js";
 import { withClient } from "../connection/with-client.js";
 import { createKeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/scripts.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
 import { inspectPermissions } from "./access.js";
 import { inspectAuditTrail } from "./audit-trail.js";
+import { inspectTimeAhead } from "./clock.js";
 import { type Finding, refuse } from "./finding.js";
 import { inspectNodes } from "./inspect-nodes.js";
 import { inspectTimesToLive } from "./memory.js";
-import { inspectSchema } from "./schema.js";
-import { inspectTimeAhead } from "./time-ahead.js";
+import { inspectSchema } from "./version.js";
 
 /*
  * Checks whether a Redis is safe for storing sessions (S-36 to S-38), without changing its data. A

@@ -1,5 +1,5 @@
 import { isForbidden } from "../connection/redis-error.js";
-import { primariesOf, type ScriptClient } from "../scripts/scripts.js";
+import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
 import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 

@@ -1,6 +1,6 @@
 import type { Log } from "../../../base/log.js";
-import { StateReport } from "../../../base/state-report.js";
-import { failureReason, meaningOf } from "../connection/failure-reason.js";
+import { StateReporter } from "../../../base/state-reporter.js";
+import { explainReason, failureReason } from "../connection/failure-reason.js";
 import { CONFIG_UNREADABLE, type Finding, OVERRIDDEN, unreadable } from "./finding.js";
 import { type InspectedNodes, inspectNodes } from "./inspect-nodes.js";
 
@@ -54,7 +54,7 @@ interface PreflightOptions extends InspectedNodes {
 /** Checks that Redis is safely configured, and keeps the latest findings. */
 export class Preflight {
   readonly #options: PreflightOptions;
-  readonly #report: StateReport;
+  readonly #report: StateReporter;
   #findings: readonly Finding[] = [];
   #replacedForMs = Infinity;
   /** The highest number of Redis replicas that any primary was seen to have. */
@@ -65,7 +65,7 @@ export class Preflight {
   constructor(options: PreflightOptions) {
     this.#options = options;
     // A setting can stay wrong for years, so log it only once. The metric keeps reporting it.
-    this.#report = new StateReport(options.clock, ({ trouble, isFirst, isRepeat }) => {
+    this.#report = new StateReporter(options.clock, ({ problem: trouble, isFirst, isRepeat }) => {
       if (isRepeat) return;
       if (trouble !== undefined) options.log.warn({}, trouble);
       else if (!isFirst)
@@ -133,14 +133,14 @@ export class Preflight {
       if (findings.some(({ isTemporary }) => isTemporary === true)) {
         this.#dueAtMs = Math.min(this.#dueAtMs, clock.monotonicMs() + RECHECK_TEMPORARY_MS);
       }
-      this.#report.note(describe(this.#findings, this.failures));
+      this.#report.record(describe(this.#findings, this.failures));
     } catch (error) {
       const reason = failureReason(error);
       if (reason !== "NOPERM") this.expire();
       // `LinkState` already logs a closed connection.
       if (reason === "CLOSED") return;
-      this.#report.note(
-        `Cannot check whether Redis is safe for storing sessions (${reason}): ${meaningOf(reason)}`,
+      this.#report.record(
+        `Cannot check whether Redis is safe for storing sessions (${reason}): ${explainReason(reason)}`,
       );
     }
   }

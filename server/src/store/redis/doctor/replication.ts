@@ -10,7 +10,7 @@ import {
   warn,
 } from "./finding.js";
 import type { NodeState } from "./node-state.js";
-import { replicasNeeded } from "./replaced-window.js";
+import { replicasNeeded } from "./stale-primary.js";
 
 /** Requires the node to be a primary, because a Redis replica cannot store revocations. */
 export function judgeRole({ info }: NodeState): Finding {

@@ -1,7 +1,7 @@
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import type { Revision } from "../../../session/revision.js";
-import type { RedisLink } from "../connection/redis-link.js";
+import type { ScriptRunner } from "../connection/script-runner.js";
 import {
   codeOf,
   type JournalDirectory,
@@ -9,8 +9,8 @@ import {
   type Segment,
 } from "../journal/journal-directory.js";
 import { importLane, type JournalEvent } from "../journal/segment.js";
-import { reassertSome, STEP } from "./reassert-events.js";
-import { reassertImports } from "./reassert-imports.js";
+import { reassertSome, STEP } from "./replay-events.js";
+import { reassertImports } from "./replay-imports.js";
 import { findLost, type ReplayTarget, track } from "./track-journal.js";
 
 /** The time until a replay is repeated if part of a journal could not be read, in ms. */
@@ -86,7 +86,7 @@ export class JournalReplay {
   }
 
   /** Replays a partition, or waits for the replay that the other connection has begun. */
-  async apply(link: RedisLink, { partition, generation }: Revision): Promise<void> {
+  async apply(link: ScriptRunner, { partition, generation }: Revision): Promise<void> {
     const running =
       this.#running.get(partition) ??
       this.#applyAll({ link, partition, generation }).finally(() => {

@@ -2,20 +2,20 @@ import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import type { Revision } from "../../../session/revision.js";
 import type { PullResult } from "../../revocation-log.js";
-import type { StoreCondition } from "../../store-measure.js";
+import type { StoreHealth } from "../../store-metrics.js";
 import type { StoreOptions } from "../../store.js";
-import type { RedisLink } from "../connection/redis-link.js";
+import type { ScriptRunner } from "../connection/script-runner.js";
 import { JournalDirectory } from "../journal/journal-directory.js";
 import { Journal } from "../journal/journal.js";
 import { importLane } from "../journal/segment.js";
 import { JournalReplay } from "./journal-replay.js";
-import { effectOf, reassertEvents } from "./reassert-events.js";
-import { reassertRememberedImports } from "./reassert-imports.js";
-import { EventMemory } from "./state/event-memory.js";
-import { HistoryReport } from "./state/history-report.js";
-import { ImportMemory } from "./state/import-memory.js";
-import { IncidentMemory } from "./state/incident-memory.js";
-import { PartitionKnowledge } from "./state/partition-knowledge.js";
+import { LossReport } from "./loss-report.js";
+import { effectOf, reassertEvents } from "./replay-events.js";
+import { reassertRememberedImports } from "./replay-imports.js";
+import { IncidentMemory } from "./state/latest-incidents.js";
+import { PartitionState } from "./state/partition-state.js";
+import { RecentEvents } from "./state/recent-events.js";
+import { ImportMemory } from "./state/recent-imports.js";
 
 /** The default of `rememberForMs`. Five minutes is meant to outlast a failover. */
 const REMEMBER_FOR_MS = 300_000;
@@ -72,9 +72,9 @@ interface RepairOptions extends RepairSources, StoreOptions {
  * optional journal, and writes them to Redis again after a failover or restore has lost them.
  */
 export class LossRepair {
-  readonly knowledge: PartitionKnowledge;
+  readonly knowledge: PartitionState;
   readonly #clock: Clock;
-  readonly #report: HistoryReport;
+  readonly #report: LossReport;
   readonly #journal: Journal | undefined;
   readonly #replay: JournalReplay | undefined;
   readonly #noted = { lifetimeMs: 0, deploymentId: "" };
@@ -92,7 +92,7 @@ export class LossRepair {
     this.#clock = clock;
     this.#journal = journal;
     const keptMs = options.rememberForMs ?? REMEMBER_FOR_MS;
-    const events = new EventMemory({
+    const events = new RecentEvents({
       clock,
       keptMs,
       keptMax: options.logRetention,
@@ -109,14 +109,14 @@ export class LossRepair {
       },
     });
     const incidents = new IncidentMemory((partition, incident) => {
-      journal?.note({ incidents: { [partition]: incident } });
+      journal?.updateState({ incidents: { [partition]: incident } });
     });
-    this.knowledge = new PartitionKnowledge(clock, events, {
+    this.knowledge = new PartitionState(clock, events, {
       imports,
       incidents,
-      saved: journal?.saved.bind(journal),
+      saved: journal?.flushed.bind(journal),
     });
-    this.#report = new HistoryReport(clock, log);
+    this.#report = new LossReport(clock, log);
     const directories = directory === undefined ? otherJournals : [directory, ...otherJournals];
     const onReplayed = this.#report.noteJournalReplay.bind(this.#report);
     if (directories.length > 0) {
@@ -150,11 +150,11 @@ export class LossRepair {
     }
     if (lifetimeMs > this.#noted.lifetimeMs) {
       this.#noted.lifetimeMs = lifetimeMs;
-      this.#journal?.note({ lifetimeMs });
+      this.#journal?.updateState({ lifetimeMs });
     }
     if (deploymentId !== "" && deploymentId !== this.#noted.deploymentId) {
       this.#noted.deploymentId = deploymentId;
-      this.#journal?.note({ deploymentIds: [deploymentId] });
+      this.#journal?.updateState({ deploymentIds: [deploymentId] });
     }
   }
 
@@ -167,7 +167,7 @@ export class LossRepair {
    * Replays the events that the log with this head may lack. Events in memory go first, because
    * only they can name a subject to watchers.
    */
-  async repair(link: RedisLink, head: Revision): Promise<void> {
+  async repair(link: ScriptRunner, head: Revision): Promise<void> {
     if (this.knowledge.events.isHeldBy(head)) {
       await this.#replay?.apply(link, head);
       return;
@@ -185,7 +185,7 @@ export class LossRepair {
     this.#report.noteReassertion(await reassertEvents(link, partition));
   }
 
-  condition(): Pick<StoreCondition, "eventsLost" | "eventsReasserted" | "wentBack" | "journal"> {
+  condition(): Pick<StoreHealth, "eventsLost" | "eventsReplayed" | "rollbackEvidence" | "journal"> {
     const { lost, replayed } = this.#report.reassertion;
     const { bytes = 0, isIncomplete = false } = this.#journal?.condition() ?? {};
     const hasSkipped = this.#replay?.hasSkipped === true;
@@ -193,8 +193,8 @@ export class LossRepair {
     const lossUntilMs = Math.min(untilMs, this.#clock.wallMs());
     return {
       eventsLost: lost,
-      eventsReasserted: replayed,
-      wentBack: this.#report.evidence,
+      eventsReplayed: replayed,
+      rollbackEvidence: this.#report.evidence,
       journal: this.#replay && { bytes, isIncomplete: isIncomplete || hasSkipped, lossUntilMs },
     };
   }

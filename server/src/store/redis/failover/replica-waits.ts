@@ -1,14 +1,13 @@
-import { systemClock } from "../../../base/clock.js";
-import { sleep } from "../../../base/sleep.js";
+import { sleep, systemClock } from "../../../base/clock.js";
 import { compareRevisions, type Revision } from "../../../session/revision.js";
-import type { Replication } from "../../replication.js";
+import type { Replication } from "../../store.js";
 import {
   countOnline,
   countReplicas,
   type ReplicaDeclaration,
 } from "../connection/replica-declaration.js";
 import type { KeySpace } from "../scripts/keys.js";
-import type { ScriptClient } from "../scripts/scripts.js";
+import type { ScriptClient } from "../scripts/script-loader.js";
 
 /*
  * Waits until the Redis replicas have received a revocation.

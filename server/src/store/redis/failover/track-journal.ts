@@ -1,10 +1,13 @@
 import type { Revision } from "../../../session/revision.js";
-import type { RedisLink } from "../connection/redis-link.js";
+import type { ScriptRunner } from "../connection/script-runner.js";
 import { ReplyList } from "../scripts/reply.js";
 
 /** The partition and generation in which a replay runs, and the connection that it uses. */
 export interface ReplayTarget {
-  readonly link: Pick<RedisLink, "auditArgument" | "keys" | "knowledge" | "logArguments" | "send">;
+  readonly link: Pick<
+    ScriptRunner,
+    "auditArgument" | "keys" | "knowledge" | "logArguments" | "send"
+  >;
   readonly partition: number;
   readonly generation: number;
 }

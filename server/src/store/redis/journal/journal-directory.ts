@@ -2,8 +2,8 @@ import { mkdir, open, readdir, readFile, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve as resolvePath } from "node:path";
 
 import { systemClock } from "../../../base/clock.js";
+import { syncDirectory } from "../../../base/files.js";
 import { randomBase62 } from "../../../base/random.js";
-import { syncDirectory } from "../../../base/sync-directory.js";
 import {
   eventsOf,
   type JournalEvent,

@@ -5,8 +5,8 @@ import { Alarm } from "../../../base/alarm.js";
 import type { Clock } from "../../../base/clock.js";
 import type { Log } from "../../../base/log.js";
 import { randomBase62 } from "../../../base/random.js";
-import { StateReport } from "../../../base/state-report.js";
-import type { JournalCondition } from "../../store-measure.js";
+import { StateReporter } from "../../../base/state-reporter.js";
+import type { JournalHealth } from "../../store-metrics.js";
 import { CLOCK_ERROR_MS, dueReceipts, type Flaw, flawsOf } from "./flaws.js";
 import {
   codeOf,
@@ -59,7 +59,7 @@ export class Journal {
   readonly #options: JournalOptions;
   readonly #writer: SegmentWriter;
   readonly #alarm: Alarm;
-  readonly #report: StateReport;
+  readonly #report: StateReporter;
   /** This instance's marker for lines that were acknowledged but still wait for a slow disk. */
   readonly #overdueMarker: string;
   #state = NO_STATE;
@@ -79,7 +79,7 @@ export class Journal {
     this.#options = options;
     this.#overdueMarker = directory.markerName(randomBase62(8));
     this.#alarm = new Alarm(clock, this.#maintain);
-    this.#report = new StateReport(clock, ({ trouble: cause, isFirst, isRepeat }) => {
+    this.#report = new StateReporter(clock, ({ problem: cause, isFirst, isRepeat }) => {
       if (isRepeat || (cause === undefined && isFirst)) return;
       if (cause === undefined) log.info({}, "The revocation journal is complete again");
       else log.error({ cause }, INCOMPLETE);
@@ -126,9 +126,9 @@ export class Journal {
     }
     this.#state = mergeStates(this.#state, { ...NO_STATE, sinceMs: Math.floor(clock.wallMs()) });
     this.#writer.append("");
-    await this.saved();
+    await this.flushed();
     await this.#maintaining;
-    await this.saved();
+    await this.flushed();
   }
 
   /** Queues an event for writing. */
@@ -137,7 +137,7 @@ export class Journal {
   }
 
   /** Merges values into the journal's state, and queues it for writing if it has changed. */
-  note(values: Partial<JournalState>): void {
+  updateState(values: Partial<JournalState>): void {
     const before = stateLine(this.#state);
     this.#state = mergeStates(this.#state, { ...NO_STATE, ...values });
     const line = stateLine(this.#state);
@@ -145,11 +145,11 @@ export class Journal {
   }
 
   /** Resolves once everything that is queued is on disk, or the journal counts as incomplete. */
-  async saved(): Promise<void> {
+  async flushed(): Promise<void> {
     await this.#writer.saved();
   }
 
-  condition(): Omit<JournalCondition, "lossUntilMs"> {
+  condition(): Omit<JournalHealth, "lossUntilMs"> {
     return { bytes: this.#bytes, isIncomplete: this.#trouble() !== undefined };
   }
 
@@ -158,7 +158,7 @@ export class Journal {
     // A journal that failed to start has no state, and must not write a segment.
     if (this.#state === NO_STATE) return;
     this.#isClosed = true;
-    await this.saved();
+    await this.flushed();
     await this.#maintaining;
     await this.#seal().catch(ignore);
     await this.#markLoss().catch(ignore);
@@ -179,7 +179,7 @@ export class Journal {
     const { clock, storeNowMs } = this.#options;
     // Use the later clock, so that a slow one does not make the loss look older than a backup.
     this.#loss = { cause, atMs: Math.max(clock.wallMs(), storeNowMs()) };
-    this.#report.note(this.#trouble());
+    this.#report.record(this.#trouble());
     // On a full disk every write fails, so check the directory only once per second.
     if (this.#flaws.length === 0) this.#maintain();
     else this.#alarm.set(clock.monotonicMs() + 1_000);
@@ -188,7 +188,7 @@ export class Journal {
   #noteOverdue(isOverdue: boolean): void {
     const { directory, clock } = this.#options;
     this.#isOverdue = isOverdue;
-    this.#report.note(this.#trouble());
+    this.#report.record(this.#trouble());
     const marking = isOverdue
       ? directory.mark(this.#overdueMarker, clock.wallMs())
       : directory.remove(this.#overdueMarker);
@@ -211,7 +211,7 @@ export class Journal {
           { text: `the directory cannot be used (${codeOf(error)})`, untilMs: Infinity },
         ];
       }
-      this.#report.note(this.#trouble());
+      this.#report.record(this.#trouble());
     }
     this.#maintaining = undefined;
     this.#alarm.set(this.#options.clock.monotonicMs() + MAINTENANCE_MS);
@@ -249,7 +249,7 @@ export class Journal {
   async #seal(): Promise<void> {
     this.#writer.finishSegment();
     this.#appendReceipts(await this.#options.directory.scan());
-    await this.saved();
+    await this.flushed();
   }
 
   async #markLoss(): Promise<void> {

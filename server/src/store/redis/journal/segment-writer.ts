@@ -3,7 +3,7 @@ import { type FileHandle, open, rm } from "node:fs/promises";
 import { join } from "node:path";
 
 import type { Clock } from "../../../base/clock.js";
-import { syncDirectory } from "../../../base/sync-directory.js";
+import { syncDirectory } from "../../../base/files.js";
 import { codeOf, type JournalDirectory } from "./journal-directory.js";
 import { SEGMENT_BYTES } from "./segment.js";
 

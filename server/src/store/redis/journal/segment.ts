@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { Revision } from "../../../session/revision.js";
-import type { StoredIncident } from "../failover/state/incident-memory.js";
+import type { StoredIncident } from "../failover/state/latest-incidents.js";
 
 /*
  * The format of a segment, which is one file of the revocation journal. Each line starts with the

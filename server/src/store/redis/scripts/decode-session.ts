@@ -5,8 +5,42 @@ import type {
   ValidationOutcome,
 } from "../../../session/outcome.js";
 import { partitionOf } from "../../../session/partition.js";
-import type { SessionRecord } from "../../commands/session-record.js";
-import { PackedReader } from "./packed.js";
+import type { EarlierVersion, SessionRecord } from "../../commands/session-record.js";
+import { PackedReader } from "./reply.js";
+
+/**
+ * The size of an entry's header as `update_session.lua` packs it: the version, the timestamp and
+ * the length of the session data.
+ */
+const HEAD_BYTES = 20;
+
+/** Decodes the earlier versions of a session's data. */
+export function unpackHistory(packed: Buffer): EarlierVersion[] {
+  const history: EarlierVersion[] = [];
+  for (let at = 0; at < packed.length;) {
+    const end = at + HEAD_BYTES + packed.readUInt32LE(at + 16);
+    history.push({
+      version: packed.readDoubleLE(at),
+      updatedAtMs: packed.readDoubleLE(at + 8),
+      data: packed.subarray(at + HEAD_BYTES, end),
+    });
+    at = end;
+  }
+  return history;
+}
+
+/** Encodes the earlier versions of a session's data in the stored format. */
+export function packHistory(history: readonly EarlierVersion[]): Buffer {
+  return Buffer.concat(
+    history.flatMap(({ version, updatedAtMs, data: facts }) => {
+      const head = Buffer.alloc(HEAD_BYTES);
+      head.writeDoubleLE(version, 0);
+      head.writeDoubleLE(updatedAtMs, 8);
+      head.writeUInt32LE(facts.length, 16);
+      return [head, facts];
+    }),
+  );
+}
 
 /*
  * Decodes session records, session ends and validation outcomes from script replies.
@@ -93,7 +127,7 @@ export function readEnd(reader: PackedReader): SessionEnd {
 }
 
 /**
- * Reads a session record. The remaining bytes of the reply are its encoded session data (`facts`).
+ * Reads a session record. The remaining bytes of the reply are its encoded session data (`data`).
  */
 export function readRecord(sessionId: string, reader: PackedReader): SessionRecord {
   const state = STATES[reader.byte()] ?? "revoked";
@@ -113,7 +147,7 @@ export function readRecord(sessionId: string, reader: PackedReader): SessionReco
   const end = state === "active" ? undefined : readEnd(reader);
   return {
     sessionId,
-    facts: reader.rest(),
+    data: reader.rest(),
     state,
     createdAtMs,
     lastSeenAtMs,

@@ -1,17 +1,21 @@
-import { type Caller, LOCAL_CALLER, tenantIdsOf } from "#server/configuration/callers/caller.js";
+import {
+  allowedTenantIds,
+  type Caller,
+  LOCAL_CALLER,
+} from "#server/configuration/callers/caller.js";
 import { describe, expect, it } from "vitest";
 
 const ACME: Caller = { name: "orders", roles: new Set(["issuer"]), tenants: new Set(["acme"]) };
 
 describe("the tenants that a record is compared with (S-28)", () => {
   it("of a caller of one tenant are that one, whatever a request names", () => {
-    expect(tenantIdsOf(ACME)).toEqual(["acme"]);
-    expect(tenantIdsOf(ACME, "acme")).toEqual(["acme"]);
-    expect(tenantIdsOf(ACME, "globex")).toEqual([]);
+    expect(allowedTenantIds(ACME)).toEqual(["acme"]);
+    expect(allowedTenantIds(ACME, "acme")).toEqual(["acme"]);
+    expect(allowedTenantIds(ACME, "globex")).toEqual([]);
   });
 
   it("of a caller of every tenant are the one that a request names, or any", () => {
-    expect(tenantIdsOf(LOCAL_CALLER)).toBeUndefined();
-    expect(tenantIdsOf(LOCAL_CALLER, "globex")).toEqual(["globex"]);
+    expect(allowedTenantIds(LOCAL_CALLER)).toBeUndefined();
+    expect(allowedTenantIds(LOCAL_CALLER, "globex")).toEqual(["globex"]);
   });
 });

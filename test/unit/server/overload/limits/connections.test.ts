@@ -20,7 +20,7 @@ function open(remoteAddress: string): Socket {
     remotePort: { value: ports },
   });
   connections.accept(socket);
-  connections.makeRoom();
+  connections.enforceLimit();
   return socket;
 }
 

@@ -1,7 +1,7 @@
 import { HeldBytes } from "#server/overload/limits/held-bytes.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const LIMITS = {
   transferWaitMaxMs: 5000,
@@ -29,10 +29,10 @@ function hold(name: string, bytes: number, { connection = {}, caller = "a" } = {
       held.grow(holding, more);
     },
     taken: (less: number) => {
-      held.taken(holding, less);
+      held.markSent(holding, less);
     },
     keep: () => {
-      held.keep(holding, 0);
+      held.markComplete(holding, 0);
     },
     release: () => {
       held.release(holding, heldFor);

@@ -1,12 +1,12 @@
 import { type Caller, LOCAL_CALLER } from "#server/configuration/callers/caller.js";
 import { LIMITS } from "#server/configuration/limits.js";
-import { HeldStreams } from "#server/overload/limits/held-streams.js";
+import { callerKey, streamKey } from "#server/overload/limits/caller-key.js";
+import { PeerStreamLimit } from "#server/overload/limits/peer-stream-limit.js";
 import { RateLimits, type RateLimitSettings } from "#server/overload/limits/rate-limits.js";
-import { callerKey, streamKey } from "#server/rpc/auth/caller-key.js";
 import { RpcError } from "#server/rpc/wire/status.js";
 import { describe, expect, it } from "vitest";
 
-import { heapBytes } from "../../../../kit/heap-bytes.js";
+import { heapBytes } from "../../../../kit/process/heap-bytes.js";
 
 // The window is long enough that it never ends during a test.
 const WINDOW_MS = 3_600_000;
@@ -200,7 +200,7 @@ describe("open watch streams", () => {
   }
 
   /** Tries to open 100 streams that never end, and returns how many were accepted. */
-  function accepted(streams: HeldStreams, stream: ReturnType<typeof from>): number {
+  function accepted(streams: PeerStreamLimit, stream: ReturnType<typeof from>): number {
     const before = streams.refused;
     for (let count = 0; count < 100; count += 1) {
       streams.hold(stream, () => new Promise(() => undefined)).catch(() => undefined);
@@ -209,7 +209,7 @@ describe("open watch streams", () => {
   }
 
   it("of one caller take half of the capacity by default, and then four per address", () => {
-    const streams = new HeldStreams(LIMITS.streamsPerPeerMax.default);
+    const streams = new PeerStreamLimit(LIMITS.streamsPerPeerMax.default);
 
     expect(accepted(streams, from("a"))).toBe(20);
     expect(accepted(streams, from("b"))).toBe(4);
@@ -217,12 +217,12 @@ describe("open watch streams", () => {
   });
 
   it("follow a configured limit, whatever share of the capacity that is", () => {
-    expect(accepted(new HeldStreams(36), from("a"))).toBe(36);
-    expect(accepted(new HeldStreams(0), from("a"))).toBe(100);
+    expect(accepted(new PeerStreamLimit(36), from("a"))).toBe(36);
+    expect(accepted(new PeerStreamLimit(0), from("a"))).toBe(100);
   });
 
   it("are rejected at the limit for their key until one of them ends", async () => {
-    const streams = new HeldStreams(2);
+    const streams = new PeerStreamLimit(2);
     const ends: (() => void)[] = [];
     async function serve(): Promise<void> {
       await new Promise<void>((resolve) => ends.push(resolve));
@@ -247,7 +247,7 @@ describe("open watch streams", () => {
   });
 
   it("release their slot if they fail", async () => {
-    const streams = new HeldStreams(1);
+    const streams = new PeerStreamLimit(1);
     for (let stream = 0; stream < 3; stream += 1) {
       await expect(
         streams.hold(from("a"), () => Promise.reject(new Error("it failed"))),

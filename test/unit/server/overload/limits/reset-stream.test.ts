@@ -6,8 +6,8 @@ import { Connections } from "#server/overload/limits/connections.js";
 import { resetStream } from "#server/overload/limits/reset-stream.js";
 import { expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../../../kit/eventually.js";
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { eventually } from "../../../../kit/time/eventually.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 it("keeps the connection if only a stalled event loop has delayed the reset", async () => {
   const connections = new Connections({ connectionsMax: 1, connectionsPerCallerMax: 0 });
@@ -16,7 +16,7 @@ it("keeps the connection if only a stalled event loop has delayed the reset", as
     connections.accept(socket);
   });
   server.on("session", (session) => {
-    connections.begin(session);
+    connections.attachSession(session);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const client = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);

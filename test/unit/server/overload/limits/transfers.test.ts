@@ -13,8 +13,8 @@ import { HeldBytes } from "#server/overload/limits/held-bytes.js";
 import { Transfer, transferOf } from "#server/overload/limits/transfers.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../../kit/eventually.js";
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { eventually } from "../../../../kit/time/eventually.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const MIB = 1024 * 1024;
 const CALL_BYTES = 16 * 1024;
@@ -41,7 +41,11 @@ beforeEach(async () => {
   server = createServer();
   server.on("stream", (stream) => {
     stream.on("error", () => undefined);
-    const transfer = new Transfer({ held, clock }, { connection: client, caller: "a" }, stream);
+    const transfer = new Transfer(
+      { heldBytes: held, clock },
+      { connection: client, caller: "a" },
+      stream,
+    );
     transfer.countRequest();
     transfer.countReply();
     streams.push(stream);
@@ -104,12 +108,12 @@ describe("a request", () => {
     const { ours, theirs } = await begin();
     theirs.end(Buffer.alloc(1000));
     await eventually(() => held.bytes === 1000);
-    transferOf(ours)?.workOnRequest();
+    transferOf(ours)?.retainRequest();
     theirs.close(constants.NGHTTP2_CANCEL);
     await eventually(() => ours.closed);
     expect(held.bytes).toBe(1000);
 
-    transferOf(ours)?.finishRequest();
+    transferOf(ours)?.releaseRequest();
     expect(held.bytes).toBe(0);
   });
 

@@ -13,8 +13,8 @@ import { resolveLimits } from "#server/configuration/limits.js";
 import { Backpressure } from "#server/overload/queues/backpressure.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { eventually } from "../../../../kit/eventually.js";
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { eventually } from "../../../../kit/time/eventually.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 let clock: ManualClock;
 let backpressure: Backpressure;

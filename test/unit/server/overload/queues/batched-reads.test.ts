@@ -12,8 +12,8 @@ import { BatchedReads } from "#server/overload/queues/batched-reads.js";
 import type { CallQueue } from "#server/overload/queues/call-queue.js";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { TestCa } from "../../../../kit/certificates.js";
-import { eventually } from "../../../../kit/eventually.js";
+import { eventually } from "../../../../kit/time/eventually.js";
+import { TestCa } from "../../../../kit/tls/certificates.js";
 
 const ca = new TestCa();
 const { cert, key } = ca.issue({ names: "IP:127.0.0.1" });

@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { CallQueue } from "#server/overload/queues/call-queue.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 let clock: ManualClock;
 let queue: CallQueue;

@@ -13,8 +13,8 @@ import { CallQueue } from "#server/overload/queues/call-queue.js";
 import { StreamLimit } from "#server/overload/queues/stream-limit.js";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 
-import { eventually } from "../../../../kit/eventually.js";
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { eventually } from "../../../../kit/time/eventually.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 let client: ClientHttp2Session;
 let session: ServerHttp2Session;

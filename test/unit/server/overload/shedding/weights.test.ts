@@ -1,5 +1,5 @@
-import { weigh } from "#server/overload/shedding/weights.js";
-import { readable } from "#server/rpc/validation/decode-errors.js";
+import { callWeight } from "#server/overload/shedding/weights.js";
+import { catchDecodeErrors } from "#server/rpc/validation/decode-errors.js";
 import {
   AdminServiceService,
   BatchValidateSessionsRequest,
@@ -50,11 +50,11 @@ describe("the weight of a call (S-39)", () => {
     ["the trail", AdminServiceService.listAuditEvents.path, ListAuditEventsRequest.create(), 128],
     ["a method that is not known", "/other", {}, 1],
   ] as const)("of %s is as the table says", (...[, path, request, weight]) => {
-    expect(weigh(path, request)).toBe(weight);
+    expect(callWeight(path, request)).toBe(weight);
   });
 
   it("is at least its share of bytes, whatever it asks for", () => {
-    const { requestDeserialize } = readable(SessionServiceService)["createSession"] ?? {};
+    const { requestDeserialize } = catchDecodeErrors(SessionServiceService)["createSession"] ?? {};
     function create(bytes: number): unknown {
       const padding = { subject: "x".repeat(bytes) };
       return requestDeserialize?.(
@@ -63,7 +63,7 @@ describe("the weight of a call (S-39)", () => {
     }
     const [small, large] = [create(4000), create(8190)];
 
-    expect(weigh(createSession.path, small)).toBe(1);
-    expect(weigh(createSession.path, large)).toBe(3);
+    expect(callWeight(createSession.path, small)).toBe(1);
+    expect(callWeight(createSession.path, large)).toBe(3);
   });
 });

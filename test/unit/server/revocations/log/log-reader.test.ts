@@ -89,7 +89,7 @@ describe("LogReader", () => {
     const log: RevocationLog = {
       pull: () => Promise.reject(new Error("It was asked for the head")),
       pullHistory: () => Promise.resolve(result),
-      onNudge: () => () => undefined,
+      onNotification: () => () => undefined,
     };
 
     expect((await readerOf(log).read(at(5), "a")).through).toEqual(at(9));
@@ -104,7 +104,7 @@ describe("LogReader", () => {
     const log: RevocationLog = {
       pull: () => Promise.resolve(stuck),
       pullHistory: () => Promise.resolve(stuck),
-      onNudge: () => () => undefined,
+      onNotification: () => () => undefined,
     };
 
     await expect(readerOf(log).read(at(5), "a")).rejects.toThrow(StoreBehindError);

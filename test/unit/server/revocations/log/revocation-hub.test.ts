@@ -48,7 +48,7 @@ describe("RevocationHub", () => {
     await bench.pass(100);
     // The pull in flight has read the head already; this event is not in it.
     bench.log.append(5);
-    const heads = bench.hub.headsAfterNow(500);
+    const heads = bench.hub.freshHeads(500);
 
     bench.log.releaseHeld();
     await bench.pass(20);
@@ -60,9 +60,9 @@ describe("RevocationHub", () => {
     const bench = await new WatchBench({ pullIntervalMs: 100_000 }).start();
     bench.log.nudges = false;
     bench.log.held.add(5);
-    const first = bench.hub.headsAfterNow(500);
+    const first = bench.hub.freshHeads(500);
     bench.log.append(5);
-    const second = bench.hub.headsAfterNow(500);
+    const second = bench.hub.freshHeads(500);
 
     bench.log.releaseHeld();
     await bench.pass(40);
@@ -76,7 +76,7 @@ describe("RevocationHub", () => {
     const before = bench.log.pulls.length;
 
     const answers = Promise.all(
-      Array.from({ length: 100 }, async () => await bench.hub.headsAfterNow(500)),
+      Array.from({ length: 100 }, async () => await bench.hub.freshHeads(500)),
     );
     await bench.pass(20);
 
@@ -90,7 +90,7 @@ describe("RevocationHub", () => {
     const before = bench.log.pullsOf(0);
 
     for (let ms = 0; ms < 200; ms += 1) {
-      bench.hub.headsAfterNow(500).catch(() => undefined);
+      bench.hub.freshHeads(500).catch(() => undefined);
       await bench.pass(1);
     }
 
@@ -100,7 +100,7 @@ describe("RevocationHub", () => {
   it("leaves a silent partition out and answers with the others (F-17)", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(9);
-    const heads = bench.hub.headsAfterNow(500);
+    const heads = bench.hub.freshHeads(500);
 
     await bench.pass(500);
 
@@ -111,7 +111,7 @@ describe("RevocationHub", () => {
   it("leaves a partition out whose pull fails", async () => {
     const bench = await new WatchBench().start();
     bench.log.broken.add(1);
-    const heads = bench.hub.headsAfterNow(500);
+    const heads = bench.hub.freshHeads(500);
 
     await bench.pass(0);
 
@@ -138,14 +138,14 @@ describe("RevocationHub", () => {
 
   it("tells how old the last successful pull of each partition is", async () => {
     const bench = new WatchBench();
-    expect(bench.hub.readiness()).toEqual(new Array<number>(16).fill(Infinity));
+    expect(bench.hub.pullAgesMs()).toEqual(new Array<number>(16).fill(Infinity));
     bench.log.broken.add(3);
     await bench.start();
 
     await bench.pass(1000);
 
-    expect(bench.hub.readiness()[3]).toBe(Infinity);
-    expect(bench.hub.readiness()[4]).toBe(0);
+    expect(bench.hub.pullAgesMs()[3]).toBe(Infinity);
+    expect(bench.hub.pullAgesMs()[4]).toBe(0);
   });
 
   it("gives up on a pull that is silent for L and follows again when the store is back", async () => {
@@ -157,7 +157,7 @@ describe("RevocationHub", () => {
 
     await bench.pass(3200);
 
-    expect(bench.hub.readiness()[6]).toBeLessThanOrEqual(100);
+    expect(bench.hub.pullAgesMs()[6]).toBeLessThanOrEqual(100);
     expect(bench.hub.heads().find(({ partition }) => partition === 6)?.sequence).toBe(1);
   });
 
@@ -220,7 +220,7 @@ describe("RevocationHub", () => {
   it("holds no timer, no listener and no waiting sync after it stops", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(1);
-    const heads = bench.hub.headsAfterNow(500);
+    const heads = bench.hub.freshHeads(500);
 
     bench.hub.stop();
     await bench.pass(500);

@@ -1,4 +1,4 @@
-import type { FrameAnswer } from "#server/revocations/log/event-frame.js";
+import type { FrameResult } from "#server/revocations/log/event-frame.js";
 import { EventRing } from "#server/revocations/log/event-ring.js";
 import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
 import {
@@ -36,7 +36,7 @@ class Tails {
   }));
 
   /** News in a partition, and the answers to the requests for it, in order. */
-  news(partition: number, ...answers: readonly FrameAnswer[]): void {
+  news(partition: number, ...answers: readonly FrameResult[]): void {
     const left = [...answers];
     this.views[partition] = {
       ring: new EventRing(4, at(partition, 20)),
@@ -45,7 +45,7 @@ class Tails {
   }
 }
 
-function frame(through: Revision, text?: string, events = 1): FrameAnswer {
+function frame(through: Revision, text?: string, events = 1): FrameResult {
   const bytes = text === undefined ? undefined : new TextEncoder().encode(text);
   return { kind: "frame", frame: { through, bytes, events } };
 }
@@ -179,7 +179,7 @@ describe("nextMessage", () => {
   it("asks for a read of the log once, and again only a while after it failed", () => {
     const tails = new Tails();
     const state = openStream(tails);
-    const unread: FrameAnswer = { kind: "unread" };
+    const unread: FrameResult = { kind: "unread" };
     tails.news(6, unread, unread, unread);
 
     const first = step(state, tails, 10);

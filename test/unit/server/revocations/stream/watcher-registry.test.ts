@@ -1,7 +1,7 @@
 import {
   TooManyWatchersError,
   WatchDrainingError,
-} from "#server/revocations/stream/watch-error.js";
+} from "#server/revocations/stream/watcher-registry.js";
 import { describe, expect, it } from "vitest";
 
 import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.js";

@@ -1,7 +1,7 @@
 import { listAuditEvents } from "#server/rpc/admin/list-audit-events.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import type { AuditPage, AuditQuery, AuditTrail } from "#server/store/audit-trail.js";
-import { MemoryAudit } from "#server/store/memory/trail/memory-audit.js";
+import { MemoryAudit } from "#server/store/memory/audit/memory-audit.js";
 import { ListAuditEventsRequest, type ListAuditEventsResponse } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
@@ -97,7 +97,7 @@ describe("a filtered page of the audit trail", () => {
 
     await book.list();
 
-    const looked = book.pages.reduce((sum, page) => sum + page.looked, 0);
+    const looked = book.pages.reduce((sum, page) => sum + page.scanned, 0);
     expect(looked).toBeGreaterThan(1_000);
     expect(looked).toBeLessThanOrEqual(4_000);
   });

@@ -1,8 +1,8 @@
-import { Health } from "#server/rpc/health/health.js";
+import { HealthService } from "#server/rpc/health/health-service.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { CollectedLog } from "../../../../kit/collected-log.js";
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { CollectedLog } from "../../../../kit/telemetry/collected-log.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const READY = "info ready: health checks now return SERVING";
 
@@ -10,13 +10,13 @@ describe("readiness logging", () => {
   let clock: ManualClock;
   let log: CollectedLog;
   let agesMs: readonly number[];
-  let health: Health;
+  let health: HealthService;
 
   beforeEach(() => {
     clock = new ManualClock();
     log = new CollectedLog();
     agesMs = [0, 0];
-    health = new Health({
+    health = new HealthService({
       clock,
       log,
       unservedMs: () => agesMs,

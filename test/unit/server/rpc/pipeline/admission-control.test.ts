@@ -1,15 +1,15 @@
 import { CallerDirectory } from "#server/configuration/callers/caller-directory.js";
 import type { Role } from "#server/configuration/callers/caller.js";
-import { Overload } from "#server/overload/shedding/overload.js";
+import { LoadShedder } from "#server/overload/shedding/load-shedder.js";
 import { Authentication } from "#server/rpc/auth/authentication.js";
 import { AdmissionControl } from "#server/rpc/pipeline/admission-control.js";
-import { Unreadable } from "#server/rpc/validation/decode-errors.js";
+import { UndecodableRequest } from "#server/rpc/validation/decode-errors.js";
 import { toRpcError } from "#server/rpc/wire/status.js";
 import { SessionServiceService } from "@coatcheck/proto";
 import { Metadata } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { hashOfKey, newServiceKey } from "../../../../kit/callers.js";
+import { hashOfKey, newServiceKey } from "../../../../kit/deployment/callers.js";
 
 const { path } = SessionServiceService.createSession;
 const KEY = newServiceKey();
@@ -24,7 +24,7 @@ interface Asked {
 
 /** Goes through admission control as a unary call does, and returns the reason it is refused for. */
 function refusal(asked: Asked): string {
-  const { request = new Unreadable(), key = "", role = "auditor" } = asked;
+  const { request = new UndecodableRequest(), key = "", role = "auditor" } = asked;
   const record = { name: "edge", roles: [role], tenants: undefined, uris: [], dnsNames: [] };
   const directory = new CallerDirectory([
     { ...record, serviceKeyHashes: [hashOfKey(KEY).slice("sha256:".length)] },
@@ -35,7 +35,7 @@ function refusal(asked: Asked): string {
     eventLoopDelayMaxMs: 0,
     storeWaitMaxMs: 1,
   };
-  const overload = new Overload(limits, { delayMs: () => 0, storeWaitMs: () => 0 });
+  const overload = new LoadShedder(limits, { delayMs: () => 0, storeWaitMs: () => 0 });
   for (let call = 0; call < (asked.inFlight ?? 1); call += 1) overload.enter(path, "other", 1);
   const admission = new AdmissionControl({
     connections: { claim: () => undefined },

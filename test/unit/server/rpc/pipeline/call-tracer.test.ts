@@ -1,13 +1,13 @@
 import { CallTracer } from "#server/rpc/pipeline/call-tracer.js";
-import { inSteps, STEP_SESSIONS } from "#server/store/in-steps.js";
+import { inSteps, SESSIONS_PER_STEP } from "#server/store/steps.js";
 import { StoreFullError } from "#server/store/store-error.js";
 import { activeTraces, traceScript, withTraces } from "#server/telemetry/tracing/active-traces.js";
 import { Metadata } from "@grpc/grpc-js";
 import { SpanStatusCode } from "@opentelemetry/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/manual-clock.js";
-import { traceService } from "../../../../kit/service-traces.js";
+import { traceService } from "../../../../kit/telemetry/service-traces.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const TRACE_ID = "ab".repeat(16);
 const PARENT = `00-${TRACE_ID}-${"cd".repeat(8)}`;
@@ -51,7 +51,7 @@ describe("the tracer of calls", () => {
 
   it("follows a call through its steps, for 32 scripts (S-60)", async () => {
     const long = call();
-    const items = Array.from({ length: 40 * STEP_SESSIONS });
+    const items = Array.from({ length: 40 * SESSIONS_PER_STEP });
 
     await tracer
       .start(long)

@@ -6,6 +6,11 @@ import {
   type RuleTable,
 } from "#server/rpc/validation/field-rules.js";
 import {
+  REVOKE_RULES,
+  REVOKE_SUBJECT_RULES,
+  revokeTenantRules,
+} from "#server/rpc/validation/revoke-rules.js";
+import {
   BATCH_RULES,
   GET_RULES,
   LIST_RULES,
@@ -16,11 +21,6 @@ import {
   UPDATE_RULES,
   VALIDATE_RULES,
 } from "#server/rpc/validation/session-rules.js";
-import {
-  REVOKE_RULES,
-  REVOKE_SUBJECT_RULES,
-  revokeTenantRules,
-} from "#server/rpc/validation/termination-rules.js";
 import {
   type InitiatingEntity,
   TouchSessionsRequest_Item,

@@ -2,8 +2,8 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { ROOT } from "../../../../kit/child.js";
-import { SnippetPackage } from "../../../../kit/snippets.js";
+import { SnippetPackage } from "../../../../kit/docs/snippets.js";
+import { ROOT } from "../../../../kit/process/child.js";
 
 /*
  * A field that the contract gains would be accepted, unbounded and dropped in silence until
@@ -43,7 +43,7 @@ describe("a table of rules", () => {
     "compiles only where it has an entry for every field, in messages and cases too (S-43)",
     () => {
       using programs = new SnippetPackage(
-        Object.entries(PROGRAMS).map(([place, fields]) => ({ place, code: program(fields) })),
+        Object.entries(PROGRAMS).map(([location, fields]) => ({ location, code: program(fields) })),
       );
 
       const errors = programs.typeErrors();

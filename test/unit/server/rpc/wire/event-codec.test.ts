@@ -1,4 +1,4 @@
-import { encodeSyncAnswer, eventCodec, toWireEvent } from "#server/rpc/wire/event-codec.js";
+import { encodeSyncResponse, eventCodec, toWireEvent } from "#server/rpc/wire/event-codec.js";
 import type { RevocationEvent } from "#server/session/event.js";
 import {
   ResetReason,
@@ -87,7 +87,7 @@ describe("eventCodec", () => {
   });
 
   it("copies the same event bytes into the answer to a sync", () => {
-    const bytes = encodeSyncAnswer(
+    const bytes = encodeSyncResponse(
       {
         ranges: [{ fromExclusive: before, through: revision }],
         events: EVENTS.map((event) => eventCodec.encodeEvent(event)),

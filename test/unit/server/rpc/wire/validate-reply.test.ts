@@ -4,7 +4,7 @@ import {
   validForMs,
 } from "#server/rpc/wire/validate-reply.js";
 import { millisToDuration, toWireRevision } from "#server/session/codec/convert.js";
-import { encodeFacts, sessionOf } from "#server/session/codec/session-codec.js";
+import { encodeSessionData, sessionOf } from "#server/session/codec/session-codec.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import type { ValidateReply } from "#server/store/commands/validate-session.js";
 import {
@@ -35,7 +35,7 @@ const facts = fc
 
 const record = fc
   .record({
-    facts: facts.map(encodeFacts),
+    facts: facts.map(encodeSessionData),
     createdAtMs: instant,
     lastSeenAtMs: instant,
     idleTimeoutMs: fc.integer({ min: 0, max: 1_000_000_000 }),
@@ -178,7 +178,7 @@ describe("facts", () => {
     const two = Session.create({});
     two.attributes.set("b", "2").set("a", "1");
 
-    expect(encodeFacts(one).equals(encodeFacts(two))).toBe(true);
+    expect(encodeSessionData(one).equals(encodeSessionData(two))).toBe(true);
   });
 
   it("read as an active session with the record's own fields", () => {

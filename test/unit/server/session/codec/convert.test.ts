@@ -18,41 +18,41 @@ import {
 } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { membersOf, nameOf } from "../../../../kit/wire-enums.js";
+import { enumMembers, internalName } from "../../../../kit/clients/wire-enums.js";
 
 // Two names exchanged in a table stay a table that compiles, and a round trip through it stays
 // whole. So each number is held against its name in the contract.
 
 describe("the numbers of the contract", () => {
-  it.each(membersOf(RevocationReason))("have the reason %s", (member, number) => {
+  it.each(enumMembers(RevocationReason))("have the reason %s", (member, number) => {
     const reason = fromWireReason(number);
 
-    expect(reason).toBe(nameOf(member));
+    expect(reason).toBe(internalName(member));
     expect(reason === undefined ? undefined : toWireReason(reason)).toBe(number);
   });
 
-  it.each(membersOf(InitiatingEntity))("have the initiator %s", (member, number) => {
+  it.each(enumMembers(InitiatingEntity))("have the initiator %s", (member, number) => {
     const entity = fromWireEntity(number);
 
-    expect(entity).toBe(nameOf(member));
+    expect(entity).toBe(internalName(member));
     expect(entity === undefined ? undefined : toWireEntity(entity)).toBe(number);
   });
 
-  it.each(membersOf(RotationTrigger).slice(1))("have the trigger %s", (member, number) => {
+  it.each(enumMembers(RotationTrigger).slice(1))("have the trigger %s", (member, number) => {
     const trigger = fromWireTrigger(number);
 
-    expect(trigger).toBe(nameOf(member));
+    expect(trigger).toBe(internalName(member));
     expect(trigger === undefined ? undefined : toWireTrigger(trigger)).toBe(number);
   });
 
-  it.each(membersOf(WireOutcome).slice(1))("have the outcome %s", (member, number) => {
-    expect(toWireOutcome(nameOf(member) as ValidationOutcome)).toBe(number);
+  it.each(enumMembers(WireOutcome).slice(1))("have the outcome %s", (member, number) => {
+    expect(toWireOutcome(internalName(member) as ValidationOutcome)).toBe(number);
   });
 
-  it.each(membersOf(BindingMode).slice(1))("have the binding mode %s", (member, number) => {
-    const mode = nameOf(member) as "off" | "warn" | "enforce";
+  it.each(enumMembers(BindingMode).slice(1))("have the binding mode %s", (member, number) => {
+    const mode = internalName(member) as "off" | "warn" | "enforce";
     const other = mode === "off" ? "warn" : "off";
-    const [others] = membersOf(BindingMode).filter(([name]) => nameOf(name) === other);
+    const [others] = enumMembers(BindingMode).filter(([name]) => internalName(name) === other);
 
     for (const field of ["ipAddress", "userAgent", "deviceId"] as const) {
       const policy = {

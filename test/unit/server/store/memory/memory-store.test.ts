@@ -1,7 +1,7 @@
 import { DEFAULT_POLICY } from "#server/session/policy.js";
 import { mintSessionId } from "#server/session/token.js";
+import type { IdempotentRequest } from "#server/store/commands/common.js";
 import type { CreateCommand } from "#server/store/commands/create-session.js";
-import type { RequestRecord } from "#server/store/commands/request.js";
 import {
   createMemoryStore,
   type MemoryStore,
@@ -10,7 +10,7 @@ import {
 import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../kit/manual-clock.js";
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const PARTITION = 5;
 const stores: MemoryStore[] = [];
@@ -33,8 +33,8 @@ function command(overrides: Partial<CreateCommand> = {}): CreateCommand {
     clientId: "web",
     device: { id: "", ipAddress: "", userAgent: "" },
     policy: DEFAULT_POLICY,
-    checked: { aal: 0, amr: [], authenticationAgeMs: undefined },
-    facts: Buffer.from("facts"),
+    authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
+    data: Buffer.from("facts"),
     tokenDigest: "d".repeat(64),
     nonce: "00",
     recoveryDigest: undefined,
@@ -49,7 +49,7 @@ afterEach(async () => {
 });
 
 describe("the memory store", () => {
-  const request: RequestRecord = { key: "key", argumentsDigest: "arguments" };
+  const request: IdempotentRequest = { key: "key", argumentsDigest: "arguments" };
 
   it.each([
     [-1, true],
@@ -156,7 +156,7 @@ describe("the memory store", () => {
   it("nudges once for a step that appends many events", async () => {
     const { store } = open();
     const heard: number[] = [];
-    store.log.onNudge((partition) => heard.push(partition));
+    store.log.onNotification((partition) => heard.push(partition));
     const sessions = Array.from({ length: 3 }, () => command());
     for (const session of sessions) {
       await store.sessions.create(session);

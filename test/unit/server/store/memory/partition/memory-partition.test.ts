@@ -1,14 +1,13 @@
 import { DEFAULT_POLICY } from "#server/session/policy.js";
 import { mintSessionId } from "#server/session/token.js";
-import type { RevocationScope } from "#server/store/commands/revoke-scope.js";
+import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
+import { reapSessions } from "#server/store/memory/cleanup.js";
 import { createSession } from "#server/store/memory/create-session.js";
 import { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
-import { reapSessions } from "#server/store/memory/reap-sessions.js";
-import { revokeScope } from "#server/store/memory/revoke-scope.js";
-import { revokeSession } from "#server/store/memory/revoke-session.js";
+import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../kit/manual-clock.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 
 const cause = {
   reason: "admin",
@@ -123,12 +122,12 @@ describe("the reaper's queue of a partition", () => {
         revoke(partition, sessionId);
       }
     }
-    expect(partition.queue.size).toBe(20);
+    expect(partition.reapQueue.size).toBe(20);
 
     clock.advance(86_400_000);
     reapSessions(partition, 100);
 
     expect(partition.records.size).toBe(0);
-    expect(partition.queue.size).toBe(0);
+    expect(partition.reapQueue.size).toBe(0);
   });
 });

@@ -2,7 +2,7 @@ import { ClusterMoves } from "#server/store/redis/connection/cluster-moves.js";
 import { Cluster, Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../../../kit/manual-clock.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 
 describe("a script that a moving slot refuses", () => {
   it("is tried again for most of the second that a caller waits, more and more rarely", async () => {

@@ -1,4 +1,4 @@
-import { failureReason, meaningOf } from "#server/store/redis/connection/failure-reason.js";
+import { explainReason, failureReason } from "#server/store/redis/connection/failure-reason.js";
 import { describe, expect, it } from "vitest";
 
 /** Builds an error like those from Redis, the operating system or the Redis driver. */
@@ -47,22 +47,24 @@ describe("the reason for a Redis failure", () => {
   it.each(["ERR_SSL_TLSV1_ALERT_DECODE_ERROR", "ERR_SSL_SSL/TLS_ALERT_BAD_CERTIFICATE"])(
     "points to the client certificate for the alert %s",
     (code) => {
-      expect(meaningOf(failureReason(error("alert", { code })))).toContain("COATCHECK_REDIS_CERT");
+      expect(explainReason(failureReason(error("alert", { code })))).toContain(
+        "COATCHECK_REDIS_CERT",
+      );
     },
   );
 
   it.each(["MOVED", "ASK"])("explains %s as a change in the cluster", (reason) => {
-    expect(meaningOf(reason)).toMatch(/slot/);
+    expect(explainReason(reason)).toMatch(/slot/);
   });
 
   it("has an explanation, even if the code is unknown", () => {
-    expect(meaningOf("WRONGPASS")).toBe(
+    expect(explainReason("WRONGPASS")).toBe(
       "Redis rejected the user name or password. Check the Redis URL and the password file",
     );
-    expect(meaningOf("SELF_SIGNED_CERT_IN_CHAIN")).toBe(
+    expect(explainReason("SELF_SIGNED_CERT_IN_CHAIN")).toBe(
       "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA",
     );
-    expect(meaningOf("EANYTHING")).toBe(
+    expect(explainReason("EANYTHING")).toBe(
       "a connection or command to Redis failed. Check the network and the Redis log",
     );
   });

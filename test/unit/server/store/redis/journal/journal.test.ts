@@ -9,9 +9,9 @@ import { Journal } from "#server/store/redis/journal/journal.js";
 import { eventsOf, SEGMENT_BYTES, summarize } from "#server/store/redis/journal/segment.js";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { CollectedLog } from "../../../../../kit/collected-log.js";
-import { eventually } from "../../../../../kit/eventually.js";
-import { ManualClock } from "../../../../../kit/manual-clock.js";
+import { CollectedLog } from "../../../../../kit/telemetry/collected-log.js";
+import { eventually } from "../../../../../kit/time/eventually.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 
 const HOUR_MS = 3_600_000;
 const LIFETIME_MS = 12 * HOUR_MS;
@@ -42,15 +42,15 @@ async function start({ namespace = "cc:", ...options } = {}) {
   });
   await journal.start();
   journals.push(journal);
-  journal.note({ lifetimeMs: LIFETIME_MS });
-  await journal.saved();
+  journal.updateState({ lifetimeMs: LIFETIME_MS });
+  await journal.flushed();
   return journal;
 }
 
 async function append(journal: Journal, sequence: number, bytes = 0) {
   const revision = { partition: 3, generation: 7, sequence };
   journal.append({ revision, atMs: clock.wallMs(), effect: { event: "e".repeat(bytes) } });
-  await journal.saved();
+  await journal.flushed();
 }
 
 function files(ending: string) {

@@ -1,0 +1,63 @@
+import { mkdtempSync } from "node:fs";
+import { join } from "node:path";
+
+import { connect } from "#server/cli/common/connection.js";
+
+import type { AuthorityProcess } from "../../test/kit/deployment/authority-process.js";
+import type { Site } from "../ghz/seed-load.js";
+import type { Bench } from "../runner/scenario.js";
+import { type Seeded, seedSessions, TENANT } from "../runner/seed.js";
+import {
+  type AuthorityOptions,
+  type BenchRedis,
+  startAuthority,
+  startRedis,
+} from "../runner/servers.js";
+
+/** An authority instance and its Redis, ready for either load generator. */
+export interface Stage extends Site, AuthorityProcess {
+  readonly redis: BenchRedis;
+  readonly processes: { readonly server: number; readonly Redis: number };
+}
+
+interface StageOptions extends AuthorityOptions {
+  /** @default a Redis of its own */
+  readonly redis?: BenchRedis;
+  /** The path of the certificate to trust, if it speaks TLS. */
+  readonly ca?: string;
+}
+
+/** Starts an authority instance and connects to it. */
+export async function startStage(bench: Bench, given: StageOptions = {}): Promise<Stage> {
+  const redis = given.redis ?? (await startRedis(bench));
+  const replica = await startAuthority(bench, redis, { name: "server", ...given });
+  const options =
+    given.ca === undefined
+      ? { target: replica.address }
+      : { target: `localhost:${replica.port}`, ca: given.ca };
+  const connection = connect(options);
+  bench.defer(() => {
+    connection.close();
+  });
+  return {
+    ...replica,
+    redis,
+    options,
+    connection,
+    tenantId: TENANT,
+    folder: mkdtempSync(join(bench.folder, "ghz-")),
+    processes: { server: replica.child.pid, Redis: redis.pid },
+  };
+}
+
+/** Creates the hot set: 1,000 sessions. */
+export async function seedHotSet(bench: Bench, { address }: Stage): Promise<Seeded[]> {
+  bench.progress("seeding");
+  return await seedSessions(address, bench.quick ? 100 : 1_000);
+}
+
+/** The length of a round in seconds. A warm-up is long enough for V8 to optimize the hot code. */
+export function roundSeconds(bench: Bench, { isWarmUp }: { isWarmUp: boolean }): number {
+  if (bench.quick) return 0.3;
+  return isWarmUp ? 4 : 2;
+}

@@ -1,0 +1,94 @@
+// Services with empty caches. They measure the time and the memory needed to fill a cache.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+
+import type { SessionClient } from "@coatcheck/client";
+import { SessionServiceService } from "@coatcheck/proto";
+
+import { heapBytes } from "../../../test/kit/process/heap-bytes.js";
+import { inLanes, timeEach } from "../../runner/concurrency.js";
+import { seedSessions } from "../../runner/seed.js";
+import { asItIs, connect } from "../bare-service.js";
+import { validationOf } from "../requests.js";
+import { accepts, fill, openSdk } from "../sdk.js";
+import { answerCalls } from "./answer-calls.js";
+
+const [address = "", size, echoAddress = address] = process.argv.slice(2);
+const sessions = await seedSessions(address, Number(size));
+const echo = connect(echoAddress);
+let sdks: SessionClient[] = [];
+
+async function miss(sdk: SessionClient, index: number): Promise<void> {
+  const session = sessions[index] ?? assert.fail();
+  const answer = await sdk.validate(session.token);
+  assert(accepts(answer, session), "A validation did not return the expected session");
+  assert(
+    answer.kind === "valid" && answer.source === "authority",
+    "A validation was a cache hit, but the cache should have been empty",
+  );
+}
+
+async function onlySdk(): Promise<SessionClient> {
+  await calls.renew({ clients: 1 });
+  return sdks[0] ?? assert.fail();
+}
+
+const calls = {
+  /** Replaces the clients with new ones, which are connected and have nothing cached. */
+  async renew({ clients, ...options }: { clients: number; batching?: boolean }) {
+    await Promise.all(sdks.map((sdk) => sdk.close()));
+    sdks = await Promise.all(Array.from({ length: clients }, () => openSdk(address, options)));
+    await Promise.all(sdks.map((sdk) => sdk.list("nobody")));
+  },
+  /** One client after the other validates every session, `width` at a time. */
+  async validateInTurn(width: number) {
+    for (const sdk of sdks) await inLanes({ count: sessions.length, width }, (i) => miss(sdk, i));
+    return { count: sdks.length * sessions.length };
+  },
+  /** All clients validate the same range of sessions, each with one request in flight. */
+  async validateTogether({ from, count }: { from: number; count: number }) {
+    await Promise.all(sdks.map((sdk) => inLanes({ count, width: 1 }, (i) => miss(sdk, from + i))));
+    return { count: sdks.length * count };
+  },
+  /** Sends one prepared request to the echo server for every session, `width` at a time. */
+  async echo(width: number) {
+    const { path, requestSerialize } = SessionServiceService.validateSession;
+    const request = requestSerialize(validationOf(sessions[0] ?? assert.fail()));
+    await inLanes(
+      { count: sessions.length, width },
+      () =>
+        new Promise<void>((resolve, reject) => {
+          echo.makeUnaryRequest(path, asItIs, asItIs, request, (error) => {
+            if (error) reject(error);
+            else resolve();
+          });
+        }),
+    );
+    return { count: sessions.length };
+  },
+  async timeMisses(count: number) {
+    const sdk = await onlySdk();
+    return await timeEach(count, (index) => miss(sdk, index));
+  },
+  async timeCreations(count: number) {
+    const sdk = await onlySdk();
+    return await timeEach(count, () => sdk.create({ subject: randomUUID() }));
+  },
+  /** Returns the heap size in bytes of a cache entry, and of the session object within it. */
+  async weigh() {
+    const sdk = await onlySdk();
+    const empty = await heapBytes();
+    await fill(sdk, sessions);
+    const kept = sessions.map(({ token }) => {
+      const answer = sdk.peek(token);
+      return answer?.kind === "valid" && answer.session;
+    });
+    const full = await heapBytes();
+    await onlySdk();
+    const left = await heapBytes();
+    return { entry: (full - empty) / kept.length, session: (left - empty) / kept.length };
+  },
+};
+export type ColdSdk = typeof calls;
+answerCalls(calls);

@@ -1,0 +1,85 @@
+// A service that looks up the same sessions in several ways and checks each result.
+
+import assert from "node:assert/strict";
+import { createHash, hash } from "node:crypto";
+import { setImmediate as nextTurn } from "node:timers/promises";
+
+import { inLanes } from "../../runner/concurrency.js";
+import { seedSessions, TENANT } from "../../runner/seed.js";
+import { accepts, fill, openSdk } from "../sdk.js";
+import { answerCalls } from "./answer-calls.js";
+
+type LookUp = (index: number) => Promise<string>;
+type Rivals = Record<"ioredis" | "nodeRedis" | "jose", LookUp> & { nodeRedisMisses(): number };
+
+const [address = "", redisUrl = "", size] = process.argv.slice(2);
+const sessions = await seedSessions(address, Number(size));
+const sdk = await openSdk(address);
+await fill(sdk, sessions);
+const { misses } = sdk.status().counters;
+const byDigest = new Map(sessions.map((session) => [hash("sha256", session.token), session]));
+
+const { openLookUps } = (await import(import.meta.resolve("../../compare/lookups.mjs"))) as {
+  openLookUps: (url: string, records: readonly object[]) => Promise<Rivals>;
+};
+const rivals = await openLookUps(
+  redisUrl,
+  sessions.map(({ token, ...ids }) => ({
+    token,
+    session: { ...ids, tenantId: TENANT, clientId: "web", device: "phone", locale: "en" },
+  })),
+);
+
+// Each pass has a loop of its own: a shared one would add its calls to both sides of a ratio.
+const PASSES = {
+  "SHA-256 + Map.get"() {
+    for (const each of sessions) assert(byDigest.get(hash("sha256", each.token)) === each);
+  },
+  "createHash + Map.get"() {
+    for (const each of sessions) {
+      assert(byDigest.get(createHash("sha256").update(each.token).digest("hex")) === each);
+    }
+  },
+  peek() {
+    for (const each of sessions) assert(accepts(sdk.peek(each.token), each));
+  },
+  async validate() {
+    for (const each of sessions) assert(accepts(await sdk.validate(each.token), each));
+  },
+  async "node-redis cache"() {
+    let index = 0;
+    for (const { subject } of sessions) assert((await rivals.nodeRedis(index++)) === subject);
+  },
+  "ioredis GET + PEXPIRE": () => inFlight(rivals.ioredis),
+  "jose EdDSA": () => inFlight(rivals.jose),
+};
+
+async function inFlight(lookUp: LookUp): Promise<void> {
+  await inLanes({ count: sessions.length, width: 300 }, async (index) => {
+    assert((await lookUp(index)) === sessions[index]?.subject);
+  });
+}
+
+const calls = {
+  /** Looks up all sessions repeatedly, yielding between passes for background work. */
+  async run(way: keyof typeof PASSES, ms: number) {
+    const startMs = performance.now();
+    let count = 0;
+    for (; performance.now() - startMs < ms; count += sessions.length) {
+      await PASSES[way]();
+      await nextTurn();
+    }
+    const seconds = (performance.now() - startMs) / 1000;
+    assert(
+      sdk.status().counters.misses === misses,
+      "The SDK had a cache miss, but every lookup should be a hit",
+    );
+    assert(
+      rivals.nodeRedisMisses() === 0,
+      "node-redis had a cache miss, but every lookup should be a hit",
+    );
+    return { count, seconds };
+  },
+};
+export type LookUps = typeof calls;
+answerCalls(calls);

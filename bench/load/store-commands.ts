@@ -1,0 +1,71 @@
+import { createHash, randomBytes } from "node:crypto";
+
+import { subjectPartition } from "#server/session/partition.js";
+import { DEFAULT_POLICY } from "#server/session/policy.js";
+import { mintSessionId } from "#server/session/token.js";
+import type { SessionStore } from "#server/store/session-store.js";
+
+const TENANT = "bench";
+
+/** A session as its owner knows it. */
+export interface Made {
+  readonly sessionId: string;
+  readonly tokenDigest: string;
+  readonly subject: string;
+}
+
+/** Makes a session of a subject that has no other. */
+export function makeSession(index: number): Made {
+  const subject = `subject-${index}`;
+  return {
+    subject,
+    sessionId: mintSessionId(subjectPartition(TENANT, subject)),
+    tokenDigest: createTokenDigest(),
+  };
+}
+
+/** Makes the digest of a token that nobody has seen before. */
+export function createTokenDigest(): string {
+  return createHash("sha256").update(randomBytes(16)).digest("hex");
+}
+
+/** The command that creates the session, with 200 bytes of facts. */
+export function creationOf(made: Made): Parameters<SessionStore["create"]>[0] {
+  return {
+    ...made,
+    tenantId: TENANT,
+    clientId: "web",
+    device: { id: "laptop", ipAddress: "192.0.2.7", userAgent: "Firefox" },
+    authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
+    data: randomBytes(200),
+    nonce: "",
+    recoveryDigest: undefined,
+    request: undefined,
+    eventId: made.sessionId,
+    policy: DEFAULT_POLICY,
+  };
+}
+
+/** The command that asks for the session and writes nothing. */
+export function validationOf(made: Made): Parameters<SessionStore["validate"]>[0] {
+  return {
+    ...made,
+    tenantId: TENANT,
+    touch: false,
+    audienceClientIds: [],
+    binding: undefined,
+    requirements: undefined,
+    minRevision: undefined,
+  };
+}
+
+/** The command that revokes the session, as an operator does. */
+export function revocationOf({ sessionId }: Made): Parameters<SessionStore["revoke"]>[0] {
+  return {
+    sessionId,
+    presentedDigest: undefined,
+    cause: { reason: "admin", initiatingEntity: "admin", reasonAdmin: "", reasonUser: "" },
+    request: undefined,
+    eventId: `revoke-${sessionId}`,
+  };
+}

@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+
+import { WatchRevocationsRequest } from "@coatcheck/proto";
+
+import type { SessionApi } from "../../test/kit/clients/session-api.js";
+import { type Seeded, TENANT } from "../runner/seed.js";
+import { asItIs, connect, PATHS } from "./bare-service.js";
+
+/** The first byte of a WatchRevocationsResponse that holds events: field 2, of a given length. */
+const BATCH_TAG = 0x12;
+
+const REQUEST = Buffer.from(
+  WatchRevocationsRequest.encode(
+    WatchRevocationsRequest.create({ clientName: "bench", tenantIds: [TENANT] }),
+  ).finish(),
+);
+
+/** Opens a watch that decodes nothing, on a connection of its own. Returns the function to end it. */
+export async function openStream(
+  address: string,
+  onEvents: (message: Buffer) => void,
+): Promise<() => void> {
+  const client = connect(address);
+  const stream = client.makeServerStreamRequest(PATHS.watch, asItIs, asItIs, REQUEST);
+  stream.on("data", (message: Buffer) => {
+    if (message[0] === BATCH_TAG) onEvents(message);
+  });
+  await once(stream, "data");
+  return () => {
+    stream.on("error", () => undefined).cancel();
+    client.close();
+  };
+}
+
+/** Revokes a session. Throws unless it was found. */
+export async function revoke(api: SessionApi, { sessionId }: Seeded): Promise<void> {
+  const target = { $case: "sessionId", value: sessionId } as const;
+  const { found } = await api.revoke({ tenantId: TENANT, target });
+  assert(found, "A session to revoke was not found");
+}

@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { startProcess } from "../../test/kit/process/child.js";
+import type { Bench } from "../runner/scenario.js";
+
+interface Requests {
+  readonly method: "GET" | "POST";
+  readonly url: string;
+  /** The cookies that the requests use in turn. */
+  readonly cookies: readonly string[];
+  /** Additional wrk flags, which override the defaults. */
+  readonly flags?: readonly string[];
+}
+
+/** The requests that were answered, and their latency. */
+export interface Served {
+  readonly count: number;
+  readonly seconds: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+}
+
+/**
+ * Sends requests over 50 connections for 2 s. Throws if any failed or had a status of 400 or above.
+ */
+export async function runWrk(
+  bench: Bench,
+  { method, url, cookies, flags = [] }: Requests,
+): Promise<Served> {
+  const file = join(bench.folder, `cookies-${randomUUID()}.txt`);
+  writeFileSync(file, `${cookies.join("\n")}\n`);
+  const load = ["-t1", "--timeout=30s", ...(bench.quick ? ["-c4", "-d1s"] : ["-c50", "-d2s"])];
+  const wrk = startProcess("wrk", [
+    ...load,
+    ...flags,
+    "-s",
+    "bench/load/wrk.lua",
+    url,
+    "--",
+    method,
+    file,
+  ]);
+  const { code } = await wrk.exited;
+  assert(code !== 127, "This scenario needs wrk: apt install wrk, or brew install wrk");
+  const [line] = await wrk.waitForLine(/^\{.*/);
+  const done = JSON.parse(line) as Served & { failed: number };
+  assert(done.failed === 0, `${done.failed} of ${done.count} requests to ${url} failed`);
+  return done;
+}

@@ -1,0 +1,73 @@
+import { cpSync, readdirSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+
+import { type Child, ROOT, type startChild, startProcess } from "../../test/kit/process/child.js";
+import {
+  compile,
+  compiledEntry,
+  compileTree,
+  createTemporaryFolder,
+} from "../../test/kit/process/compile.js";
+import { compileRelease } from "../../test/kit/process/release.js";
+import type { Bench } from "./scenario.js";
+
+const COMMIT = "ae8e04c9e0c6f60ee4311963e129785113b335ad";
+
+/**
+ * The name of the release that speed targets compare with. To run its authority or its SDK, pass
+ * `build: "release"` to `startAuthority`, `startStage`, `startRemote` or `startBuilt`.
+ */
+export const RELEASE = COMMIT.slice(0, 8);
+
+/** The target for a rate that must not fall below that of the release, and a note that explains it. */
+export const NO_SLOWER = {
+  target: { atLeast: 0.95 },
+  note: `The goal is to be no slower than release ${RELEASE}. The target allows 5% for measurement noise.`,
+};
+
+/** Compiles that release into a temporary directory, and returns the directory. */
+export function compileBaseline(): string {
+  const root = createTemporaryFolder("release");
+  compileRelease(COMMIT, root);
+  return root;
+}
+
+/*
+ * Measured processes run plain JavaScript, as a deployment does. Under tsx each closure is given
+ * its name by a call whenever it is made, and a loader's thread holds memory.
+ */
+
+/** Selects the version of Coatcheck that a process runs. */
+export interface BuildOptions {
+  /** `"release"` is the baseline release of `release.ts`. @default "current" */
+  readonly build?: keyof typeof COMPILERS | undefined;
+}
+
+const COMPILERS = { current: compileTree, release: compileBaseline };
+const roots: Partial<Record<keyof typeof COMPILERS, string>> = {};
+
+/**
+ * Starts a TypeScript entry like `startChild`, but compiled. It ends with the scenario. An entry in
+ * `bench` always comes from the working tree, and imports the packages of the selected build.
+ */
+export function startBuilt(
+  bench: Bench,
+  entry: string,
+  options: Parameters<typeof startChild>[1] & BuildOptions = {},
+): Child {
+  const { args = [], nodeArgs = [], build = "current" } = options;
+  const file = compiledEntry((roots[build] ??= addBenchmarks(COMPILERS[build]())), entry);
+  const child = startProcess(process.execPath, [...nodeArgs, file, ...args], options);
+  bench.defer(async () => await child.kill());
+  return child;
+}
+
+function addBenchmarks(root: string): string {
+  for (const folder of ["bench", "test/kit"]) compile(ROOT + folder, join(root, folder));
+  // The applications of the rivals are JavaScript already, and have libraries of their own.
+  for (const name of readdirSync(`${ROOT}bench/compare`).filter((each) => each.endsWith(".mjs"))) {
+    cpSync(`${ROOT}bench/compare/${name}`, join(root, "bench/compare", name));
+  }
+  symlinkSync(`${ROOT}bench/compare/node_modules`, join(root, "bench/compare/node_modules"));
+  return root;
+}

@@ -1,0 +1,102 @@
+import type { Results } from "../../report/results.js";
+import { median } from "../../statistics.js";
+
+/** The scenarios that the capacity page is made from. */
+export const SOURCES = [
+  "ghz/calls",
+  "sdk/cold-cache",
+  "fleet/fan-out",
+  "fleet/sync-load",
+  "long/soak",
+] as const;
+
+/** The symbols of the page's formulas, each with its unit and meaning. */
+export const SYMBOLS = {
+  miss: ["µs", "Authority CPU for an SDK's cache miss, alone in its stream message"],
+  validate: ["µs", "Authority CPU for a unary validation that records session activity"],
+  create: ["µs", "Authority CPU for a creation that evicts an older session"],
+  revoke: ["µs", "Authority CPU for a revocation"],
+  message: ["µs", "Authority CPU to send one stream message to one of 1,000 services"],
+  sync: [
+    "µs",
+    "Authority CPU for each additional Sync request, including the progress messages on the client's watch stream",
+  ],
+  pulls: ["cores", "CPU that each instance needs to read the revocation log at the maximum rate"],
+  redisValidate: ["µs", "Redis CPU for a validation that records session activity"],
+  redisCreate: ["µs", "Redis CPU for a creation that evicts an older session"],
+  redisRevoke: ["µs", "Redis CPU for a revocation"],
+  redisPulls: ["cores", "Redis CPU for one instance's reads of the revocation log"],
+  session: ["B", "Redis memory for a session with a device and 200 B of attributes"],
+  request: [
+    "B",
+    "Redis memory for the record that makes a session creation idempotent for ten minutes",
+  ],
+  audit: ["B", "Redis memory for one audit entry"],
+  watcher: ["B", "Resident memory in an instance for one service's stream and two connections"],
+  entry: ["B", "Heap in a service for one cached session"],
+  receive: ["µs", "CPU in a service to receive one stream message"],
+} as const;
+
+export type Constants = Readonly<Record<keyof typeof SYMBOLS, number>>;
+
+/** Returns a reader of a scenario's medians. Throws unless its full run succeeded. */
+export function mediansOf(
+  results: Results,
+  scenario: (typeof SOURCES)[number],
+): (name: string) => number {
+  const result = results[scenario];
+  if (result?.mode !== "full" || result.failure !== undefined) {
+    throw new Error(
+      `The results have no successful full run of ${scenario}. Run: npm run bench -- ${scenario}`,
+    );
+  }
+  return (name) => {
+    const figure = result.figures.find((each) => each.name === name);
+    if (figure === undefined) throw new Error(`${scenario} has no figure "${name}"`);
+    return median(figure.samples);
+  };
+}
+
+/** Reads the constants from a run's results. */
+export function readConstants(results: Results): Constants {
+  const calls = mediansOf(results, "ghz/calls");
+  const fanOut = mediansOf(results, "fleet/fan-out");
+  const syncs = mediansOf(results, "fleet/sync-load");
+  function bytes(part: string): number {
+    return mediansOf(
+      results,
+      "long/soak",
+    )(`Redis memory per session with a device and 200 B: ${part}`);
+  }
+  function usPerSecond(side: string, process: string): number {
+    return syncs(side) * syncs(`${side}: CPU of ${process}`);
+  }
+  // Fit a line through both sizes. Its slope is the cost of one Sync, and its intercept is the
+  // fixed cost of reading the log.
+  const [few, many] = ["Syncs of 500 SDKs", "Syncs of 2000 SDKs"];
+  const sync =
+    (usPerSecond(many, "server") - usPerSecond(few, "server")) / (syncs(many) - syncs(few));
+  if (!(sync > 0))
+    throw new Error(
+      "Cannot derive the cost of a Sync: in fleet/sync-load, 2,000 clients used no more CPU than 500. Run that scenario again on an idle machine",
+    );
+  return {
+    miss: mediansOf(results, "sdk/cold-cache")("this build: CPU of server"),
+    validate: calls("validate-uniform: CPU of server"),
+    create: calls("create: CPU of server"),
+    revoke: calls("revoke: CPU of server"),
+    message: fanOut("SDKs, 1000: CPU of server"),
+    sync,
+    pulls: Math.max(0, usPerSecond(many, "server") - sync * syncs(many)) / 1e6,
+    redisValidate: calls("validate-uniform: CPU of Redis"),
+    redisCreate: calls("create: CPU of Redis"),
+    redisRevoke: calls("revoke: CPU of Redis"),
+    redisPulls: Math.max(usPerSecond(few, "Redis"), usPerSecond(many, "Redis")) / 1e6,
+    session: bytes("after 10 minutes") - bytes("audit entry"),
+    request: bytes("when created") - bytes("after 10 minutes"),
+    audit: bytes("audit entry"),
+    watcher: syncs("rss of the instance per SDK client"),
+    entry: mediansOf(results, "sdk/cold-cache")("heap of a cached entry"),
+    receive: fanOut("SDKs, 1000: CPU of watchers"),
+  };
+}

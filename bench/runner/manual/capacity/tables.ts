@@ -1,0 +1,117 @@
+import { formatNumber } from "../../report/format.js";
+import type { Results } from "../../report/results.js";
+import { markdownTable } from "../../report/tables.js";
+import { percentile } from "../../statistics.js";
+import { type Constants, mediansOf, readConstants, SOURCES, SYMBOLS } from "./constants.js";
+import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
+import { type Costs, simulate, type Tree } from "./simulate.js";
+
+type Row = readonly (string | number)[];
+
+/** Makes the tables of the capacity page, by their names there. Throws if a figure is missing. */
+export function capacityTables(results: Results): Readonly<Record<string, string>> {
+  const c = readConstants(results);
+  const fanOut = mediansOf(results, "fleet/fan-out");
+  const costs: Costs = {
+    alone: { p50: fanOut("SDKs, 1: last, p50"), p99: fanOut("SDKs, 1: last, p99") },
+    message: c.message / 1000,
+    receive: c.receive / 1000,
+    sync: c.sync / 1000,
+    pulls: c.pulls,
+  };
+  return {
+    constants: constantsTable(results, c),
+    memory: memoryTable(c),
+    replicas: replicasTable(c),
+    tree: treeTable(costs),
+    check: checkTable(costs, fanOut),
+  };
+}
+
+function constantsTable(results: Results, c: Constants): string {
+  const runs = SOURCES.flatMap((name) => results[name] ?? []).map(
+    ({ date, machine }) => `${date.slice(0, 10)}, on ${machine}`,
+  );
+  const rows = Object.entries(SYMBOLS).map(([symbol, [unit, meaning]]) => {
+    return [`\`${symbol}\``, `${formatNumber(c[symbol as keyof Constants])} ${unit}`, meaning];
+  });
+  return `Measured on ${[...new Set(runs)].join("; ")}.\n\n${table(["Symbol", "Value", "Meaning"], rows)}`;
+}
+
+function memoryTable(c: Constants): string {
+  const rows = [1e4, 1e5, 1e6, 1e7].map((sessions) => {
+    const { live, passing, audit } = redisBytes(c, sessions);
+    return [
+      sessions,
+      ...[live, passing, audit, live + passing + audit].map((bytes) => bytes / 1e6),
+    ];
+  });
+  return table(
+    ["Live sessions", "`live` (MB)", "`temporary` (MB)", "`trails` (MB)", "Total (MB)"],
+    rows,
+  );
+}
+
+function replicasTable(c: Constants): string {
+  const rows = [1e4, 1e6, 1e7].flatMap((sessions) =>
+    [10, 100, 1_000, 10_000].map((services) => {
+      const { calls, syncs, cores, replicas, redisCores } = sizeDeployment(c, {
+        sessions,
+        services,
+      });
+      return [sessions, services, calls, syncs, cores, replicas, redisCores];
+    }),
+  );
+  const head = [
+    "Live sessions",
+    "Services",
+    "Calls per second",
+    "Syncs per second",
+    "Authority cores",
+    "Instances",
+    "Redis cores",
+  ];
+  return table(head, rows);
+}
+
+function treeTable(costs: Costs): string {
+  const services = 10_000;
+  const rows = [BOUND_SECONDS, 10].flatMap((seconds) =>
+    [2, 4, 8, 16, 32].map((replicas) => {
+      const load = { revocationsPerSecond: 20, syncsPerSecond: (3 * services) / seconds };
+      const times = simulated({ services, replicas, ...load, isOneProcess: false }, costs);
+      return [`${seconds} s`, replicas, ...(times ?? ["Overloaded by Sync requests", "–"])];
+    }),
+  );
+  return table(["L", "Instances", "p50 (ms)", "p99 (ms)"], rows);
+}
+
+function checkTable(costs: Costs, fanOut: (name: string) => number): string {
+  const rows = [1_000, 5_000].map((services) => {
+    // The benchmark revokes one session at a time. Its cost per message already includes its few
+    // Syncs and log reads.
+    const load = { revocationsPerSecond: 0.001, syncsPerSecond: 0 };
+    const tree = { services, replicas: 1, ...load, isOneProcess: true };
+    const [p50 = NaN, p99 = NaN] = simulated(tree, { ...costs, pulls: 0 }) ?? [];
+    const real50 = fanOut(`SDKs, ${services}: last, p50`);
+    const real99 = fanOut(`SDKs, ${services}: last, p99`);
+    return [services, p50, real50 / p50, p99, real99 / p99];
+  });
+  const head = ["p50", "p99"].flatMap((p) => [
+    `Simulated ${p} (ms)`,
+    `Measured ${p}, relative to simulated`,
+  ]);
+  return table(["Services", ...head], rows);
+}
+
+function simulated(tree: Tree, costs: Costs): number[] | undefined {
+  const times = simulate(tree, costs);
+  return times && [percentile(times, 50), percentile(times, 99)];
+}
+
+function table(head: readonly string[], rows: readonly Row[]): string {
+  return markdownTable(
+    head,
+    rows.map((row) => row.map((cell) => (typeof cell === "number" ? formatNumber(cell) : cell))),
+  );
+}

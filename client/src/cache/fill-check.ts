@@ -1,0 +1,91 @@
+import { BoundedMap } from "../base/bounded-map.js";
+import { compareRevisions, type Revision } from "../base/revision.js";
+import type { ValidationReply } from "../base/session.js";
+import type { EntryTable, SessionSnapshot } from "./entry-table.js";
+import type { KnownRevocations } from "./known-revocations.js";
+import type { MutationOrder } from "./mutation-order.js";
+import type { PartitionState } from "./partition-state.js";
+import { isBelow, type FillRefusal, type PendingValidation } from "./verdict.js";
+
+/** The number of tokens whose latest rejection is remembered. */
+const DENIALS_MAX = 1_000;
+
+/**
+ * Orders responses: by the log revision that they reflect, and then by when their request was sent.
+ */
+export interface AnswerOrder {
+  readonly asOf: Revision;
+  readonly sentTick: number;
+}
+
+/**
+ * The authority's latest rejection of each token, by digest. It keeps an older "valid" response
+ * that is still in flight from being cached. Evicting a rejection is safe: such a response then
+ * stays cached only until the revocation event arrives.
+ */
+export class Denials {
+  readonly #denials = new BoundedMap<string, AnswerOrder>(DENIALS_MAX, () => undefined);
+
+  get(digest: string): AnswerOrder | undefined {
+    return this.#denials.get(digest);
+  }
+
+  /** Records a rejection. A MALFORMED response has no revision and is ignored. */
+  note(digest: string, asOf: Revision | undefined, sentTick: number): void {
+    if (asOf !== undefined) this.#denials.set(digest, { asOf, sentTick });
+  }
+
+  clear(): void {
+    this.#denials.clear();
+  }
+}
+
+/** A valid response that was accepted for the callers that were waiting for it. */
+interface AcceptedAnswer {
+  readonly request: PendingValidation;
+  readonly snapshot: SessionSnapshot;
+  readonly reply: ValidationReply;
+}
+
+/** The cache state that decides whether a response may be cached. */
+interface CacheState {
+  /** The partition of the session. */
+  readonly state: PartitionState;
+  readonly entries: EntryTable;
+  readonly known: KnownRevocations;
+  readonly order: MutationOrder;
+  /** The authority's latest rejection of the same token. */
+  readonly no: AnswerOrder | undefined;
+}
+
+/**
+ * Returns the reason why an accepted response must not be cached; undefined if it may be. A newer
+ * event or response may have arrived while it was in flight.
+ */
+export function refusalToKeep(
+  { request, snapshot: { session, asOf }, reply }: AcceptedAnswer,
+  { state, entries, known, order, no }: CacheState,
+): FillRefusal | undefined {
+  if (!reply.cacheable) return "not-cacheable";
+  if (state.applied === undefined) return "no-position";
+  if (asOf.generation !== state.applied.generation) return "other-generation";
+  if (isBelow(asOf, state.floor)) return "below-floor";
+  if (isBelow(asOf, known.markOf(session.sessionId))) return "marked";
+  if (isBelow(asOf, known.latestCutoffCovering(session, asOf.partition))) return "below-cutoff";
+  if (!order.isAfterAll(request.sessionId, request.tick)) return "own-mutation";
+  const entry = entries.get(session.sessionId);
+  const kept = entry && { asOf: entry.snapshot.asOf, sentTick: entry.sentTick };
+  const isOld = isNewer(kept, asOf, request) || isNewer(no, asOf, request);
+  return isOld ? "newer-answer" : undefined;
+}
+
+/** True if another response has a later revision, or the same revision and a later request. */
+function isNewer(
+  other: AnswerOrder | undefined,
+  asOf: Revision,
+  { tick }: PendingValidation,
+): boolean {
+  if (other === undefined) return false;
+  const order = compareRevisions(other.asOf, asOf);
+  return order > 0 || (order === 0 && other.sentTick > tick);
+}

@@ -1,0 +1,266 @@
+import { BoundedMap } from "../base/bounded-map.js";
+import { TIMER_MAX_MS, type Clock, type Timer } from "../base/clock.js";
+import { retryAfterMsOf, toSessionAuthorityError } from "../base/errors.js";
+import type { RevocationEvent } from "../base/event.js";
+import { ageMs, instantOf } from "../base/instant.js";
+import type { Session, SessionEnd, ValidationReply } from "../base/session.js";
+import { Cutoffs } from "../cache/cutoffs.js";
+import { EntryTable, type SessionSnapshot } from "../cache/entry-table.js";
+import { endOf } from "../cache/event-applier.js";
+import type { Changes } from "../cache/log-follower.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
+import { isBelow, type PendingValidation, type Verdict } from "../cache/verdict.js";
+import type { Followed } from "../validation/validation-input.js";
+import type { Grounds } from "../validation/validation.js";
+import { mayConcern } from "./followers.js";
+import { PacedQueue } from "./paced-queue.js";
+
+/**
+ * The retry delay after a poll that returned neither an end nor a deadline, in ms. It doubles from
+ * the longest delay that the authority may request up to half the default retention of an ended
+ * session.
+ */
+const RETRY_MIN_MS = 5_000;
+const RETRY_MAX_MS = 5 * 60_000;
+/**
+ * The number of reported ends to remember. A record is needed only while an older response is in
+ * flight.
+ */
+const NOTIFIED_MAX = 10_000;
+
+/** The dependencies and settings of `AwaitedEnds`. */
+interface AwaitedEndsOptions {
+  readonly clock: Clock;
+  readonly cache: ValidationCache;
+  readonly sessionsMax: number;
+  /** Checks a session with the authority, without a token and without counting as activity. */
+  peek(followed: Followed): Promise<ValidationReply>;
+  notify(ended: EndedSession): void;
+}
+
+/** A session that is tracked for `onEnded`. */
+interface Awaited {
+  readonly snapshot: SessionSnapshot;
+  timer: Timer | undefined;
+  retryMs: number;
+  /** The session's idle expiry, while the session can still be recovered. */
+  idledOut: SessionEnd | undefined;
+}
+
+/**
+ * Detects the end of each session that this client found valid, and reports it once (P-110).
+ *
+ * The sessions are tracked separately from the cache, which also evicts live sessions. Revocations
+ * arrive as events. An expiry has no event, and another service may have extended the session, so
+ * the authority is polled at the session's deadline.
+ */
+export class AwaitedEnds {
+  readonly #options: AwaitedEndsOptions;
+  readonly #sessions: EntryTable<Awaited>;
+  readonly #due: PacedQueue<Awaited>;
+  readonly #notified = new BoundedMap<string, true>(NOTIFIED_MAX, () => undefined);
+  #dropped = 0;
+  #isStarted = false;
+
+  constructor(options: AwaitedEndsOptions) {
+    this.#options = options;
+    this.#due = new PacedQueue(options.clock, async (awaited) => await this.#ask(awaited));
+    this.#sessions = new EntryTable(options.sessionsMax, (awaited) => {
+      this.#dropped += 1;
+      this.#unschedule(awaited);
+    });
+  }
+
+  /**
+   * The number of tracked sessions, and the number that were dropped because the table was full.
+   */
+  get counts(): { readonly sessions: number; readonly dropped: number } {
+    return { sessions: this.#sessions.size, dropped: this.#dropped };
+  }
+
+  /**
+   * Starts tracking with the sessions that are in the cache. Before this, nothing is tracked or
+   * polled.
+   */
+  start(): void {
+    if (this.#isStarted) return;
+    this.#isStarted = true;
+    for (const entry of this.#options.cache.entries()) this.#hold(entry);
+  }
+
+  /** Forgets all sessions. */
+  stop(): void {
+    this.#isStarted = false;
+    for (const { timer } of this.#sessions.values()) timer?.cancel();
+    this.#sessions.clear();
+    this.#due.clear();
+    this.#notified.clear();
+  }
+
+  /** Starts tracking the session in a validation response, if it is valid. */
+  onAnswer(request: PendingValidation, reply: ValidationReply): void {
+    if (!this.#isStarted) return;
+    const { cache, clock } = this.#options;
+    const verdict = cache.checkResponse(request, reply, instantOf(clock));
+    if (verdict.kind === "accept")
+      this.#hold({ snapshot: verdict.snapshot, sentAt: request.sentAt });
+  }
+
+  /**
+   * Reports the sessions that events have ended, and polls those whose event may have been missed.
+   */
+  onChanges({ events, resets }: Changes): void {
+    if (this.#sessions.size === 0) return;
+    for (const event of events) this.#onEvent(event);
+    for (const { partition } of resets) {
+      for (const awaited of this.#sessions.ofPartition(partition)) this.#due.add(awaited);
+    }
+  }
+
+  #onEvent(event: RevocationEvent): void {
+    const { kind, target, tenantId, revision } = event;
+    if (target.kind === "session") {
+      const awaited = this.#sessions.get(target.sessionId);
+      if (awaited !== undefined && kind === "revoked") this.#end(awaited, "revoked", endOf(event));
+      // An update may have shortened the idle timeout. A rotation moves no deadline.
+      else if (awaited !== undefined && event.trigger === undefined) this.#due.add(awaited);
+      return;
+    }
+    const { hasEnded } = new Cutoffs(0, () => undefined).apply(event);
+    const concerned =
+      target.kind === "subject"
+        ? this.#sessions.ofSubject(tenantId, target.subject)
+        : this.#sessions.ofPartition(revision.partition);
+    for (const awaited of concerned.filter(({ snapshot }) => mayConcern(event, snapshot.session))) {
+      const { session, issued } = awaited.snapshot;
+      if (kind === "changed") this.#due.add(awaited);
+      else if (hasEnded(session, issued)) this.#end(awaited, "revoked", endOf(event));
+    }
+  }
+
+  #hold(grounds: Grounds): void {
+    const { snapshot } = grounds;
+    if (this.#notified.get(snapshot.session.sessionId) === true) return;
+    const before = this.#sessions.get(snapshot.session.sessionId);
+    if (before !== undefined) this.#unschedule(before);
+    const awaited = {
+      snapshot: snapshot,
+      timer: undefined,
+      retryMs: RETRY_MIN_MS,
+      idledOut: undefined,
+    };
+    this.#onLive(awaited, grounds);
+    this.#sessions.put(awaited);
+  }
+
+  /** Polls one session. Returns the retry delay that the authority requested, in ms. */
+  async #ask(awaited: Awaited): Promise<number> {
+    const { cache, clock } = this.#options;
+    // The authority reports an end for any token family, so `issued` can stand in for an unknown
+    // one.
+    const { session, issued, tokenFamily = issued } = awaited.snapshot;
+    const request = cache.beginValidation(session.sessionId, instantOf(clock));
+    try {
+      const reply = await this.#options.peek({ session, tokenFamily });
+      if (!this.#has(awaited)) return 0;
+      const verdict = cache.checkResponse(request, { ...reply, session }, instantOf(clock));
+      if (verdict.kind === "discard") this.#retry(awaited);
+      else if (verdict.kind === "deny") this.#onNo(awaited, verdict, reply.recoverableForMs);
+      else this.#onLive(awaited, { snapshot: verdict.snapshot, sentAt: request.sentAt });
+      return 0;
+    } catch (thrown) {
+      if (this.#has(awaited)) this.#retry(awaited);
+      return retryAfterMsOf(toSessionAuthorityError(thrown));
+    }
+  }
+
+  #onLive(awaited: Awaited, { snapshot, sentAt }: Grounds): void {
+    const { cache, clock } = this.#options;
+    // A response from before the floor may predate an event that this client missed, so poll
+    // immediately.
+    const isOvertaken = isBelow(snapshot.asOf, cache.partitions[snapshot.asOf.partition]?.floor);
+    awaited.retryMs = RETRY_MIN_MS;
+    this.#askIn(awaited, isOvertaken ? 0 : snapshot.validForMs - ageMs(sentAt, instantOf(clock)));
+  }
+
+  #onNo(
+    awaited: Awaited,
+    { outcome, ended }: Extract<Verdict, { kind: "deny" }>,
+    recoverableForMs = 0,
+  ): void {
+    if (recoverableForMs > 0) {
+      awaited.idledOut = ended;
+      this.#askIn(awaited, recoverableForMs);
+    } else if (outcome === "not-found") {
+      // The authority deletes a record when its recovery window has closed.
+      this.#end(awaited, awaited.idledOut ? "expired-idle" : outcome, awaited.idledOut);
+    } else if (outcome === "expired-idle" || outcome === "expired-absolute") {
+      this.#end(awaited, outcome, ended);
+    } else if (outcome === "revoked" || ended?.reason === "replaced") {
+      this.#end(awaited, "revoked", ended);
+    } else {
+      // The session is live with another token family, or an older authority cannot parse the
+      // request.
+      this.#retry(awaited);
+    }
+  }
+
+  #retry(awaited: Awaited): void {
+    this.#askIn(awaited, awaited.retryMs);
+    awaited.retryMs = Math.min(2 * awaited.retryMs, RETRY_MAX_MS);
+  }
+
+  #askIn(awaited: Awaited, delayMs: number): void {
+    awaited.timer?.cancel();
+    awaited.timer = this.#options.clock.setTimer(
+      Math.min(Math.max(0, delayMs), TIMER_MAX_MS),
+      () => {
+        this.#due.add(awaited);
+      },
+    );
+  }
+
+  #end(awaited: Awaited, cause: EndedSession["cause"], ended: SessionEnd | undefined): void {
+    if (!this.#has(awaited)) return;
+    const { session } = awaited.snapshot;
+    this.#unschedule(awaited);
+    this.#sessions.drop(session.sessionId);
+    this.#notified.set(session.sessionId, true);
+    // The response can arrive before the event, and a listener must not find the session still
+    // cached.
+    this.#options.cache.drop(session.sessionId);
+    this.#options.notify({
+      session,
+      cause: ended?.reason === "replaced" ? "replaced" : cause,
+      ended,
+    });
+  }
+
+  #has(awaited: Awaited): boolean {
+    return this.#sessions.get(awaited.snapshot.session.sessionId) === awaited;
+  }
+
+  #unschedule(awaited: Awaited): void {
+    awaited.timer?.cancel();
+    this.#due.delete(awaited);
+  }
+}
+
+/** The notification that an `onEnded` listener receives when a session ends. */
+export interface EndedSession {
+  /** The session as this client last saw it while it was valid. */
+  readonly session: Session;
+  /**
+   * Why the session ended.
+   *
+   * - `revoked`: it was revoked, alone or with its subject or tenant. `ended.reason` says why.
+   * - `replaced`: it continues under a new id after a login or a recovery. The user is not logged
+   *   out.
+   * - `expired-idle`: it expired through inactivity and can no longer be recovered.
+   * - `expired-absolute`: it reached its absolute deadline.
+   * - `not-found`: its record had already been deleted when the SDK checked.
+   */
+  readonly cause: "revoked" | "replaced" | "expired-idle" | "expired-absolute" | "not-found";
+  /** When and why the session ended. It is `undefined` if `cause` is `not-found`. */
+  readonly ended: SessionEnd | undefined;
+}

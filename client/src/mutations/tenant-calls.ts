@@ -1,0 +1,105 @@
+import { toSessionAuthorityError } from "../base/errors.js";
+import type { Changes } from "../cache/log-follower.js";
+import type { OwnMutation } from "../cache/mutation-applier.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
+import type { ResolvedOptions } from "../options/client-options.js";
+import type { RevocationWatch } from "../sync/cache-synchronizer.js";
+import type { CallOptions, GetCall, Transport } from "../transport/transport.js";
+import type { RequestOptions } from "./mutation-options.js";
+import { expectedOwner, type OwnerCondition } from "./owner.js";
+
+/**
+ * The options that accept an explicit `undefined` for compatibility with the first release, and its
+ * effect.
+ */
+const IF_UNDEFINED = {
+  expectedVersion: "update does not check the version",
+  exceptSessionId: "revokeSubject exempts no session",
+} as const;
+
+/** The client's options, plus the tenant that the calls are for. */
+type TenantOptions = ResolvedOptions & { readonly tenantId: string };
+
+/** The dependencies of `OwnCalls`. */
+interface OwnCallParts {
+  readonly options: TenantOptions;
+  readonly transport: Transport;
+  readonly cache: ValidationCache;
+  readonly watch: RevocationWatch;
+  readonly onChanges: (changes: Changes) => void;
+  /** The options that the client has already logged a warning about. */
+  readonly warned: Set<string>;
+}
+
+/**
+ * Shared logic for the calls that read and change sessions. It updates the cache before a call's
+ * promise settles, so a caller that awaited a revocation never sees that session as valid again,
+ * even if the watch stream is down.
+ */
+export class OwnCalls {
+  readonly options: TenantOptions;
+  readonly transport: Transport;
+  readonly watch: RevocationWatch;
+  readonly #cache: ValidationCache;
+  readonly #onChanges: (changes: Changes) => void;
+  readonly #warned: Set<string>;
+
+  constructor({ options, transport, watch, cache, onChanges, warned }: OwnCallParts) {
+    this.options = options;
+    this.transport = transport;
+    this.watch = watch;
+    this.#cache = cache;
+    this.#onChanges = onChanges;
+    this.#warned = warned;
+  }
+
+  /** Applies a call's effects to the cache, and notifies followers and listeners. */
+  apply(mutations: readonly OwnMutation[]): void {
+    const { tenantId } = this.options;
+    for (const mutation of mutations) {
+      const own = mutation.kind === "revoked" ? { ...mutation, tenantId } : mutation;
+      this.#onChanges(this.#cache.applyOwnMutation(own));
+    }
+  }
+
+  /**
+   * Awaits a call. If it fails with an unknown outcome, applies `mutation` in case it took effect.
+   */
+  async orUncertain<T>(call: Promise<T>, mutation: OwnMutation): Promise<T> {
+    try {
+      return await call;
+    } catch (thrown) {
+      const error = toSessionAuthorityError(thrown);
+      if (error.applied === "unknown") this.apply([mutation]);
+      throw error;
+    }
+  }
+
+  /**
+   * Returns the caller's request id, or a new one if it is empty: the SDK's retries need one to be
+   * idempotent.
+   */
+  requestId({ requestId = "" }: RequestOptions): string {
+    return requestId === "" ? this.options.randomness.requestId() : requestId;
+  }
+
+  /** Warns, once per client, that an option which narrows a call is explicitly `undefined`. */
+  warnIfUndefined<Options extends object>(
+    options: Options,
+    option: keyof Options & keyof typeof IF_UNDEFINED,
+  ): void {
+    if (!(option in options) || options[option] !== undefined || this.#warned.has(option)) return;
+    this.#warned.add(option);
+    const message = `${option} is undefined, so ${IF_UNDEFINED[option]}; omit it if that is intended`;
+    this.options.logger?.warn(message, { option });
+  }
+
+  /** Returns a call's deadline and signal. `waitMs` is added to the client's default deadline. */
+  callOptions({ deadlineMs, signal }: RequestOptions, waitMs = 0): CallOptions {
+    return { deadlineMs: deadlineMs ?? this.options.deadlineMs + waitMs, signal };
+  }
+
+  owner(options: OwnerCondition): Pick<GetCall, "tenantId" | "subject"> {
+    return { tenantId: this.options.tenantId, subject: expectedOwner(options) };
+  }
+}

@@ -1,0 +1,353 @@
+import type { Clock } from "../base/clock.js";
+import { SessionAuthorityError, type FailureDetails } from "../base/errors.js";
+import { type Instant, instantOf } from "../base/instant.js";
+import type { Logger } from "../base/logger.js";
+import type { Randomness } from "../base/random.js";
+import { PARTITION_COUNT } from "../base/revision.js";
+import type { Changes } from "../cache/log-follower.js";
+import { leaseHolds, type PartitionState } from "../cache/partition-state.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
+import { inBackground } from "../telemetry/tracing/background.js";
+import type { Transport, WatchCall } from "../transport/transport.js";
+import { Coverage } from "./coverage.js";
+import { FailureReport, type NotedFailure } from "./failure-tracker.js";
+import { StreamLoop } from "./stream-loop.js";
+import type { FreshnessContext, FreshnessCounters, Source } from "./sync-context.js";
+import { SyncLoop, type StaleReport } from "./sync-loop.js";
+
+/** How this client identifies itself to the authority. */
+interface WatchIdentity {
+  readonly tenantIds: readonly string[];
+  readonly clientName: string;
+  readonly instanceId: string;
+  readonly sdkVersion: string;
+}
+
+/** The dependencies and settings of a `RevocationWatch`. */
+interface RevocationWatchOptions {
+  readonly transport: Transport;
+  readonly cache: ValidationCache;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly logger: Logger | undefined;
+  readonly identity: WatchIdentity;
+  /** The longest staleness bound that is accepted from the authority, in ms. */
+  readonly maxStalenessMs: number;
+  /** The staleness bound to assume until the authority reports its own, in ms. */
+  readonly initialStalenessMs: number;
+  /**
+   * The smallest bound from which intervals and deadlines are derived, in ms. It never extends a
+   * lease.
+   */
+  readonly minStalenessMs: number;
+  readonly onChanges: (changes: Changes) => void;
+  /** Called when a Sync was applied or failed. */
+  readonly onSynced: () => void;
+}
+
+/** How often `ready` rechecks the state, in ms. The timer also keeps the process alive. */
+const RECHECK_MS = 1_000;
+
+/**
+ * Keeps the cache up to date by running the Sync loop, which guarantees the staleness bound, and
+ * the watch stream, which lowers latency. It starts on first use and runs until it is closed.
+ */
+export class RevocationWatch {
+  readonly counters: FreshnessCounters = {
+    syncs: 0,
+    syncFailures: 0,
+    streamsOpened: 0,
+    streamsEnded: 0,
+    resets: {},
+  };
+  readonly coverage: Coverage;
+  readonly #options: RevocationWatchOptions;
+  readonly #sync: SyncLoop;
+  readonly #stream: StreamLoop;
+  readonly #failures: FailureReport;
+  readonly #waiting = new Set<() => void>();
+  #deploymentId = "";
+  #boundMs: number;
+  #life: "idle" | "running" | "closed" = "idle";
+  #stale: StaleReport = { isAllowed: false, accepts: 0 };
+  #isCachingStopped = false;
+  #lastState: Freshness = "cold";
+
+  constructor(options: RevocationWatchOptions) {
+    this.#options = options;
+    this.coverage = new Coverage(options.identity.tenantIds);
+    this.#boundMs = Math.min(options.initialStalenessMs, options.maxStalenessMs);
+    this.#failures = new FailureReport(options.clock, options.logger);
+    const context = this.#context();
+    this.#stream = new StreamLoop(context);
+    this.#sync = new SyncLoop(context, {
+      takeStaleReport: () => this.#takeStaleReport(),
+      returnStaleReport: ({ accepts }) => {
+        this.#addStaleAccepts(accepts);
+      },
+      onSettled: () => {
+        this.#noteState();
+        options.onSynced();
+      },
+    });
+  }
+
+  /**
+   * The current staleness bound, in ms. It is used for intervals and deadlines, never as a lease.
+   */
+  get boundMs(): number {
+    return this.#boundMs;
+  }
+
+  /** True while a stream is open. */
+  get isStreaming(): boolean {
+    return this.#stream.isOpen;
+  }
+
+  /** The deployment that the log position belongs to; empty until the first response. */
+  get deploymentId(): string {
+    return this.#deploymentId;
+  }
+
+  /** The last failure of a Sync or of the stream; undefined if there was none. */
+  get lastFailure(): NotedFailure | undefined {
+    return this.#failures.last;
+  }
+
+  /** The time of the last successful Sync; undefined if there was none. */
+  get syncedAt(): Instant | undefined {
+    return this.#failures.syncedAt;
+  }
+
+  /** Returns the state of the cache as of now. */
+  state(): Freshness {
+    return cacheFreshness(this.#options.cache, instantOf(this.#options.clock));
+  }
+
+  /** Starts both loops; does nothing once they run or are closed. */
+  start(): void {
+    if (this.#life !== "idle") return;
+    this.#life = "running";
+    this.#sync.start();
+    inBackground(() => {
+      this.#stream.start();
+    });
+  }
+
+  /** Stops the stream and all timers. Pending `ready` calls reject. */
+  close(): void {
+    this.#life = "closed";
+    this.#sync.close();
+    this.#stream.close();
+    this.#wakeAll();
+  }
+
+  /**
+   * Resolves once the cache is fresh or the authority has turned caching off. Rejects once Syncs
+   * fail for a persistent cause. Failures from before the call are ignored, because the cause may
+   * have been fixed.
+   */
+  async ready(signal: AbortSignal | undefined): Promise<void> {
+    // Syncs use a separate connection, so connect now to spare the first validation a handshake.
+    inBackground(() => this.#options.transport.connect?.());
+    this.start();
+    const { lasting: before } = this.#failures;
+    while (!this.#isReady()) {
+      const { lasting } = this.#failures;
+      if (lasting !== undefined && lasting !== before) throw cannotWait(lasting.message, lasting);
+      if (this.#life === "closed") {
+        throw cannotWait("the client has been closed", { reason: "closed" });
+      }
+      if (signal?.aborted === true) {
+        const { last } = this.#failures;
+        const why = last === undefined ? "" : ` (last failure: ${last.cause})`;
+        throw cannotWait(`the AbortSignal was aborted${why}`, { reason: "cancelled" });
+      }
+      await this.#nextChange(signal);
+    }
+  }
+
+  /** Records that a caller accepts stale results. The next Sync reports this to the authority. */
+  noteStaleAllowed(): void {
+    if (!this.#stale.isAllowed) this.#stale = { ...this.#stale, isAllowed: true };
+  }
+
+  /** Counts a stale result, for the next Sync to report. */
+  noteStaleAccept(): void {
+    this.#addStaleAccepts(1);
+  }
+
+  #addStaleAccepts(count: number): void {
+    this.#stale = { ...this.#stale, accepts: this.#stale.accepts + count };
+  }
+
+  async #nextChange(signal: AbortSignal | undefined): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const { clock } = this.#options;
+      const wake = (): void => {
+        timer.cancel();
+        this.#waiting.delete(wake);
+        signal?.removeEventListener("abort", wake);
+        resolve();
+      };
+      const timer = clock.setTimer(RECHECK_MS, wake, "keeps-alive");
+      this.#waiting.add(wake);
+      signal?.addEventListener("abort", wake);
+    });
+  }
+
+  #wakeAll(): void {
+    for (const wake of [...this.#waiting]) wake();
+  }
+
+  #takeStaleReport(): StaleReport {
+    const report = this.#stale;
+    this.#stale = { ...report, accepts: 0 };
+    return report;
+  }
+
+  #noteState(): void {
+    const state = this.state();
+    if (state !== this.#lastState) {
+      this.#options.logger?.info("revocation cache changed state", {
+        from: this.#lastState,
+        state,
+      });
+      this.#lastState = state;
+    }
+    if (this.#isReady() || this.#failures.lasting !== undefined) this.#wakeAll();
+  }
+
+  /**
+   * True if the cache is fresh or the authority has turned caching off, which must not block a
+   * service's startup.
+   */
+  #isReady(): boolean {
+    return this.#isCachingStopped || this.state() === "fresh";
+  }
+
+  #context(): FreshnessContext {
+    const { transport, cache, clock, randomness, logger } = this.#options;
+    return {
+      transport,
+      cache,
+      clock,
+      randomness,
+      logger,
+      counters: this.counters,
+      failures: this.#failures,
+      watchCall: () => this.#watchCall(),
+      boundMs: () => this.#boundMs,
+      learnBound: (maxStalenessMs) => {
+        this.#isCachingStopped = maxStalenessMs <= 0;
+        if (this.#isCachingStopped) return;
+        const { minStalenessMs } = this.#options;
+        const knownMs = Math.min(maxStalenessMs, this.#options.maxStalenessMs);
+        this.#boundMs = Math.max(knownMs, minStalenessMs);
+      },
+      meetSource: (source) =>
+        this.#meetDeployment(source.deploymentId) && this.#meetCoverage(source),
+      startOver: (cause) => {
+        this.#startOver(cause);
+      },
+      report: (changes) => {
+        this.#report(changes);
+      },
+    };
+  }
+
+  #watchCall(): WatchCall {
+    const { tenantIds, clientName, instanceId, sdkVersion } = this.#options.identity;
+    const position = this.#options.cache.position();
+    return {
+      position,
+      tenantIds,
+      deploymentId: position.length === 0 ? "" : this.#deploymentId,
+      clientName,
+      instanceId,
+      sdkVersion,
+    };
+  }
+
+  #meetDeployment(deploymentId: string): boolean {
+    if (this.#deploymentId === "" || this.#deploymentId === deploymentId) {
+      this.#deploymentId = deploymentId;
+      return true;
+    }
+    this.#startOver("the response came from a different deployment");
+    return false;
+  }
+
+  #meetCoverage({ coverage }: Source): boolean {
+    if (this.coverage.meet(coverage)) return true;
+    this.#startOver("the set of tenants that this client may access has changed");
+    return false;
+  }
+
+  /**
+   * Clears the cache and the log position, which is meaningless for another deployment or other
+   * tenants.
+   */
+  #startOver(cause: string): void {
+    this.#options.logger?.warn(
+      "cannot resume the revocation log; the client is clearing its cache and will resynchronize",
+      { cause },
+    );
+    this.#deploymentId = "";
+    this.coverage.forget();
+    this.#options.cache.clear();
+    this.#sync.restart();
+    this.#stream.restart();
+    const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
+    this.#report({
+      events: [],
+      resets: partitions.map((partition) => ({ partition, cause: "gap" })),
+    });
+    this.#noteState();
+  }
+
+  #report(changes: Changes): void {
+    const { resets } = this.counters;
+    for (const { cause } of changes.resets) resets[cause] = (resets[cause] ?? 0) + 1;
+    if (changes.events.length > 0 || changes.resets.length > 0) this.#options.onChanges(changes);
+  }
+}
+
+function cannotWait(
+  why: string,
+  { reason, connectionFailure }: Pick<FailureDetails, "reason" | "connectionFailure">,
+): SessionAuthorityError {
+  return new SessionAuthorityError({
+    reason,
+    connectionFailure,
+    applied: "no",
+    message: `The client did not become ready: ${why}`,
+  });
+}
+
+/**
+ * The state of a client's cache.
+ *
+ * - `fresh`: the client has recently confirmed that it knows all revocations (its cache lease is
+ *   valid), and serves validations from its cache.
+ * - `jeopardy`: the cache lease has expired, so the client may have missed revocations. The client
+ *   uses only cached sessions that are younger than the staleness bound, and validates all others
+ *   with the authority. Older cached sessions become usable again once the client has received
+ *   every revocation event that it missed.
+ * - `cold`: the client does not yet know its position in the revocation log, and caches nothing.
+ */
+export type Freshness = "fresh" | "jeopardy" | "cold";
+
+/** Returns the state of one partition at `now`. */
+export function partitionFreshness(state: PartitionState, now: Instant): Freshness {
+  if (state.applied === undefined) return "cold";
+  const { lease } = state;
+  if (lease === undefined) return "jeopardy";
+  return leaseHolds(lease, now) ? "fresh" : "jeopardy";
+}
+
+/** Returns the overall state: fresh or cold if every partition is, and jeopardy otherwise. */
+export function cacheFreshness(cache: ValidationCache, now: Instant): Freshness {
+  if (cache.isFresh(now)) return "fresh";
+  return cache.partitions.every((state) => state.applied === undefined) ? "cold" : "jeopardy";
+}

@@ -1,0 +1,157 @@
+import type { Clock } from "../base/clock.js";
+import type { ConnectionFailure, FailureReason, SessionAuthorityError } from "../base/errors.js";
+import { instantOf, type Instant } from "../base/instant.js";
+import type { Logger } from "../base/logger.js";
+
+/**
+ * The cause of a failed Sync request or watch stream: a {@link ConnectionFailure} if the connection
+ * failed, and a {@link FailureReason} otherwise.
+ */
+export type FailureCause = FailureReason | ConnectionFailure;
+
+/** The two calls that keep the cache up to date. */
+type FreshnessCall = "sync" | "stream";
+
+/** A recorded failure of a Sync or the watch stream. */
+export interface NotedFailure {
+  /** Which call failed: a Sync request or the watch stream. */
+  readonly call: FreshnessCall;
+  /** The cause of the failure. */
+  readonly cause: FailureCause;
+  readonly at: Instant;
+}
+
+/**
+ * The causes that persist until an operator changes a configuration, a certificate or the
+ * authority. `connection-closed` is not listed: the peer may have rejected the certificate, but it
+ * may also be temporarily full.
+ */
+export const PERSISTENT_CAUSES: ReadonlySet<FailureCause> = new Set<FailureCause>([
+  "caller-unknown",
+  "caller-not-allowed",
+  "invalid-field",
+  "not-implemented",
+  "address-invalid",
+  "certificate-untrusted",
+  "certificate-expired",
+  "certificate-name-mismatch",
+  "client-certificate-required",
+  "client-certificate-refused",
+  "not-tls",
+]);
+
+/**
+ * The number of consecutive calls that must fail before a cause counts as persistent. Each call
+ * goes to the next authority instance, and a single instance may not have reloaded its
+ * configuration yet.
+ */
+export const LASTING_FAILURES_MIN = 3;
+
+/** The authority's limits on watch streams. No other name from a response is logged. */
+const WATCH_LIMITS = ["streams_per_peer_max", "watchers_max"];
+
+/** The maximum number of log lines per minute, however often the cause changes. */
+const LINES_PER_MINUTE = 5;
+
+/**
+ * Tracks why Syncs or the watch stream are failing, and logs each change of cause once. It has no
+ * timer, so a rate-limited line is logged on a later call.
+ */
+export class FailureReport {
+  readonly #clock: Clock;
+  readonly #logger: Logger | undefined;
+  readonly #failing = new Map<FreshnessCall, SessionAuthorityError>();
+  #last: NotedFailure | undefined;
+  #syncedAt: Instant | undefined;
+  #lastingSyncs = 0;
+  #logged: FailureCause | undefined;
+  #loggedAtMs: readonly number[] = [];
+  #troubledSinceMs = 0;
+
+  constructor(clock: Clock, logger: Logger | undefined) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** The last failure, even if the client has since recovered. */
+  get last(): NotedFailure | undefined {
+    return this.#last;
+  }
+
+  /** The time of the last successful Sync. */
+  get syncedAt(): Instant | undefined {
+    return this.#syncedAt;
+  }
+
+  /** The last Sync's error, if enough consecutive Syncs have failed for a persistent cause. */
+  get lasting(): SessionAuthorityError | undefined {
+    return this.#lastingSyncs < LASTING_FAILURES_MIN ? undefined : this.#failing.get("sync");
+  }
+
+  /** Notes that a Sync failed, or that the stream ended. */
+  failed(call: FreshnessCall, error: SessionAuthorityError): void {
+    const cause = causeOf(error);
+    if (this.#failing.size === 0) this.#troubledSinceMs = this.#clock.monotonicMs();
+    this.#failing.set(call, error);
+    this.#last = { call, cause, at: instantOf(this.#clock) };
+    if (call === "sync")
+      this.#lastingSyncs = PERSISTENT_CAUSES.has(cause) ? this.#lastingSyncs + 1 : 0;
+    this.#logState();
+  }
+
+  /** Notes that a Sync was answered, or that the stream opened. */
+  answered(call: FreshnessCall): void {
+    this.#failing.delete(call);
+    if (call === "sync") {
+      this.#lastingSyncs = 0;
+      this.#syncedAt = instantOf(this.#clock);
+    }
+    this.#logState();
+  }
+
+  /**
+   * Logs the cause if it differs from the last one logged. A Sync failure takes precedence, because
+   * the lease depends on Syncs.
+   */
+  #logState(): void {
+    const error = this.#failing.get("sync") ?? this.#failing.get("stream");
+    const cause = error && causeOf(error);
+    if (cause === this.#logged || !this.#takeLine()) return;
+    this.#logged = cause;
+    if (error === undefined) {
+      const afterMs = Math.round(this.#clock.monotonicMs() - this.#troubledSinceMs);
+      this.#logger?.info("receiving revocations from the authority again", { afterMs });
+      return;
+    }
+    if (cause === "too-many-watchers") {
+      const limit = WATCH_LIMITS.find((name) => name === error.metadata.get("limit"));
+      this.#logger?.warn(
+        "the authority refused the revocation stream; retrying. Until it opens, revocations " +
+          "arrive only with each Sync. Raise the limit in the authority's configuration",
+        { cause, ...(limit === undefined ? {} : { limit }) },
+      );
+      return;
+    }
+    // Log the message only for connection failures, which the SDK words itself. Other messages come
+    // from the peer and could contain anything.
+    const why = error.connectionFailure === undefined ? {} : { why: error.message };
+    this.#logger?.warn(
+      "cannot receive revocations from the authority; retrying. Cached sessions are " +
+        "revalidated if no Sync succeeds within the staleness bound",
+      { cause, ...why },
+    );
+  }
+
+  #takeLine(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    this.#loggedAtMs = this.#loggedAtMs.filter((atMs) => nowMs - atMs < 60_000);
+    if (this.#loggedAtMs.length >= LINES_PER_MINUTE) return false;
+    this.#loggedAtMs = [...this.#loggedAtMs, nowMs];
+    return true;
+  }
+}
+
+/** Returns the most specific cause of a failure. */
+export function causeOf(error: SessionAuthorityError): FailureCause {
+  return error.connectionFailure ?? error.reason;
+}

@@ -1,0 +1,55 @@
+import type { Clock } from "../base/clock.js";
+import type { SessionAuthorityError } from "../base/errors.js";
+import type { SyncReply } from "../base/event.js";
+import type { Logger } from "../base/logger.js";
+import type { Randomness } from "../base/random.js";
+import type { Changes } from "../cache/log-follower.js";
+import type { ValidationCache } from "../cache/validation-cache.js";
+import type { Transport, WatchCall } from "../transport/transport.js";
+import type { FailureReport } from "./failure-tracker.js";
+
+/** The numbers of Syncs, streams and resets so far, for `status` and metrics. */
+export interface FreshnessCounters {
+  syncs: number;
+  syncFailures: number;
+  streamsOpened: number;
+  streamsEnded: number;
+  resets: Record<string, number>;
+}
+
+/** The deployment that a stream or Sync response comes from, and the tenants that it covers. */
+export type Source = Pick<SyncReply, "deploymentId" | "coverage">;
+
+/** The dependencies and callbacks that the Sync loop and the stream loop share. */
+export interface FreshnessContext {
+  readonly transport: Transport;
+  readonly cache: ValidationCache;
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly logger: Logger | undefined;
+  readonly counters: FreshnessCounters;
+  readonly failures: FailureReport;
+  /** Builds the next request from this client's identity, log position and deployment id. */
+  watchCall(): WatchCall;
+  /** Returns the current staleness bound, in ms. */
+  boundMs(): number;
+  /** Records the staleness bound that the authority reported. */
+  learnBound(maxStalenessMs: number): void;
+  /**
+   * Checks that a response has the same deployment and tenants as the position. If not, starts over
+   * and returns false.
+   */
+  meetSource(source: Source): boolean;
+  /** Clears the cache and the log position, because the authority does not accept the position. */
+  startOver(cause: string): void;
+  /** Passes log events and partition resets on to followers and listeners. */
+  report(changes: Changes): void;
+}
+
+/**
+ * True if the authority will never accept the client's log position, so retrying with it is
+ * pointless.
+ */
+export function isPositionRefused(error: SessionAuthorityError): boolean {
+  return error.reason === "wrong-deployment" || error.reason === "invalid-field";
+}

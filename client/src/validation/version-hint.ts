@@ -1,0 +1,86 @@
+import { BoundedMap } from "../base/bounded-map.js";
+import type { Clock } from "../base/clock.js";
+import { ageMs, instantOf } from "../base/instant.js";
+import { type SingleFlight, unlessAborted } from "./single-flight.js";
+import { keyOf, type ValidationInput } from "./validation-input.js";
+import type { ValidationResult } from "./validation.js";
+
+/** How many rereads of one session may be in vain before the rate limit applies. */
+const WASTED_BURST = 3;
+/** After that, the time between two rereads of the session, in ms. */
+const WASTED_EVERY_MS = 1_000;
+/** The number of sessions whose wasted rereads are remembered. */
+const SESSIONS_MAX = 10_000;
+
+interface RereaderParts {
+  readonly clock: Clock;
+  readonly flights: SingleFlight;
+  /** Returns the staleness bound, in ms. */
+  readonly boundMs: () => number;
+  /** Validates from the cache only; undefined on a cache miss. */
+  readonly recall: (asked: ValidationInput) => ValidationResult | undefined;
+  /** Validates as if there were no hint. */
+  readonly answer: (asked: ValidationInput) => ValidationResult | Promise<ValidationResult>;
+}
+
+/**
+ * Handles `versionHint`: asks the authority once more if a result is older than the hint.
+ *
+ * The hint is untrusted. Only rereads that fail to reach the hinted version count against the rate
+ * limit, so a session may be written and read at any rate.
+ */
+export class Rereader {
+  readonly #parts: RereaderParts;
+  /** For each session, the time at which its whole burst is available again. */
+  readonly #refilledAtMs = new BoundedMap<string, number>(SESSIONS_MAX, () => undefined);
+
+  constructor(parts: RereaderParts) {
+    this.#parts = parts;
+  }
+
+  async answer(asked: ValidationInput): Promise<ValidationResult> {
+    const { clock, flights, boundMs, recall, answer } = this.#parts;
+    const calledAt = instantOf(clock);
+    // A request that was sent before this call may also have been sent before the write.
+    const earlier = flights.find(keyOf(asked), () => true);
+    const mayHaveJoined = earlier?.sending.request !== undefined;
+    const first = await answer(asked);
+    const { validation } = first;
+    if (validation.kind !== "valid" || !isOlder(first, asked)) return first;
+    if (validation.source === "authority" && !mayHaveJoined) return first;
+    if (this.#debtMs(asked) > (WASTED_BURST - 1) * WASTED_EVERY_MS) return first;
+
+    // Give up while the first result is still usable, so that a hint cannot cause a failure.
+    const { holdsForMs } = validation;
+    const usableMs = holdsForMs > 0 ? holdsForMs : boundMs() - validation.ageMs;
+    const limit = AbortSignal.timeout(Math.max(0, Math.floor(usableMs / 2)));
+    const signal =
+      asked.signal instanceof AbortSignal ? AbortSignal.any([limit, asked.signal]) : limit;
+    const reread = { ...asked, signal, touch: false, staleMaxMs: 0 };
+    // Waiting keeps one reread in flight per token, which the callers that waited then share.
+    if (mayHaveJoined) await unlessAborted(earlier.outcome, signal);
+    const cached = mayHaveJoined ? recall(reread) : undefined;
+    if (cached !== undefined && !isOlder(cached, asked)) return cached;
+
+    const second = signal.aborted ? undefined : await answer({ ...reread, skipsCache: true });
+    const isAnswered = second !== undefined && second.validation.kind !== "unavailable";
+    if (!isAnswered || isOlder(second, asked)) this.#noteWasted(asked);
+    if (isAnswered) return second;
+    const isUsable = ageMs(calledAt, instantOf(clock)) < usableMs;
+    return recall(reread) ?? (isUsable ? first : await answer(asked));
+  }
+
+  #debtMs({ sessionId }: ValidationInput): number {
+    const nowMs = this.#parts.clock.monotonicMs();
+    return Math.max(0, (this.#refilledAtMs.get(sessionId) ?? nowMs) - nowMs);
+  }
+
+  #noteWasted(asked: ValidationInput): void {
+    const debtMs = Math.min(this.#debtMs(asked) + WASTED_EVERY_MS, WASTED_BURST * WASTED_EVERY_MS);
+    this.#refilledAtMs.set(asked.sessionId, this.#parts.clock.monotonicMs() + debtMs);
+  }
+}
+
+function isOlder({ validation }: ValidationResult, { versionHint }: ValidationInput): boolean {
+  return validation.kind === "valid" && validation.session.version < versionHint;
+}

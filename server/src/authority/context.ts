@@ -1,0 +1,273 @@
+import { trace } from "@opentelemetry/api";
+
+import { createArchiveFile } from "../audit/archive-file.js";
+import { createAuditFile } from "../audit/audit-file.js";
+import type { FileSink } from "../audit/file-sink.js";
+import { type Clock, systemClock } from "../base/clock.js";
+import { type Log, silentLog } from "../base/log.js";
+import type { Limits } from "../configuration/limits.js";
+import { type LiveSettings, openSettings } from "../configuration/live-settings.js";
+import { limitsOf } from "../configuration/settings.js";
+import { OverloadControl } from "../overload/overload-control.js";
+import { IncidentTracker } from "../revocations/log/incident-tracker.js";
+import { RevocationHub } from "../revocations/log/revocation-hub.js";
+import { resolveWatchOptions } from "../revocations/log/watch-options.js";
+import { WatcherRegistry } from "../revocations/stream/watcher-registry.js";
+import { SyncClientRegistry } from "../revocations/sync/sync-client-registry.js";
+import { Authentication } from "../rpc/auth/authentication.js";
+import { DeniedCallAuditor, REPORTED_MISMATCH_CAPACITY } from "../rpc/auth/denied-call-auditor.js";
+import { StreamReauthorizer } from "../rpc/auth/stream-reauthorizer.js";
+import { PropagationWaiter } from "../rpc/common/propagation.js";
+import { HealthService } from "../rpc/health/health-service.js";
+import { AdmissionControl } from "../rpc/pipeline/admission-control.js";
+import { CallTracer } from "../rpc/pipeline/call-tracer.js";
+import type { PipelineContext } from "../rpc/pipeline/pipeline-context.js";
+import { ValidationStreamRegistry } from "../rpc/pipeline/validation-stream-registry.js";
+import { OUTSTANDING_MAX } from "../rpc/pipeline/validation-stream.js";
+import type { RevocationCounters } from "../rpc/revocation/revocation-context.js";
+import { codecWithCurrentBound } from "../rpc/wire/event-codec.js";
+import type { ValidationOutcome } from "../session/outcome.js";
+import { MAX_STALENESS_MS } from "../session/policy.js";
+import {
+  createMemoryStore,
+  type MemoryStore,
+  type MemoryStoreOptions,
+} from "../store/memory/memory-store.js";
+import type { Store } from "../store/store.js";
+import { Counters } from "../telemetry/counters.js";
+import { Measurements } from "../telemetry/measurements.js";
+import { CertificateFiles } from "../transport/certificate-files.js";
+import type { AuthorityOptions } from "./authority.js";
+import { DeploymentId } from "./deployment-id.js";
+import {
+  READINESS_INTERVAL_MS,
+  READY_WITHIN_MS,
+  REVOCATION_WAITS_MAX,
+  WATCH_AGE_MAX_MS,
+} from "./fixed-limits.js";
+
+/*
+ * Constructs and connects the components of an authority instance, without starting them.
+ * running-authority.ts starts and stops them, and grpc-server.ts registers the gRPC services.
+ */
+
+/** The parts of an authority. */
+export interface AuthorityContext {
+  /** The clock for the store and for watch streams. Call deadlines always use the system clock. */
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly startedAtMs: number;
+  /** The staleness bound L, in ms. */
+  readonly maxStalenessMs: number;
+  readonly settings: LiveSettings;
+  readonly limits: Limits;
+  /** The TLS certificates, or undefined if the authority serves plaintext. */
+  readonly certificates: CertificateFiles | undefined;
+  readonly store: Store;
+  readonly deployment: DeploymentId;
+  readonly overloadControl: OverloadControl;
+  /** The parts that every call shares. */
+  readonly calls: PipelineContext;
+  readonly validationStreams: ValidationStreamRegistry;
+  /** Tracks the revocations that wait for their requested propagation level. */
+  readonly waits: PropagationWaiter;
+  readonly incidents: IncidentTracker;
+  readonly instances: SyncClientRegistry;
+  readonly hub: RevocationHub;
+  readonly watchers: WatcherRegistry;
+  readonly health: HealthService;
+  readonly measurements: Measurements;
+  readonly counters: Counters<ValidationOutcome>;
+  readonly revocationCounters: RevocationCounters;
+  /** Exports the audit trail to a file, if one is configured. */
+  readonly auditFile: FileSink | undefined;
+  /** Writes ended sessions to the archive file, if one is configured. */
+  readonly archiveFile: FileSink | undefined;
+}
+
+/** Builds the parts. Throws if the configuration or the certificates are invalid. */
+export function createAuthorityContext(options: AuthorityOptions): AuthorityContext {
+  const {
+    clock = systemClock,
+    log = silentLog,
+    maxStalenessMs = MAX_STALENESS_MS.default,
+  } = options;
+  const measurements = new Measurements();
+  const grants = new StreamReauthorizer();
+  const settings = openSettings({
+    path: options.configurationPath,
+    text: options.configurationText,
+    policies: options.policies ?? {},
+    onChange: () => {
+      grants.recheck();
+    },
+    log,
+  });
+  const limits = limitsOf(settings.current, options.limits);
+  const certificates = options.tls && new CertificateFiles(options.tls, log);
+  const store = (options.createStore ?? memoryStoreWithin(limits))({
+    maxStalenessMs,
+    logRetention: limits.logEvents,
+    logRetentionMs: limits.logRetentionMs,
+    auditLength: options.noAudit === true ? 0 : limits.auditEvents,
+    auditRetentionMs: limits.auditRetentionMs,
+    journalBytesMax: limits.journalBytesMax,
+    commandTimeoutMs: limits.storeWaitMaxMs,
+    clock,
+    meter: measurements.command,
+  });
+  const overloadControl = new OverloadControl(limits, clock, () =>
+    readOr(() => store.takeMinLatencyMs(), 0),
+  );
+  const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;
+  const calls = buildCalls({ log, settings, overloadControl, store, measurements }, grants, tracer);
+  const watch = buildWatch({ clock, limits, store, maxStalenessMs }, options.watch);
+  return {
+    ...{
+      clock,
+      log,
+      maxStalenessMs,
+      settings,
+      limits,
+      certificates,
+      store,
+      overloadControl,
+      calls,
+    },
+    ...watch,
+    startedAtMs: systemClock.monotonicMs(),
+    validationStreams: new ValidationStreamRegistry({
+      clock: systemClock,
+      limits,
+      credit: (stream) => {
+        const { budget } = overloadControl.backpressure;
+        budget.use(stream);
+        return Math.min(OUTSTANDING_MAX, budget.slotsOf(stream.callerKey));
+      },
+    }),
+    waits: new PropagationWaiter({ store, clock: systemClock, waitingMax: REVOCATION_WAITS_MAX }),
+    deployment: new DeploymentId(store),
+    health: buildHealth({ clock, log, hub: watch.hub, store }),
+    measurements,
+    counters: new Counters(),
+    revocationCounters: { syncs: 0, staleAccepts: 0 },
+    ...buildSinks({ store, limits, log }, options),
+  };
+}
+
+/** Builds the writers of the audit file and the archive file. */
+function buildSinks(
+  { store, limits, log }: Pick<AuthorityContext, "store" | "limits" | "log">,
+  { auditPath, archivePath }: AuthorityOptions,
+): Pick<AuthorityContext, "auditFile" | "archiveFile"> {
+  const file = { clock: systemClock, log };
+  const waitingMax = limits.archiveWaitingMax;
+  return {
+    auditFile:
+      auditPath === undefined
+        ? undefined
+        : createAuditFile(store.audit, { ...file, path: auditPath }),
+    archiveFile:
+      archivePath === undefined
+        ? undefined
+        : createArchiveFile(store, { ...file, path: archivePath, waitingMax }),
+  };
+}
+
+/** Builds the call tracer. It records spans only after the OTLP export has started. */
+function buildTracer({ tracedCallsMax: callsMax }: Limits): CallTracer {
+  return new CallTracer({ tracer: trace.getTracer("coatcheck"), clock: systemClock, callsMax });
+}
+
+/** Builds the authentication, admission control and instrumentation that wrap every handler. */
+function buildCalls(
+  context: Pick<
+    AuthorityContext,
+    "log" | "settings" | "overloadControl" | "store" | "measurements"
+  >,
+  grants: StreamReauthorizer,
+  tracer: CallTracer | undefined,
+): PipelineContext {
+  const { log, settings, overloadControl, store, measurements } = context;
+  // The callers are looked up on every call, because a reload can change them.
+  const authentication = new Authentication(() => settings.current.callers);
+  const { claims: connections, shedder: overload } = overloadControl;
+  const trail = { clock: systemClock, log, authentication, trail: store.audit };
+  return {
+    clock: systemClock,
+    log,
+    admission: new AdmissionControl({ authentication, connections, overload }),
+    reauthorizer: grants,
+    deniedCalls: new DeniedCallAuditor(trail),
+    reportedMismatches: new DeniedCallAuditor({ ...trail, capacity: REPORTED_MISMATCH_CAPACITY }),
+    meter: measurements.calls,
+    tracer,
+  };
+}
+
+/** Builds the gRPC health service, which reports whether this instance is ready for traffic. */
+function buildHealth({
+  clock,
+  log,
+  hub,
+  store,
+}: Pick<AuthorityContext, "clock" | "log" | "hub" | "store">): HealthService {
+  return new HealthService({
+    clock,
+    // Revocations and other calls use separate Redis connections, and readiness requires both.
+    unservedMs: () => {
+      const unservedMs = readOr(() => store.health().unavailableMs, undefined);
+      return hub
+        .pullAgesMs()
+        .map((ageMs, partition) => Math.max(ageMs, unservedMs?.[partition] ?? Infinity));
+    },
+    readyWithinMs: READY_WITHIN_MS,
+    intervalMs: READINESS_INTERVAL_MS,
+    log,
+  });
+}
+
+/**
+ * Returns `otherwise` if `read` throws. Timers call this, and an error in a timer would stop the
+ * process.
+ */
+function readOr<Value>(read: () => Value, otherwise: Value): Value {
+  try {
+    return read();
+  } catch {
+    return otherwise;
+  }
+}
+
+/** Builds the components that read the revocation log and send its events to watch streams. */
+function buildWatch(
+  context: Pick<AuthorityContext, "clock" | "limits" | "store" | "maxStalenessMs">,
+  overrides: AuthorityOptions["watch"],
+): Pick<AuthorityContext, "incidents" | "instances" | "hub" | "watchers"> {
+  const { clock, limits, store, maxStalenessMs } = context;
+  const incidents = new IncidentTracker(clock, maxStalenessMs);
+  const watch = {
+    clock,
+    codec: codecWithCurrentBound(() => incidents.maxStalenessMs),
+    options: resolveWatchOptions({
+      watchAgeMaxMs: WATCH_AGE_MAX_MS,
+      watchersMax: limits.watchersMax,
+      ringCapacity: limits.watchRingEvents,
+      logRetentionMs: limits.logRetentionMs,
+      ...overrides,
+      maxStalenessMs,
+    }),
+  };
+  const hub = new RevocationHub({ ...watch, log: incidents.observe(store.log) });
+  const watchers = new WatcherRegistry({ ...watch, hub });
+  const instances = new SyncClientRegistry(clock, watchers.isStreaming.bind(watchers));
+  return { incidents, instances, hub, watchers };
+}
+
+/** Returns a factory for a memory store with the configured limits. */
+function memoryStoreWithin({
+  memorySessionsMax: sessionsMax,
+  memoryRequestsMax: requestsMax,
+}: Limits): (options: MemoryStoreOptions) => MemoryStore {
+  return (options) => createMemoryStore({ sessionsMax, requestsMax, ...options });
+}

@@ -1,0 +1,212 @@
+import {
+  GetStatsRequest,
+  ListWatchersRequest,
+  type PeriodStats,
+  ReapSessionsRequest,
+  RevocationReason,
+  ValidationOutcome,
+  type Watcher,
+} from "@coatcheck/proto";
+import type { Command } from "commander";
+
+import { runBulk } from "../common/bulk.js";
+import { call, type Operator, type Runner } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { durationMs, enumName, instantText, revisionText, type Row } from "../common/print.js";
+import { parseCount } from "./audit.js";
+
+const WATCHER_COLUMNS = [
+  "client",
+  "instance",
+  "sdk_version",
+  "streaming",
+  "lag_events",
+  "last_sync_ms",
+  "stale_allowed",
+  "stale_accepts",
+  "caller",
+];
+
+const PERIOD_COLUMNS = [
+  "day",
+  "created",
+  "rejected",
+  "revoked",
+  "expired",
+  "peak",
+  "subjects",
+  "average_s",
+];
+
+/** Adds `stats`, `reap` and `watchers`. */
+export function addAdminCommands(program: Command, run: Runner): void {
+  program
+    .command("stats")
+    .description(
+      "show the counters of one authority instance, or daily session statistics with --days or --tenant",
+    )
+    .option(
+      "--days <count>",
+      "show statistics for this many days (UTC), including today; at most 31",
+      parseCount,
+    )
+    .option(
+      "--tenant <tenant>",
+      "show statistics for this tenant only; covers today unless --days is set",
+    )
+    .action(async ({ days, tenant }: { readonly days?: number; readonly tenant?: string }) => {
+      await run(async (operator) => {
+        if (days === undefined && tenant === undefined) await printStats(operator);
+        else await printPeriod(operator, { days: days ?? 1, tenantId: tenant ?? "" });
+      });
+    });
+  program
+    .command("reap")
+    .description(
+      "record expiries and delete old session records now; authority instances also do this automatically",
+    )
+    .option("--once", "run only one cleanup round, even if more work remains")
+    .action(async ({ once = false }: { readonly once?: boolean }) => {
+      await run(async (operator) => {
+        await reap(operator, once);
+      });
+    });
+  program
+    .command("watchers")
+    .description(
+      "list the clients that read the revocation log from one authority instance, and their lag",
+    )
+    .action(async () => {
+      await run(printWatchers);
+    });
+}
+
+async function printStats({ connection, print }: Operator): Promise<void> {
+  const getStats = connection.admin.getStats.bind(connection.admin);
+  const stats = await call(connection, getStats, GetStatsRequest.create());
+  const outcomes: Record<string, number> = {};
+  for (const { outcome, count } of stats.outcomes) {
+    outcomes[`outcome_${enumName(ValidationOutcome, outcome)}`] = Number(count);
+  }
+  print.one({
+    server_version: stats.serverVersion,
+    deployment_id: stats.deploymentId,
+    store: stats.store,
+    uptime_ms: durationMs(stats.uptime),
+    max_staleness_ms: durationMs(stats.maxStaleness),
+    sessions_created: Number(stats.sessionsCreated),
+    events_appended: Number(stats.eventsAppended),
+    watchers: stats.watchers,
+    syncs: Number(stats.syncs),
+    incident: stats.incident !== undefined,
+    ...outcomes,
+    heads: stats.heads.map(revisionText),
+  });
+}
+
+async function printPeriod(
+  { connection, print }: Operator,
+  request: GetStatsRequest,
+): Promise<void> {
+  const getStats = connection.admin.getStats.bind(connection.admin);
+  const { period, days, activeSessions } = await call(connection, getStats, request);
+  if (period === undefined) {
+    throw new CommandError(
+      EXIT.failed,
+      "This version of the authority has no daily statistics. Upgrade it, or omit --days and --tenant.",
+    );
+  }
+  const active = Number(activeSessions);
+  print.list(PERIOD_COLUMNS, [
+    ...days.map(viewPeriod),
+    { ...viewPeriod(period), day: "all", active },
+  ]);
+  print.note(
+    `Active sessions now: ${active}. Add --json for revocation reasons and a histogram of session durations.`,
+  );
+  if (period.partial) {
+    print.note(
+      "The counts may be too low, because on at least one day there were more tenants than the authority keeps separate statistics for.",
+    );
+  }
+}
+
+function viewPeriod(stats: PeriodStats): Row {
+  const details = [
+    ...stats.revoked.map(
+      ({ reason, count }) =>
+        [`revoked_${enumName(RevocationReason, reason)}`, Number(count)] as const,
+    ),
+    ...stats.durations.map(
+      ({ upTo, count }) =>
+        [
+          upTo === undefined ? "lasted_longer" : `lasted_up_to_${Number(upTo.seconds)}s`,
+          Number(count),
+        ] as const,
+    ),
+  ];
+  return {
+    day: instantText(stats.from).slice(0, 10),
+    created: Number(stats.created),
+    rejected: Number(stats.rejected),
+    ended: Number(stats.ended),
+    revoked: stats.revoked.reduce((sum, { count }) => sum + Number(count), 0),
+    expired: Number(stats.expiredIdle + stats.expiredAbsolute),
+    expired_idle: Number(stats.expiredIdle),
+    expired_absolute: Number(stats.expiredAbsolute),
+    peak: Number(stats.peakSessions),
+    subjects: Number(stats.uniqueSubjects),
+    average_s: stats.averageDuration && Number(stats.averageDuration.seconds),
+    partial: stats.partial,
+    ...Object.fromEntries(details),
+  };
+}
+
+async function reap({ connection, print }: Operator, isOnce: boolean): Promise<void> {
+  const reapSessions = connection.admin.reapSessions.bind(connection.admin);
+  let removed = 0;
+  let more = true;
+  await runBulk({
+    step: async () => {
+      const round = await call(connection, reapSessions, ReapSessionsRequest.create());
+      removed += Number(round.removed);
+      ({ more } = round);
+      return more && !isOnce;
+    },
+    report: () => {
+      print.one({ removed, more });
+    },
+    howToFinish: () => "Run the command again to finish.",
+  });
+}
+
+async function printWatchers({ connection, print }: Operator): Promise<void> {
+  const list = connection.admin.listWatchers.bind(connection.admin);
+  const watchers: Watcher[] = [];
+  let pageToken = "";
+  do {
+    const page = await call(connection, list, ListWatchersRequest.create({ pageToken }));
+    watchers.push(...page.watchers);
+    pageToken = page.nextPageToken;
+  } while (pageToken !== "");
+  print.list(
+    WATCHER_COLUMNS,
+    watchers.toSorted(byLag).map((watcher) => ({
+      client: watcher.clientName,
+      instance: watcher.instanceId,
+      sdk_version: watcher.sdkVersion,
+      streaming: watcher.streaming,
+      lag_events: Number(watcher.lagEvents),
+      last_sync_ms: durationMs(watcher.lastSyncAge),
+      stale_allowed: watcher.staleAllowed,
+      stale_accepts: Number(watcher.staleAccepts),
+      caller: watcher.caller,
+    })),
+  );
+}
+
+/** Sorts watchers by lag, largest first, and then by the time since their last Sync. */
+function byLag(a: Watcher, b: Watcher): number {
+  const lag = Number(b.lagEvents) - Number(a.lagEvents);
+  return lag === 0 ? (durationMs(b.lastSyncAge) ?? 0) - (durationMs(a.lastSyncAge) ?? 0) : lag;
+}

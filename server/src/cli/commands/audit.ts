@@ -1,0 +1,125 @@
+import {
+  type AuditEvent,
+  InitiatingEntity,
+  ListAuditEventsRequest,
+  RevocationReason,
+} from "@coatcheck/proto";
+import { status } from "@grpc/grpc-js";
+import { type Command, InvalidArgumentError } from "commander";
+
+import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
+import { echoInstant, INSTANT_HELP, parseMoment } from "../common/arguments.js";
+import { call, type Operator, type Runner } from "../common/connection.js";
+import { enumName, instantText, revisionText, type Row } from "../common/print.js";
+
+/** An absolute time, or a maximum age that the authority measures on the store's clock. */
+type Since = Pick<ListAuditEventsRequest, "since" | "maxAge">;
+
+interface AuditOptions {
+  readonly tenant: string;
+  readonly subject: string;
+  readonly session: string;
+  readonly since?: Since;
+  readonly limit: number;
+}
+
+/** The largest page that the authority returns. */
+const PAGE_SIZE_MAX = 500;
+
+/** Adds `audit`, which prints the audit trail, newest first. */
+export function addAuditCommand(program: Command, run: Runner): void {
+  program
+    .command("audit")
+    .description("show the audit trail of changes and denied calls, newest first")
+    .option("--tenant <tenant>", "show only entries for this tenant", "")
+    .option("--subject <subject>", "show only entries for this subject (user)", "")
+    .option("--session <session-id>", "show only entries for this session", "")
+    .option(
+      "--since <instant>",
+      "show only entries since this time, such as 2026-01-31T12:00:00Z, or 5m for five minutes ago",
+      parseSince,
+    )
+    .option("--limit <count>", "maximum number of entries to show", parseCount, 50)
+    .addHelpText("after", INSTANT_HELP)
+    .action(async (options: AuditOptions) => {
+      await run(async (operator) => {
+        await printEvents(operator, options);
+      });
+    });
+}
+
+async function printEvents({ connection, print }: Operator, options: AuditOptions): Promise<void> {
+  const list = connection.admin.listAuditEvents.bind(connection.admin);
+  const rows: Row[] = [];
+  let pageToken = "";
+  do {
+    const request = ListAuditEventsRequest.create({
+      tenantId: options.tenant,
+      subject: options.subject,
+      sessionId: options.session,
+      ...options.since,
+      pageSize: Math.min(PAGE_SIZE_MAX, options.limit - rows.length),
+      pageToken,
+    });
+    const page = await call(connection, list, request);
+    rows.push(...page.events.map(viewEvent));
+    pageToken = page.nextPageToken;
+  } while (pageToken !== "" && rows.length < options.limit);
+  print.list(columnsOf(options), rows);
+}
+
+/** Omits the columns that a filter fixes, because they would be the same in every row. */
+function columnsOf({ tenant, subject, session }: AuditOptions): readonly string[] {
+  return [
+    "at",
+    "method",
+    "caller",
+    ...(tenant === "" && session === "" ? ["tenant_id"] : []),
+    ...(subject === "" && session === "" ? ["subject"] : []),
+    ...(session === "" ? ["session_id"] : []),
+    "result",
+    "reason_admin",
+  ];
+}
+
+/** Returns the output fields for an audit event. */
+export function viewEvent(event: AuditEvent): Row {
+  const reason =
+    event.reason === RevocationReason.UNSPECIFIED ? "" : enumName(RevocationReason, event.reason);
+  const answered = status[event.statusCode] ?? String(event.statusCode);
+  return {
+    at: instantText(event.at),
+    event_id: event.eventId,
+    method: event.method.replace(/^coatcheck\.v1\.(?:\w+\/)?/, ""),
+    caller: event.caller,
+    origin: event.origin,
+    tenant_id: event.tenantId,
+    subject: event.subject,
+    session_id: event.sessionId,
+    reason,
+    initiating_entity:
+      event.initiatingEntity === InitiatingEntity.UNSPECIFIED
+        ? ""
+        : enumName(InitiatingEntity, event.initiatingEntity),
+    reason_admin: event.reasonAdmin,
+    revision: revisionText(event.revision),
+    status: answered,
+    result: event.statusCode === 0 && reason !== "" ? reason : answered,
+  };
+}
+
+function parseSince(text: string): Since {
+  const moment = parseMoment(text);
+  if ("agoMs" in moment) return { since: undefined, maxAge: millisToDuration(moment.agoMs) };
+  echoInstant("--since", moment.atMs);
+  return { since: millisToTimestamp(moment.atMs), maxAge: undefined };
+}
+
+/** Parses an option whose value is a count from 1 to 100,000. */
+export function parseCount(text: string): number {
+  const count = Number(text);
+  if (!Number.isInteger(count) || count < 1 || count > 100_000) {
+    throw new InvalidArgumentError("It must be a whole number from 1 to 100000.");
+  }
+  return count;
+}

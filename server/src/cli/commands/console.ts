@@ -1,0 +1,106 @@
+import { once } from "node:events";
+
+import { type Command, InvalidArgumentError } from "commander";
+
+import type { ConsoleOptions } from "../../console/console.js";
+import { connect } from "../common/connection.js";
+import { type ConnectionOptions, readServiceKey, sdkOptions } from "../common/credentials.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { untilStopped } from "../common/long-running.js";
+import type { Printer } from "../common/print.js";
+
+interface ConsoleFlags {
+  readonly port?: number;
+  readonly tenant?: string;
+  readonly demo?: boolean;
+}
+
+interface Globals {
+  readonly authorities: readonly ConnectionOptions[];
+  readonly print: Printer;
+}
+
+interface Launch extends Globals, Pick<ConsoleOptions, "port" | "tenant" | "sampleUsers"> {
+  readonly serviceKey: string | undefined;
+}
+
+/** Adds `console`, which serves a web page for support and operations. */
+export function addConsoleCommand(program: Command, globals: () => Globals): void {
+  program
+    .command("console")
+    .description(
+      "serve a web console on loopback to find users, revoke sessions and inspect the deployment",
+    )
+    .option("--port <port>", "port on 127.0.0.1; by default, any free port", portArgument)
+    .option("--tenant <tenant>", "tenant that the console's forms start with")
+    .option("--demo", "use a temporary in-memory authority with sample traffic, and no real one")
+    .action(async ({ port = 0, tenant = "", demo = false }: ConsoleFlags) => {
+      const common = { ...globals(), port };
+      await untilStopped(async (stop) => {
+        if (demo) await runDemo(common, stop);
+        else await run({ ...common, tenant, sampleUsers: [], serviceKey: readServiceKey() }, stop);
+      });
+    });
+}
+
+async function runDemo(common: Pick<Launch, "port" | "print">, stop: AbortSignal): Promise<void> {
+  common.print.note("Starting a demo with sample data in memory. It uses no other authority.");
+  // The console's modules are imported lazily, so that other commands do not load them.
+  const { startDemo } = await import("../../console/demo.js");
+  const demo = await startDemo();
+  try {
+    const { target, serviceKey, tenant, sampleUsers } = demo;
+    const authorities = [{ target, hasOwnKey: true }];
+    await run({ ...common, authorities, serviceKey, tenant, sampleUsers }, stop);
+  } finally {
+    await demo.close();
+  }
+}
+
+async function run({ print, serviceKey, ...launch }: Launch, stop: AbortSignal): Promise<void> {
+  const { startConsole } = await import("../../console/console.js");
+  const { addressOf } = await import("../../console/instances.js");
+  const distinct = new Map(
+    launch.authorities.flatMap(splitList).map((one) => [addressOf(one), one]),
+  );
+  const authorities = [...distinct.values()].map((options) => ({
+    watch: sdkOptions(options, serviceKey),
+    instance: connect(options, serviceKey),
+  }));
+  let intro = "Open the console with this link, which works once. Press Ctrl-C to stop.";
+  function onLink(url: string): void {
+    print.note(intro);
+    print.line({ url }, `  ${url}`);
+    intro = "The link was used. To open the console in another browser, use this one:";
+  }
+  try {
+    const running = await startConsole({ ...launch, authorities, onLink }).catch(explain);
+    if (!stop.aborted) await once(stop, "abort");
+    await running.close();
+  } finally {
+    for (const { instance } of authorities) instance.close();
+  }
+}
+
+/** A channel to an `ipv4:` or `ipv6:` list calls only one instance, so each gets its own. */
+function splitList(options: ConnectionOptions): ConnectionOptions[] {
+  const [scheme] = /^ipv[46]:/.exec(options.target) ?? [];
+  const addresses = options.target.slice(scheme?.length).match(/[^,]+/g);
+  if (scheme === undefined || addresses === null) return [options];
+  return addresses.map((address) => ({ ...options, target: scheme + address }));
+}
+
+function explain(error: unknown): never {
+  if (!(error instanceof Error) || !("syscall" in error) || error.syscall !== "listen") throw error;
+  throw new CommandError(
+    EXIT.usage,
+    `Cannot start the console: ${error.message}. Pass another --port, or omit it.`,
+  );
+}
+
+function portArgument(text: string): number {
+  if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return Number(text);
+  throw new InvalidArgumentError(
+    "It must be a port up to 65535. The console listens only on 127.0.0.1.",
+  );
+}

@@ -1,0 +1,69 @@
+import type { Command } from "commander";
+
+import { silentLog } from "../../base/log.js";
+import { readRedisLogin } from "../../configuration/environment/redis-login.js";
+import { redisCredentials } from "../../configuration/redis-credentials.js";
+import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { ForeignRedis, inTermsOfFlags } from "../import/foreign-redis.js";
+
+/** The options of `import` that say how to connect to the source Redis. */
+export interface SourceOptions {
+  readonly from: string;
+  readonly fromPasswordFile?: string;
+  readonly fromCa?: string;
+  readonly fromCert?: string;
+  readonly fromKey?: string;
+  readonly fromServerName?: string;
+  readonly fromSentinelUser?: string;
+  readonly fromSentinelPasswordFile?: string;
+}
+
+/** Adds those options. Each is named after the authority's variable for the same purpose. */
+export function withConnectionOptions(command: Command): Command {
+  return command
+    .requiredOption("--from <url>", "URL of the source Redis, without a password (required)")
+    .option("--from-password-file <file>", "file that contains the password of the source Redis")
+    .option("--from-ca <file>", "CA certificates (PEM) for verifying the source Redis")
+    .option("--from-cert <file>", "client certificate (PEM) for the source Redis")
+    .option("--from-key <file>", "private key for --from-cert")
+    .option("--from-server-name <name>", "name to require in the certificates of the source Redis")
+    .option("--from-sentinel-user <user>", "user for the source's Sentinels, if it differs")
+    .option(
+      "--from-sentinel-password-file <file>",
+      "file that contains the password of the source's Sentinels, if it differs",
+    );
+}
+
+/** Creates the client for the source Redis. Throws a `CommandError` if an option is unusable. */
+export function sourceOf(options: SourceOptions): ForeignRedis {
+  try {
+    const target = parseRedisUrl(options.from);
+    if ((target.password ?? "") !== "") {
+      refuse(
+        "The URL in --from must not contain a password, because other users of this machine can read command arguments. Use --from-password-file.",
+      );
+    }
+    const variables = {
+      COATCHECK_REDIS_URL: options.from,
+      COATCHECK_REDIS_CERT: options.fromCert,
+      COATCHECK_REDIS_KEY: options.fromKey,
+      COATCHECK_REDIS_SERVER_NAME: options.fromServerName,
+      COATCHECK_REDIS_SENTINEL_USER: options.fromSentinelUser,
+      COATCHECK_REDIS_SENTINEL_PASSWORD_FILE: options.fromSentinelPasswordFile,
+    };
+    const files = {
+      ...readRedisLogin(variables, refuse),
+      // For compatibility, these two flags are accepted with any URL.
+      passwordPath: options.fromPasswordFile,
+      caPath: options.fromCa,
+    };
+    return new ForeignRedis(target, redisCredentials(files, silentLog));
+  } catch (error) {
+    return refuse(inTermsOfFlags(error instanceof Error ? error.message : ""));
+  }
+}
+
+function refuse(message: string): never {
+  throw new CommandError(EXIT.usage, message);
+}

@@ -1,0 +1,333 @@
+import { FindSessionsRequest, type ForeignSession, SessionState } from "@coatcheck/proto";
+import { type Command, InvalidArgumentError, Option } from "commander";
+
+import { parseDuration } from "../../base/duration.js";
+import { runBulk } from "../common/bulk.js";
+import { call, type Operator, type Runner } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { paragraphs } from "../common/help.js";
+import type { Printer, Row } from "../common/print.js";
+import { Checkpoint, CheckpointError, type Progress } from "../import/checkpoint.js";
+import { type ForeignPage, ForeignRedisError } from "../import/foreign-redis.js";
+import { FORMATS } from "../import/formats.js";
+import { Importer, ImportStoppedError } from "../import/importer.js";
+import { FACTS, type Mapping } from "../import/mapping.js";
+import { findUnusedMarkers, MistypedPathError } from "../import/marker-paths.js";
+import { ProgressBar } from "../import/progress-bar.js";
+import { parseCount } from "./audit.js";
+import { sourceOf, type SourceOptions, withConnectionOptions } from "./import-source.js";
+import { parseName } from "./sessions-bulk.js";
+
+interface ImportOptions extends Mapping, SourceOptions {
+  readonly prefix?: string;
+  readonly rate: number;
+  readonly checkpoint?: string;
+  readonly dryRun?: boolean;
+  readonly compare?: boolean;
+}
+
+interface Job extends ImportOptions {
+  readonly tenantId: string;
+}
+
+interface PageHandlers {
+  readonly importer: Importer;
+  readonly checkpoint: Checkpoint | undefined;
+  readonly bar: ProgressBar;
+}
+
+type Paths = Readonly<Record<string, string>>;
+
+/** Sessions per second. This is half of a caller's default rate limit for creates in a tenant. */
+const DEFAULT_RATE = 250;
+
+/**
+ * Adds `import`, which reads another session store's Redis and sends its sessions to the authority.
+ */
+export function addImportCommand(program: Command, run: Runner): void {
+  const command = program
+    .command("import")
+    .description("import sessions from another session store's Redis; no session is imported twice")
+    .argument("<tenant>", "id of the tenant to import the sessions into");
+  withSourceOptions(command)
+    .option("--anonymous", "also import sessions that have no subject")
+    .option(
+      "--policy <policy>",
+      "policy for imported sessions, instead of the policy named default; its timeouts apply if they are shorter than the source's",
+    )
+    .option("--client <client-id>", "client id to set on imported sessions")
+    .option(
+      "--origin <origin>",
+      "origin label to set on imported sessions; use a different label for each source store",
+      parseName,
+      "import",
+    )
+    .option(
+      "--rate <count>",
+      "maximum number of sessions to import per second",
+      parseCount,
+      DEFAULT_RATE,
+    )
+    .addOption(
+      new Option(
+        "--checkpoint <file>",
+        "save progress in this file, and resume from it if it exists",
+      ).conflicts(["dryRun", "compare"]),
+    )
+    .option("--dry-run", "report what would be imported, without importing anything")
+    .option(
+      "--compare",
+      "compare the source with Coatcheck without importing, and exit with code 1 if they differ",
+    )
+    .addHelpText(
+      "after",
+      paragraphs(
+        "A path selects a value in a source session with dot notation, such as passport.user.",
+        "A date without a time zone is read in this machine's zone, which the variable TZ " +
+          "overrides. The exception is a plain day such as 2026-01-31, which is midnight UTC.",
+      ),
+    )
+    .action(async (tenantId: string, options: ImportOptions) => {
+      await run(async (operator) => {
+        await importSessions(operator, { ...options, tenantId }).catch(explain);
+      });
+    });
+}
+
+/** Adds the options that locate the source Redis and describe its sessions. */
+function withSourceOptions(command: Command): Command {
+  return withConnectionOptions(command)
+    .addOption(
+      new Option("--format <format>", "storage format of the source sessions; required")
+        .choices(Object.keys(FORMATS))
+        .makeOptionMandatory(),
+    )
+    .option(
+      "--prefix <prefix>",
+      "Redis key prefix of the source sessions, if it differs from the format's default",
+    )
+    .option(
+      "--map <field=path>",
+      `read a session field from this path; repeatable; the fields are ${FACTS.join(", ")}`,
+      parseFact,
+    )
+    .option(
+      "--attribute <name=path>",
+      "copy the value at this path into a session attribute; the path defaults to the name; repeatable",
+      parsePath,
+    )
+    .option(
+      "--sliding <duration>",
+      "idle timeout of the source store; without one, the remaining TTL becomes the absolute expiry",
+      parseSliding,
+    )
+    .option(
+      "--unless <path>",
+      "skip sessions that have a value at this path; repeatable",
+      parseUnless,
+    )
+    .option(
+      "--login-class <class>",
+      "with --format spring, treat this custom Authentication class as a complete login; repeatable",
+      parseList,
+    )
+    .option(
+      "--require-role <role>",
+      "with --format spring, treat a login as complete only if it has this role (granted authority); if repeated, any one role is enough",
+      parseList,
+    );
+}
+
+async function importSessions(operator: Operator, job: Job): Promise<void> {
+  const { connection, print } = operator;
+  if (job.format !== "spring" && (job.loginClass ?? job.requireRole) !== undefined) {
+    throw new CommandError(EXIT.usage, "--login-class and --require-role need --format spring");
+  }
+  const isComparing = job.compare === true;
+  const request = { tenantId: job.tenantId, dryRun: isComparing || job.dryRun === true };
+  const method = connection.sessions.importSessions.bind(connection.sessions);
+  const onlyHere = isComparing ? await findImported(operator, job) : new Set<string>();
+  const liveHere = onlyHere.size;
+  async function send(items: ForeignSession[]) {
+    const { results } = await call(connection, method, { ...request, items });
+    for (const { sessionId } of results) onlyHere.delete(sessionId);
+    return results;
+  }
+  // The checkpoint ignores the rate, so that an import can resume at a different rate.
+  const checkpoint =
+    job.checkpoint === undefined ? undefined : new Checkpoint(job.checkpoint, { ...job, rate: 0 });
+  const importer = new Importer({ mapping: job, rate: job.rate, send }, checkpoint?.read());
+  const source = sourceOf(job);
+  const { type, prefix } = FORMATS[job.format];
+  const wanted = { type, prefix: job.prefix ?? prefix };
+  let steps: AsyncGenerator<void> | undefined;
+  try {
+    const bar = new ProgressBar(await source.open());
+    const unusedPaths = await findUnusedMarkers(source.walk(wanted, {}), job);
+    checkpoint?.write(importer.progress);
+    const pages = source.walk(wanted, importer.progress.cursors);
+    steps = importPages(pages, { importer, checkpoint, bar });
+    let isComplete = false;
+    await runBulk({
+      step: async () => {
+        isComplete = (await steps?.next().catch(explain))?.done === true;
+        return !isComplete;
+      },
+      report: () => {
+        if (!isComplete) bar.end();
+        // In an incomplete run, only_here would list sessions that were not compared yet.
+        const compared = isComparing && isComplete;
+        report(print, importer.progress, {
+          attributes_in_no_session: Object.keys(job.attribute ?? {}).filter(
+            (name) => isComplete && !importer.progress.attributes.includes(name),
+          ),
+          paths_in_no_session: unusedPaths,
+          ...(compared ? { live_here: liveHere, only_here: [...onlyHere] } : {}),
+          ...(isComplete ? {} : { incomplete: true }),
+        });
+        for (const path of unusedPaths) {
+          print.note(`No source session has the path ${path}. Check its spelling.`);
+        }
+      },
+      howToFinish: () => "Run the same command again to finish; no session is imported twice.",
+    });
+  } finally {
+    await steps?.return(undefined);
+    source.close();
+  }
+  failUnlessClean(importer.progress, isComparing ? onlyHere : undefined);
+}
+
+/** Yields after each request and each page. */
+async function* importPages(
+  pages: AsyncIterable<ForeignPage>,
+  { importer, checkpoint, bar }: PageHandlers,
+): AsyncGenerator<void> {
+  for await (const page of pages) {
+    yield* importer.take(page);
+    if (page.cursors === undefined) continue;
+    checkpoint?.write(importer.progress);
+    bar.show(importer.progress.keys);
+    yield;
+  }
+  bar.end();
+  checkpoint?.remove();
+}
+
+function report(print: Printer, progress: Progress, findings: Row): void {
+  const { counts, refusals, shortened, zoneless } = progress;
+  print.one({
+    found: foundIn(progress),
+    ...counts,
+    shortened,
+    refusals: Object.entries(refusals).map(([reason, count]) => `${count}: ${reason}`),
+    dates_without_zone: zoneless,
+    ...findings,
+  });
+  if (shortened > 0) {
+    print.note(
+      `${shortened} sessions expire sooner in Coatcheck than in the source store if they stay idle, ` +
+        "because the policy's timeouts are shorter. --policy selects the policy.",
+    );
+  }
+  if (zoneless.length > 0) {
+    const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+    print.note(`Times without a zone were read as ${timeZone}. Set TZ if the source uses another.`);
+  }
+}
+
+function foundIn({ counts }: Progress): number {
+  return Object.values(counts).reduce((sum, count) => sum + count, 0);
+}
+
+/**
+ * Throws a `CommandError` if no session had a subject, any was refused, or the stores differ.
+ *
+ * @param onlyHere the imported sessions without a match in the source; only set for `--compare`.
+ */
+function failUnlessClean(progress: Progress, onlyHere: ReadonlySet<string> | undefined): void {
+  const found = foundIn(progress);
+  const { refused = 0, missing = 0, anonymous = 0 } = progress.counts;
+  if (found === anonymous) {
+    throw new CommandError(
+      EXIT.failed,
+      `Found ${found} sessions in the source Redis, and none with a subject. Check --format, --prefix and --map subject=<path>.`,
+    );
+  }
+  if (refused > 0) {
+    throw new CommandError(
+      EXIT.failed,
+      `${refused} of ${found} source sessions cannot be imported. The report lists the reasons under "refusals".`,
+    );
+  }
+  if (onlyHere !== undefined && missing + onlyHere.size > 0) {
+    throw new CommandError(
+      EXIT.failed,
+      `The stores differ: ${missing} source sessions are missing from Coatcheck, and ` +
+        `${onlyHere.size} imported sessions are still active but were not matched in the source (see "only_here").`,
+    );
+  }
+}
+
+/** Returns the ids of the tenant's active sessions that have this import's origin. */
+async function findImported(
+  { connection }: Operator,
+  { tenantId, origin }: Job,
+): Promise<Set<string>> {
+  const search = connection.admin.findSessions.bind(connection.admin);
+  const request = FindSessionsRequest.create({
+    tenantId,
+    origin,
+    state: SessionState.ACTIVE,
+    pageSize: 256,
+  });
+  const ids = new Set<string>();
+  let pageToken = "";
+  do {
+    const page = await call(connection, search, { ...request, pageToken });
+    for (const { sessionId, replacesSessionId } of page.sessions) {
+      // A login or recovery keeps the origin but creates a new session id, which no import returns.
+      if (replacesSessionId === "") ids.add(sessionId);
+    }
+    pageToken = page.nextPageToken;
+  } while (pageToken !== "");
+  return ids;
+}
+
+function explain(error: unknown): never {
+  if (error instanceof CheckpointError) throw new CommandError(EXIT.usage, error.message);
+  if (error instanceof MistypedPathError) throw new CommandError(EXIT.usage, error.message);
+  if (error instanceof ForeignRedisError) throw new CommandError(EXIT.unavailable, error.message);
+  if (error instanceof ImportStoppedError) throw new CommandError(EXIT.failed, error.message);
+  throw error;
+}
+
+function parsePath(text: string, before: Paths | undefined): Paths {
+  const [, name, path] = /^([^=]+)(?:=(.+))?$/.exec(text) ?? [];
+  if (name === undefined) throw new InvalidArgumentError("It must look like name=path.");
+  return { ...before, [name]: path ?? name };
+}
+
+function parseFact(text: string, before: Paths | undefined): Paths {
+  if (FACTS.some((fact) => text.startsWith(`${fact}=`))) return parsePath(text, before);
+  throw new InvalidArgumentError(
+    `It must look like field=path, and the field must be one of ${FACTS.join(", ")}.`,
+  );
+}
+
+function parseList(text: string, before: string | readonly string[] = []): readonly string[] {
+  if (text === "") throw new InvalidArgumentError("It must not be empty.");
+  return [before, text].flat();
+}
+
+/** A single path stays a string, because existing checkpoints hold a hash of the options. */
+function parseUnless(text: string, before: Mapping["unless"]): string | readonly string[] {
+  const paths = parseList(text, before);
+  return paths.length === 1 ? text : paths;
+}
+
+function parseSliding(text: string): number {
+  const slidingMs = parseDuration(text);
+  if (slidingMs >= 1000) return slidingMs;
+  throw new InvalidArgumentError("It must be a duration of at least 1s, such as 30m.");
+}

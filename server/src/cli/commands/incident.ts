@@ -1,0 +1,151 @@
+import {
+  GetStatsRequest,
+  RevokeAllSessionsRequest,
+  SetIncidentModeRequest,
+} from "@coatcheck/proto";
+import { type Command, InvalidArgumentError } from "commander";
+
+import { parseDuration } from "../../base/duration.js";
+import { millisToDuration } from "../../session/codec/convert.js";
+import { call, type Operator, type Runner } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { durationMs, instantText } from "../common/print.js";
+import { causeFields, viewReach, withCause } from "./sessions.js";
+
+/** The options of `incident set`. Durations are in ms. */
+interface IncidentOptions {
+  readonly lasts: number;
+  readonly maxStaleness?: number;
+  readonly stopCaching?: boolean;
+  readonly stopCreating?: boolean;
+}
+
+/** Adds `incident`, `incident set|end|revoke-all`. */
+export function addIncidentCommands(program: Command, run: Runner): void {
+  const incident = program
+    .command("incident")
+    .description(
+      "show whether incident mode is on; its subcommands restrict caching or logins, or revoke all sessions",
+    )
+    .action(async () => {
+      await run(printIncident);
+    });
+  incident
+    .command("set")
+    .description(
+      "turn on incident mode for all authority instances, replacing any current incident settings",
+    )
+    .requiredOption(
+      "--lasts <duration>",
+      "time until incident mode ends automatically, such as 30m or 2h; at most 7d (required)",
+      durationArgument,
+    )
+    .option(
+      "--max-staleness <duration>",
+      "lower the longest time for which a cache may accept a revoked session, for example to 1s",
+      durationArgument,
+    )
+    .option("--stop-caching", "turn off SDK caches, so that every validation calls the authority")
+    .option("--stop-creating", "reject requests to create sessions, which blocks new logins")
+    .action(async (options: IncidentOptions) => {
+      requireMeasure(options);
+      await run(async (operator) => {
+        await setIncident(operator, options);
+      });
+    });
+  incident
+    .command("end")
+    .description("turn off incident mode now")
+    .action(async () => {
+      await run(async (operator) => {
+        await setIncident(operator, { lasts: 0 });
+      });
+    });
+  addRevokeAll(incident, run);
+}
+
+/**
+ * Rejects incident mode without any restriction. The authority would reject it too, but its error
+ * names request fields instead of options.
+ */
+function requireMeasure({ maxStaleness, stopCaching, stopCreating }: IncidentOptions): void {
+  if (maxStaleness === undefined && stopCaching !== true && stopCreating !== true) {
+    throw new CommandError(
+      EXIT.usage,
+      "Incident mode needs at least one of --max-staleness, --stop-caching and --stop-creating. " +
+        'To turn it off, run "coatcheck incident end".',
+    );
+  }
+}
+
+function addRevokeAll(incident: Command, run: Runner): void {
+  withCause(
+    incident
+      .command("revoke-all")
+      .description("revoke every session of every tenant, which logs out all users")
+      .requiredOption("--confirm <phrase>", 'must be exactly "revoke all sessions" (required)'),
+  ).action(async (options: Parameters<typeof causeFields>[0] & { readonly confirm: string }) => {
+    await run(async ({ connection, print }) => {
+      const { reason, reasonAdmin, reasonUser, requestId, propagation } = causeFields(options);
+      const request = RevokeAllSessionsRequest.create({
+        confirm: options.confirm,
+        reason,
+        reasonAdmin,
+        reasonUser,
+        requestId,
+        propagation,
+      });
+      const revokeAll = connection.admin.revokeAllSessions.bind(connection.admin);
+      const reply = await call(connection, revokeAll, request);
+      print.one({
+        partitions: reply.revisions.length,
+        ...viewReach(reply),
+      });
+    });
+  });
+}
+
+/**
+ * Prints the incident mode of one authority instance. Other instances may see a change slightly
+ * earlier or later.
+ */
+async function printIncident({ connection, print }: Operator): Promise<void> {
+  const getStats = connection.admin.getStats.bind(connection.admin);
+  const { incident } = await call(connection, getStats, GetStatsRequest.create());
+  print.one({
+    running: incident !== undefined,
+    max_staleness_ms: durationMs(incident?.maxStaleness),
+    stop_caching: incident?.stopCaching,
+    stop_creating: incident?.stopCreating,
+    remaining_ms: durationMs(incident?.remaining),
+  });
+}
+
+async function setIncident(
+  { connection, print }: Operator,
+  options: IncidentOptions,
+): Promise<void> {
+  const request = SetIncidentModeRequest.create({
+    maxStaleness:
+      options.maxStaleness === undefined ? undefined : millisToDuration(options.maxStaleness),
+    stopCaching: options.stopCaching === true,
+    stopCreating: options.stopCreating === true,
+    lasts: millisToDuration(options.lasts),
+  });
+  const setMode = connection.admin.setIncidentMode.bind(connection.admin);
+  const reply = await call(connection, setMode, request);
+  print.one({
+    running: reply.endsAt !== undefined,
+    ends_at: instantText(reply.endsAt),
+    effective_within_ms: durationMs(reply.effectiveWithin),
+  });
+}
+
+/** Parses an option whose value is a duration, and returns milliseconds. */
+export function durationArgument(text: string): number {
+  const millis = parseDuration(text);
+  if (Number.isNaN(millis)) {
+    throw new InvalidArgumentError("It must be a duration with a unit, such as 30s, 15m or 1h30m.");
+  }
+  return millis;
+}

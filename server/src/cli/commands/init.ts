@@ -1,0 +1,162 @@
+import { isIP } from "node:net";
+import { resolve, sep } from "node:path";
+
+import { type Command, InvalidArgumentError, Option } from "commander";
+
+import { systemClock } from "../../base/clock.js";
+import { printable } from "../../base/sanitize.js";
+import { readLaunchVariables } from "../../configuration/environment/read-environment.js";
+import { tenantId } from "../../configuration/fields.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import type { Printer } from "../common/print.js";
+import { busyPortWarnings } from "../init/busy-ports.js";
+import { edgeCommand, nextCommands } from "../init/next-commands.js";
+import { planSetup, type SetupOptions } from "../init/plan-setup.js";
+import { SetupError, writeSetup } from "../init/write-setup.js";
+
+interface InitFlags {
+  readonly tenant: string;
+  readonly ports: readonly number[];
+  readonly healthPorts?: readonly number[];
+  readonly redisPort: number;
+  readonly host: readonly string[];
+  readonly days: number;
+  readonly json?: boolean;
+}
+
+const PORT_MAX = 65_535;
+const HEALTH_PORT_OFFSET = 10;
+const DAY_MS = 86_400_000;
+/** macOS rejects a server certificate that is valid for more than 825 days. */
+const DAYS_MAX = 820;
+const HOST_NAME = /^(?=.{1,253}$)(\*\.)?((?!-)[a-z\d-]{1,63}(?<!-)(\.(?!$)|$))+$/;
+
+/** Adds `init`, which writes the files of a deployment with mutual TLS on this machine. */
+export function addInitCommand(program: Command, printer: () => Printer): void {
+  program
+    .command("init")
+    .description(
+      "write a working setup with callers, secrets, trial certificates and Redis settings; overwrites nothing",
+    )
+    .argument("[directory]", "directory for the files", "coatcheck-setup")
+    .option("--tenant <id>", "tenant that the services may access", tenantArgument, "acme")
+    .addOption(
+      new Option("--ports <list>", "gRPC ports, separated by commas; one for each instance")
+        .argParser(portsArgument)
+        .default([7443, 7444], "7443,7444"),
+    )
+    .option(
+      "--health-ports <list>",
+      `HTTP health ports, one for each instance; by default its gRPC port plus ${HEALTH_PORT_OFFSET}`,
+      portsArgument,
+    )
+    .option("--redis-port <port>", "port of Redis", (text) => count(text, PORT_MAX), 7379)
+    .option(
+      "--host <name>",
+      "further host name or IP address for the authority's certificate; you can repeat this option",
+      (text, before: readonly string[]) => [...before, hostArgument(text)],
+      [],
+    )
+    .option("--days <number>", "days until the certificates expire", (t) => count(t, DAYS_MAX), 90)
+    .action(async (directory: string, _options: unknown, command: Command) => {
+      await init(directory, command.optsWithGlobals<InitFlags>(), printer());
+    });
+}
+
+async function init(directory: string, flags: InitFlags, print: Printer): Promise<void> {
+  const setup = toSetup(directory, flags);
+  try {
+    writeSetup(setup.directory, await planSetup(setup));
+  } catch (error) {
+    throw error instanceof SetupError ? new CommandError(EXIT.failed, error.message) : error;
+  }
+  const [, script = ""] = process.argv;
+  const invocation = { script, cwd: process.cwd(), env: readLaunchVariables() };
+  const commands = nextCommands(setup, invocation);
+  const edge = edgeCommand(setup, invocation);
+  const expiry = setup.expiresAt.toISOString();
+  if (flags.json === true) {
+    print.one({
+      directory: setup.directory,
+      certificates_expire_at: expiry,
+      commands,
+      edge_command: edge,
+    });
+  }
+  const lines = [
+    `Wrote a setup with mutual TLS to ${setup.directory}`,
+    `Its certificates are for a trial, and expire on ${expiry.slice(0, 10)}.`,
+    "",
+    "Start Redis and the authority, and create a first session:",
+    "",
+    ...commands.map((command) => `  ${command}`),
+    "",
+    "To check sessions for a reverse proxy, also start the edge:",
+    "",
+    `  ${edge}`,
+  ];
+  for (const line of lines) print.note(line);
+  for (const warning of await busyPortWarnings(setup)) process.stderr.write(`${warning}\n`);
+}
+
+function toSetup(given: string, flags: InitFlags): SetupOptions {
+  const { tenant, ports, redisPort, host: hosts, days } = flags;
+  const directory = resolve(given);
+  // systemd treats a backslash as an escape and Docker does not, so no spelling suits both.
+  if (
+    given === "" ||
+    printable(directory) !== directory ||
+    (sep === "/" && directory.includes("\\"))
+  ) {
+    throw new CommandError(
+      EXIT.usage,
+      "The directory must not be an empty string, and its full path must not contain a " +
+        "backslash or a control character, which an environment file cannot hold.",
+    );
+  }
+  const { healthPorts = ports.map((port) => port + HEALTH_PORT_OFFSET) } = flags;
+  if (healthPorts.length !== ports.length || healthPorts.some((port) => port > PORT_MAX)) {
+    throw new CommandError(
+      EXIT.usage,
+      `--health-ports must list one port up to ${PORT_MAX} for each port in --ports.`,
+    );
+  }
+  const repeated = [...ports, ...healthPorts, redisPort].find(
+    (port, index, all) => all.indexOf(port) !== index,
+  );
+  if (repeated !== undefined) {
+    throw new CommandError(
+      EXIT.usage,
+      `Port ${repeated} would be used twice. Change --ports, --health-ports or --redis-port.`,
+    );
+  }
+  const instances = ports.map((port, index) => ({ port, healthPort: healthPorts[index] ?? 0 }));
+  // A certificate holds whole seconds.
+  const expiresAt = new Date(Math.floor(systemClock.wallMs() / 1000) * 1000 + days * DAY_MS);
+  return { directory, tenant, instances, redisPort, hosts, expiresAt };
+}
+
+function count(text: string, max: number): number {
+  const number = /^\d+$/.test(text.trim()) ? Number(text) : NaN;
+  if (number >= 1 && number <= max) return number;
+  throw new InvalidArgumentError(`Use whole numbers from 1 to ${max}.`);
+}
+
+function portsArgument(text: string): readonly number[] {
+  return text.split(",").map((port) => count(port, PORT_MAX));
+}
+
+function tenantArgument(text: string): string {
+  const { error } = tenantId().safeParse(text);
+  if (error === undefined) return text;
+  throw new InvalidArgumentError(`It must be ${String(error.issues[0]?.message)}.`);
+}
+
+function hostArgument(text: string): string {
+  const host = text.trim().toLowerCase();
+  if (isIP(host) === 4 || HOST_NAME.test(host)) return host;
+  // The URL parser rewrites an embedded IPv4 address, which the certificate library cannot read.
+  if (isIP(host) === 6 && !host.includes("%"))
+    return new URL(`tcp://[${host}]`).hostname.slice(1, -1);
+  throw new InvalidArgumentError("It must be an ASCII host name or an IP address, without a port.");
+}

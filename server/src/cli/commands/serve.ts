@@ -1,0 +1,42 @@
+import type { Command } from "commander";
+
+import { type VariableName, VARIABLES } from "../../configuration/environment/variables.js";
+import type { LoadedFile } from "../common/environment-file.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { paragraphs, variableList } from "../common/help.js";
+
+/** Adds `serve`, which runs an authority instance as `npm start` does and never returns. */
+export function addServeCommand(program: Command): void {
+  program
+    .command("serve")
+    .description("run an authority instance, configured by environment variables")
+    .showSuggestionAfterError(false)
+    .showHelpAfterError(
+      "(serve reads variables such as COATCHECK_LISTEN from the environment or from --env <file>; --help lists them)",
+    )
+    .addHelpText("after", variableList(Object.keys(VARIABLES) as VariableName[]))
+    .addHelpText(
+      "after",
+      paragraphs(
+        "The standard OpenTelemetry variables, such as OTEL_EXPORTER_OTLP_ENDPOINT, configure " +
+          "the export of traces and metrics.",
+      ),
+    )
+    .action(async () => {
+      refuseClientFile(program.opts<{ env?: readonly LoadedFile[] }>().env ?? []);
+      await import("../../main.js");
+      // The authority serves until a signal ends the process.
+      await new Promise<never>(() => undefined);
+    });
+}
+
+/** With a caller's file, the authority would start with its defaults: in memory, and open to all. */
+function refuseClientFile(files: readonly LoadedFile[]): void {
+  const file = files.find(({ isForClient }) => isForClient);
+  if (file === undefined) return;
+  throw new CommandError(
+    EXIT.usage,
+    `Cannot serve with ${file.name}: it has only the variables of a client. Pass the file of an ` +
+      "authority instance, such as the authority-1.env that init writes.",
+  );
+}

@@ -1,0 +1,398 @@
+import {
+  BatchRevokeSessionsRequest,
+  FindSessionsRequest,
+  RevokeTenantSessionsRequest,
+  type Session,
+  SessionState,
+  type Timestamp,
+} from "@coatcheck/proto";
+import { type Command, InvalidArgumentError, Option } from "commander";
+
+import { systemClock } from "../../base/clock.js";
+import { millisToTimestamp } from "../../session/codec/convert.js";
+import { matchesFilter } from "../../session/codec/search-filter.js";
+import { echoInstant, INSTANT_HELP, parseMoment } from "../common/arguments.js";
+import { runBulk, showProgress } from "../common/bulk.js";
+import { call, type Operator, type Runner } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { confirmCount } from "../common/input.js";
+import { readSessionIds } from "../common/session-list.js";
+import { parseCount } from "./audit.js";
+import {
+  causeFields,
+  type CauseOptions,
+  DETAIL_COLUMNS,
+  inAnySpelling,
+  viewReach,
+  viewSession,
+  withCause,
+} from "./sessions.js";
+
+/*
+ * Commands for many sessions at once. `find` searches for sessions, and `revoke-listed` revokes
+ * exactly the ids that it is given. `revoke-tenant` revokes a tenant's sessions in one call. Both
+ * revoking commands make the operator type the number of sessions, which exposes a wrong tenant or
+ * list.
+ */
+
+interface FindOptions {
+  readonly tenant: string;
+  readonly subject: string;
+  readonly client: string;
+  readonly device: string;
+  readonly address: string;
+  readonly origin: string;
+  readonly state: string;
+  readonly createdBefore?: Timestamp;
+  readonly limit: number;
+  readonly ids?: boolean;
+}
+
+interface TenantOptions extends CauseOptions {
+  readonly client: string;
+  readonly createdBefore?: Timestamp;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+interface ListedOptions extends CauseOptions {
+  readonly tenant: string;
+  readonly yes?: boolean;
+}
+
+interface ReencryptOptions {
+  readonly to?: string;
+  readonly decrypt?: boolean;
+  readonly resume: string;
+}
+
+/** The number of pages between two progress lines, which is a few seconds of work. */
+const PAGES_A_LINE = 200;
+
+const STATES = ["active", "revoked", "expired", "any"];
+
+/** The maximum number of sessions that one call returns or revokes. */
+const BATCH_MAX = 256;
+
+const CREATED_BEFORE = [
+  "--created-before <instant>",
+  "include only sessions created before this time, such as 2026-01-31T12:00:00Z, or 2h for two hours ago",
+  parseCreatedBefore,
+] as const;
+
+const YES = ["--yes", "skip the prompt that asks you to type the number of sessions"] as const;
+
+/** Adds `sessions find`, `sessions revoke-listed` and `sessions revoke-tenant`. */
+export function addManySessionCommands(sessions: Command, run: Runner): void {
+  addFind(sessions, run);
+  addBulkRevocations(sessions, run);
+}
+
+function addFind(sessions: Command, run: Runner): void {
+  sessions
+    .command("find")
+    .description("search for sessions that match all given filters; scans every stored session")
+    .option("--tenant <tenant>", "include only sessions of this tenant", parseName, "")
+    .option(
+      "--subject <subject>",
+      "include only sessions of this subject (user); much faster with --tenant",
+      parseName,
+      "",
+    )
+    .option("--client <client-id>", "include only sessions with this client id", parseName, "")
+    .option("--device <device-id>", "include only sessions with this device id", parseName, "")
+    .option(
+      "--address <ip>",
+      "include only sessions whose device has this IP address",
+      parseName,
+      "",
+    )
+    .option(
+      "--origin <origin>",
+      "include only sessions with this origin, the label of the service or import that created them",
+      parseName,
+      "",
+    )
+    .addOption(
+      inAnySpelling(
+        new Option("--state <state>", "include only sessions in this state")
+          .choices(STATES)
+          .default("active"),
+      ),
+    )
+    .option(...CREATED_BEFORE)
+    .addHelpText("after", INSTANT_HELP)
+    .option("--limit <count>", "stop searching after about this many matches", parseCount, 1000)
+    .option("--ids", "print only the session ids, one per line, as input for revoke-listed")
+    .action(async (options: FindOptions) => {
+      await run(async (operator) => {
+        await find(operator, options);
+      });
+    });
+}
+
+function addBulkRevocations(sessions: Command, run: Runner): void {
+  withCause(
+    sessions
+      .command("revoke-listed")
+      .description("revoke the sessions whose ids are listed in a file")
+      .argument("<file>", 'file with one session id per line, or "-" for standard input')
+      .option(
+        "--tenant <tenant>",
+        "revoke only sessions of this tenant; other ids count as not found",
+        parseName,
+        "",
+      )
+      .option(...YES),
+  ).action(async (file: string, options: ListedOptions) => {
+    await run(async (operator) => {
+      await revokeListed(operator, file, options);
+    });
+  });
+  withCause(
+    sessions
+      .command("revoke-tenant")
+      .description("revoke all sessions of a tenant")
+      .argument("<tenant>", "id of the tenant")
+      .option("--client <client-id>", "revoke only sessions with this client id", parseName, "")
+      .option(...CREATED_BEFORE)
+      .addHelpText("after", INSTANT_HELP)
+      .option("--dry-run", "count the matching sessions without revoking them")
+      .option(...YES),
+  ).action(async (tenantId: string, options: TenantOptions) => {
+    await run(async (operator) => {
+      await revokeTenant(operator, tenantId, options);
+    });
+  });
+}
+
+/** Adds `sessions reencrypt`. */
+export function addReencryptCommand(sessions: Command, run: Runner): void {
+  sessions
+    .command("reencrypt")
+    .description(
+      "re-encrypt stored session attributes with the current write key; safe to run again",
+    )
+    .option(
+      "--to <key-id>",
+      "id of the key to encrypt with; must equal write_key in the authority's configuration",
+      parseName,
+    )
+    .option(
+      "--decrypt",
+      "store the attributes unencrypted; the authority's configuration must have no write_key",
+    )
+    .option(
+      "--resume <place>",
+      "continue an interrupted run from the last --resume value that it printed",
+      parseName,
+      "",
+    )
+    .action(async (options: ReencryptOptions) => {
+      if ((options.to === undefined) === (options.decrypt === undefined)) {
+        throw new CommandError(EXIT.usage, "Pass either --to <key-id> or --decrypt, but not both.");
+      }
+      await run(async (operator) => {
+        await reencrypt(operator, options);
+      });
+    });
+}
+
+async function reencrypt(
+  { connection, print }: Operator,
+  options: ReencryptOptions,
+): Promise<void> {
+  const rewrite = connection.admin.reencryptSessions.bind(connection.admin);
+  const total = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
+  let pageToken = options.resume;
+  let pages = 0;
+  await runBulk({
+    step: async () => {
+      const page = await call(connection, rewrite, { keyId: options.to ?? "", pageToken });
+      total.rewritten += page.rewritten;
+      total.unchanged += page.unchanged;
+      total.unreadable += page.unreadable;
+      total.contended += page.contended;
+      pageToken = page.nextPageToken;
+      // These lines stay on the screen, so that the cursor is known even after SIGKILL.
+      if (pageToken !== "" && pages % PAGES_A_LINE === 0) {
+        const left = `${page.partitionsLeft} of 16 partitions left`;
+        process.stderr.write(
+          `${total.rewritten} sessions rewritten, ${left}; if interrupted, continue with --resume ${pageToken}\n`,
+        );
+      }
+      pages += 1;
+      return pageToken !== "";
+    },
+    report: () => {
+      print.one(total);
+    },
+    howToFinish: () =>
+      `To finish, run the command again${pageToken === "" ? "." : ` with --resume ${pageToken}`}`,
+  });
+  if (total.unreadable + total.contended > 0) {
+    throw new CommandError(
+      EXIT.failed,
+      `Some sessions were not rewritten: ${total.unreadable} could not be decrypted with the authority's keys, ` +
+        `and ${total.contended} were being updated concurrently. Do not remove any key yet. ` +
+        "Add any missing key to the configuration, and run the command again.",
+    );
+  }
+}
+
+async function find({ connection, print }: Operator, options: FindOptions): Promise<void> {
+  const search = connection.admin.findSessions.bind(connection.admin);
+  const states: Readonly<Record<string, SessionState>> = SessionState;
+  const found = new Map<string, Session>();
+  let pageToken = "";
+  do {
+    const request = FindSessionsRequest.create({
+      tenantId: options.tenant,
+      subject: options.subject,
+      clientId: options.client,
+      deviceId: options.device,
+      ipAddress: options.address,
+      origin: options.origin,
+      state: states[options.state.toUpperCase()] ?? SessionState.UNSPECIFIED,
+      createdBefore: options.createdBefore,
+      pageSize: Math.min(BATCH_MAX, options.limit - found.size),
+      pageToken,
+    });
+    const page = await call(connection, search, request);
+    // An authority of an earlier release ignores the subject, and returns everybody's sessions.
+    for (const session of page.sessions.filter((each) => matchesFilter(each, request))) {
+      found.set(session.sessionId, session);
+    }
+    pageToken = page.nextPageToken;
+    showProgress(
+      `${found.size} sessions found, ${page.partitionsLeft} of 16 partitions left to search`,
+    );
+  } while (pageToken !== "" && found.size < options.limit);
+  showProgress("");
+  if (options.ids === true) {
+    for (const sessionId of found.keys()) print.line({ session_id: sessionId }, sessionId);
+  } else {
+    const columns = columnsOf(options);
+    const details = [...DETAIL_COLUMNS, "origin"];
+    print.list(columns, [...found.values()].map(viewSession), {
+      columns: columns.filter((name) => !details.includes(name)),
+      details: details.filter((name) => columns.includes(name)),
+    });
+  }
+  if (pageToken !== "") {
+    process.stderr.write(
+      `The search stopped at --limit ${options.limit}, and more sessions may match. Raise the limit to see them.\n`,
+    );
+  }
+}
+
+/** Omits the columns that a filter fixes, because they would be the same in every row. */
+function columnsOf({ tenant, subject, client, state }: FindOptions): readonly string[] {
+  return [
+    "session_id",
+    ...(tenant === "" ? ["tenant_id"] : []),
+    ...(subject === "" ? ["subject"] : []),
+    ...(client === "" ? ["client_id"] : []),
+    "device",
+    "origin",
+    ...(state === "active" ? [] : ["state"]),
+    "created_at",
+    "last_seen_at",
+    "ip_address",
+    "browser",
+  ];
+}
+
+async function revokeTenant(
+  { connection, print }: Operator,
+  tenantId: string,
+  options: TenantOptions,
+): Promise<void> {
+  const revoke = connection.sessions.revokeTenantSessions.bind(connection.sessions);
+  const request = RevokeTenantSessionsRequest.create({
+    tenantId,
+    clientId: options.client,
+    createdBefore: options.createdBefore,
+    ...causeFields(options),
+  });
+  if (options.dryRun === true || options.yes !== true) {
+    const { matchedEstimate, sampled } = await call(connection, revoke, {
+      ...request,
+      dryRun: true,
+    });
+    if (options.dryRun === true) {
+      print.one({ tenant_id: tenantId, matched: Number(matchedEstimate), is_estimate: sampled });
+      return;
+    }
+    await confirmCount(matchedEstimate, {
+      prefix: sampled ? "about " : "",
+      suffix: ` of tenant ${tenantId}`,
+    });
+  }
+  const reply = await call(connection, revoke, request);
+  print.one({
+    tenant_id: tenantId,
+    revoked_estimate: Number(reply.matchedEstimate),
+    partitions: reply.revisions.length,
+    ...viewReach(reply),
+  });
+}
+
+async function revokeListed(
+  { connection, print }: Operator,
+  file: string,
+  options: ListedOptions,
+): Promise<void> {
+  if (file === "-" && options.yes !== true) {
+    throw new CommandError(
+      EXIT.usage,
+      "Cannot ask for confirmation while reading session ids from standard input. Pass --yes, or put the ids in a file.",
+    );
+  }
+  const sessionIds = readSessionIds(file);
+  if (options.yes !== true) await confirmCount(BigInt(sessionIds.length));
+  const revoke = connection.admin.batchRevokeSessions.bind(connection.admin);
+  const { reason, reasonUser, reasonAdmin, propagation, requestId } = causeFields(options);
+  const cause = { reason, reasonUser, reasonAdmin, propagation, requestId };
+  const total = { revoked: 0, already_revoked: 0, not_found: 0 };
+  let reach = {};
+  let done = 0;
+  await runBulk({
+    step: async () => {
+      const batch = sessionIds.slice(done, done + BATCH_MAX);
+      if (batch.length === 0) return false;
+      const request = { tenantId: options.tenant, sessionIds: batch, ...cause };
+      const reply = await call(connection, revoke, BatchRevokeSessionsRequest.create(request));
+      total.revoked += reply.revoked;
+      total.already_revoked += reply.alreadyRevoked;
+      total.not_found += reply.notFound;
+      reach = viewReach(reply);
+      done += batch.length;
+      showProgress(`${done} of ${sessionIds.length} session ids processed`, done);
+      return done < sessionIds.length;
+    },
+    report: () => {
+      const remaining = sessionIds.length - done;
+      print.one({ ...total, ...(remaining > 0 && { remaining }), ...reach });
+    },
+    howToFinish: () =>
+      `${done} of ${sessionIds.length} session ids were processed. It is safe to run the command again.`,
+  });
+}
+
+/**
+ * Rejects an empty value, such as an unset shell variable, which as a filter would match all
+ * sessions.
+ */
+export function parseName(text: string): string {
+  if (text === "") throw new InvalidArgumentError("It must not be empty.");
+  return text;
+}
+
+function parseCreatedBefore(text: string): Timestamp {
+  const moment = parseMoment(text);
+  const atMs =
+    "agoMs" in moment ? Math.max(0, Math.floor(systemClock.wallMs()) - moment.agoMs) : moment.atMs;
+  echoInstant("--created-before", atMs);
+  return millisToTimestamp(atMs);
+}

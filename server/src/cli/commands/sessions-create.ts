@@ -1,0 +1,117 @@
+import { randomBytes } from "node:crypto";
+
+import {
+  connectionFailureOf,
+  CreateSessionRequest,
+  type CreateSessionResponse,
+} from "@coatcheck/proto";
+import { type ServiceError, status } from "@grpc/grpc-js";
+import { type Command, InvalidArgumentError, Option } from "commander";
+
+import { sleep, systemClock } from "../../base/clock.js";
+import { parseDuration } from "../../base/duration.js";
+import { randomBase62 } from "../../base/random.js";
+import { call, type Connection, type Runner } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { viewSession } from "./sessions.js";
+
+interface CreateFlags {
+  readonly device: string;
+  readonly deviceName: string;
+  readonly ip: string;
+  readonly userAgent: string;
+  readonly policy: string;
+  readonly clientId: string;
+  readonly wait: number;
+}
+
+const RETRY_MS = 250;
+const WAIT_MS_MAX = 300_000;
+
+/** Adds `sessions create`, the only command that prints a token. */
+export function addCreateSessionCommand(sessions: Command, run: Runner): void {
+  sessions
+    .command("create")
+    .description("create a session and print its secret token; needs the role issuer")
+    .argument("<tenant>", "id of the tenant")
+    .argument("<subject>", "id of the user that the session is for")
+    .option("--device <device-id>", "stable id of the user's device", "")
+    .option("--device-name <name>", "display name of the device", "")
+    .option("--ip <address>", "IP address of the device", "")
+    .option("--user-agent <text>", "User-Agent header of the device", "")
+    .option("--policy <name>", "session policy to use instead of the default one", "")
+    .option("--client-id <id>", "application that the session is for", "")
+    .addOption(
+      new Option("--wait <duration>", "how long to retry while the authority or Redis is starting")
+        .argParser(waitArgument)
+        .default(30_000, "30s"),
+    )
+    .action(async (tenantId: string, subject: string, flags: CreateFlags) => {
+      const request = toRequest(tenantId, subject, flags);
+      await run(async ({ connection, print }) => {
+        const reply = await createWhenReady(connection, request, flags.wait);
+        print.one({
+          ...(reply.session && viewSession(reply.session)),
+          evicted: reply.evicted,
+          recovery_token: reply.recoveryToken,
+          token: reply.token,
+        });
+      });
+    });
+}
+
+function toRequest(tenantId: string, subject: string, flags: CreateFlags): CreateSessionRequest {
+  // The API would create an anonymous session, but an unset shell variable is the likely cause.
+  if (subject === "") throw new CommandError(EXIT.usage, "The subject must not be empty.");
+  const { device: id, deviceName: name, ip: ipAddress, userAgent, policy, clientId } = flags;
+  return CreateSessionRequest.create({
+    tenantId,
+    subject,
+    policy,
+    clientId,
+    device: { id, name, ipAddress, userAgent },
+    origin: "coatcheck sessions create",
+    // With these two, a retry returns the session and the token of the first attempt.
+    requestId: randomBase62(22),
+    retrySecret: randomBytes(32),
+  });
+}
+
+async function createWhenReady(
+  connection: Connection,
+  request: CreateSessionRequest,
+  waitMs: number,
+): Promise<CreateSessionResponse> {
+  const endsAtMs = systemClock.monotonicMs() + waitMs;
+  for (let attempt = 1; ; attempt += 1) {
+    const last: { error: ServiceError | null } = { error: null };
+    try {
+      return await call<CreateSessionRequest, CreateSessionResponse>(
+        connection,
+        (...[message, metadata, options, done]) =>
+          connection.sessions.createSession(message, metadata, options, (error, reply) => {
+            last.error = error;
+            done(error, reply);
+          }),
+        request,
+      );
+    } catch (error) {
+      if (!mayBeStarting(last.error) || systemClock.monotonicMs() >= endsAtMs) throw error;
+    }
+    if (attempt === 1) process.stderr.write("Waiting for the authority to become ready\n");
+    await sleep(RETRY_MS);
+  }
+}
+
+/** False for a failure that waiting does not fix, such as a rejected certificate. */
+function mayBeStarting(error: ServiceError | null): boolean {
+  if (error?.code !== status.UNAVAILABLE) return false;
+  const failure = connectionFailureOf(error.details);
+  return failure === undefined || failure === "connection-refused" || failure === "connection-lost";
+}
+
+function waitArgument(text: string): number {
+  const waitMs = parseDuration(text);
+  if (waitMs <= WAIT_MS_MAX) return waitMs;
+  throw new InvalidArgumentError("It must be a duration from 0 to 5m, such as 30s.");
+}

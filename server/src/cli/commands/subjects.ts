@@ -1,0 +1,180 @@
+import {
+  EraseSubjectRequest,
+  EraseSubjectResponse,
+  type ExportedSession,
+  Propagation,
+  type Session,
+} from "@coatcheck/proto";
+import type { Command } from "commander";
+
+import { randomBase62 } from "../../base/random.js";
+import { printable, printableJson } from "../../base/sanitize.js";
+import { runBulk, showProgress } from "../common/bulk.js";
+import { call, type Operator, type Runner } from "../common/connection.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import { confirm } from "../common/input.js";
+import { instantText, revisionText, type Row } from "../common/print.js";
+import { viewEvent } from "./audit.js";
+import { viewReach, viewSession } from "./sessions.js";
+
+interface Subject {
+  readonly tenantId: string;
+  readonly subject: string;
+}
+
+interface EraseOptions {
+  readonly note: string;
+  readonly yes?: boolean;
+}
+
+const ERASE_PAGE_SIZE = 1000;
+
+const TENANT = ["<tenant>", "id of the tenant"] as const;
+const SUBJECT = ["<subject>", "id of the user"] as const;
+
+/** Adds `subjects export|erase`. */
+export function addSubjectCommands(program: Command, run: Runner): void {
+  const subjects = program
+    .command("subjects")
+    .description("export or erase the data that is stored about a subject (user)");
+  subjects
+    .command("export")
+    .description("print a subject's active and ended sessions and audit events as JSON")
+    .argument(...TENANT)
+    .argument(...SUBJECT)
+    .action(async (tenantId: string, subject: string) => {
+      await run((operator) => exportSubject(operator, { tenantId, subject }));
+    });
+  subjects
+    .command("erase")
+    .description(
+      "revoke a subject's sessions, delete their records, and print when the audit trail and the revocation log will no longer name the subject",
+    )
+    .argument(...TENANT)
+    .argument(...SUBJECT)
+    .option("--note <text>", "explanation to record in the audit trail", "")
+    .option("--yes", "do not ask for confirmation")
+    .action(async (tenantId: string, subject: string, { note, yes }: EraseOptions) => {
+      if (yes !== true) {
+        const whose = printable(`${JSON.stringify(subject)} in ${JSON.stringify(tenantId)}`);
+        await confirm(`This will revoke and permanently delete the sessions of ${whose}.`, "erase");
+      }
+      await run((operator) => eraseSubject(operator, { tenantId, subject }, note));
+    });
+}
+
+async function exportSubject({ connection }: Operator, whose: Subject): Promise<void> {
+  const read = connection.admin.exportSubject.bind(connection.admin);
+  const sessions = new Map<string | undefined, ExportedSession>();
+  const events: Row[] = [];
+  let pageToken = "";
+  try {
+    do {
+      const page = await call(connection, read, { ...whose, pageToken });
+      for (const one of page.sessions) sessions.set(one.session?.sessionId, one);
+      events.push(...page.auditEvents.map(viewEvent));
+      pageToken = page.nextPageToken;
+      const progress = `${sessions.size} sessions and ${events.length} audit events read`;
+      showProgress(progress, sessions.size + events.length);
+    } while (pageToken !== "");
+  } finally {
+    showProgress("");
+  }
+  const document = {
+    tenant_id: whose.tenantId,
+    subject: whose.subject,
+    sessions: [...sessions.values()].map(viewExported),
+    audit_events: events,
+  };
+  console.log(printableJson(JSON.stringify(document, undefined, 2)));
+  if ([...sessions.values()].some(({ unreadable }) => unreadable)) {
+    throw new CommandError(
+      EXIT.failed,
+      'The export lacks attributes of the sessions marked "unreadable", because the authority has no key for them. Add the key to encryption.keys, and export again.',
+    );
+  }
+}
+
+function viewExported({ session, history, ...rest }: ExportedSession): object {
+  return {
+    ...(session && { ...viewSession(session), ...viewPersonalData(session) }),
+    recorded_uses: Number(rest.recordedUses),
+    history: history?.entries.map(({ version, updatedAt, attributes }) => ({
+      version: Number(version),
+      updated_at: instantText(updatedAt),
+      attributes: Object.fromEntries(attributes),
+    })),
+    private_attribute_names: rest.privateAttributeNames,
+    unreadable: rest.unreadable,
+  };
+}
+
+function viewPersonalData({ device, provider, ...session }: Session): object {
+  return {
+    authenticated_at: instantText(session.authenticatedAt),
+    actor: session.actor,
+    device_id: device?.id ?? "",
+    device_name: device?.name ?? "",
+    ip_address: device?.ipAddress ?? "",
+    user_agent: device?.userAgent ?? "",
+    replaces_session_id: session.replacesSessionId,
+    provider: provider && {
+      issuer: provider.issuer,
+      client_id: provider.clientId,
+      subject: provider.subject,
+      session_id: provider.sessionId,
+      issued_at: instantText(provider.issuedAt),
+    },
+    attributes: Object.fromEntries(session.attributes),
+  };
+}
+
+async function eraseSubject(
+  { connection, print }: Operator,
+  whose: Subject,
+  reasonAdmin: string,
+): Promise<void> {
+  const request = EraseSubjectRequest.create({
+    ...{ ...whose, reasonAdmin, requestId: randomBase62(22), pageSize: ERASE_PAGE_SIZE },
+    // A failover to a Redis replica that lacks the deletions would bring the records back.
+    propagation: Propagation.REPLICATED,
+  });
+  const erase = connection.admin.eraseSubject.bind(connection.admin);
+  const total = { sessions_erased: 0, newer_sessions: 0 };
+  let page = EraseSubjectResponse.create();
+  await runBulk({
+    step: async () => {
+      page = await call(connection, erase, { ...request, pageToken: page.nextPageToken ?? "" });
+      total.sessions_erased += Number(page.sessionsErased);
+      total.newer_sessions += Number(page.newerSessions);
+      showProgress(`${total.sessions_erased} sessions erased`, total.sessions_erased);
+      return (page.nextPageToken ?? "") !== "";
+    },
+    report: () => {
+      print.one({
+        subject: whose.subject,
+        ...total,
+        ...(page.completeAt && {
+          revision: revisionText(page.revision),
+          ...viewReach(page),
+          complete_at: instantText(page.completeAt),
+        }),
+      });
+    },
+    howToFinish: () => "The erasure is incomplete. To finish it, run the command again.",
+  });
+  if (total.newer_sessions > 0) {
+    throw new CommandError(
+      EXIT.failed,
+      "The erasure is incomplete, because the subject logged in again while it ran. Disable the account, and run the command again.",
+    );
+  }
+  if (total.sessions_erased === 0) {
+    process.stderr.write(
+      "No stored session was found. If you expected some, check the tenant and the subject, which must match exactly.\n",
+    );
+  }
+  print.note(
+    `The audit trail and the revocation log may name the subject until ${instantText(page.completeAt)}. Exported files, backups and Redis's append-only file are not changed.`,
+  );
+}

@@ -1,0 +1,57 @@
+import type { Command } from "commander";
+
+import { RENEWAL_LOGGER } from "../../configuration/renewal.js";
+import { type ConnectionOptions, sdkOptions } from "../common/credentials.js";
+import { CommandError, EXIT } from "../common/exit.js";
+import type { Printer } from "../common/print.js";
+
+interface WatchFlags {
+  readonly tenant: readonly string[];
+  readonly limit?: string;
+  readonly checkpoint?: string;
+}
+
+/** Adds `watch`, which prints revocations as they happen. */
+export function addWatchCommand(
+  program: Command,
+  authority: () => ConnectionOptions,
+  printer: () => Printer,
+): void {
+  program
+    .command("watch")
+    .description("print revocations and session changes as they happen, until interrupted")
+    .option("--tenant <tenant>", "print only events for this tenant; repeatable", collect, [])
+    .option("--limit <count>", "exit after this many events")
+    .option(
+      "--checkpoint <file>",
+      "save the position in this file, and resume from it if it exists",
+    )
+    .action(async (flags: WatchFlags) => {
+      const connection = sdkOptions(authority());
+      const limit = parseLimit(flags.limit);
+      // This module is imported lazily, so that other commands do not load the SDK.
+      const { printEvents } = await import("../watch/watch-feed.js");
+      await printEvents(
+        {
+          ...connection,
+          logger: RENEWAL_LOGGER,
+          tenantIds: flags.tenant.length === 0 ? "*" : flags.tenant,
+          clientName: "coatcheck-cli",
+        },
+        { print: printer(), limit, checkpointPath: flags.checkpoint },
+      );
+    });
+}
+
+function parseLimit(text: string | undefined): number {
+  const limit = text === undefined ? Infinity : Number(text);
+  if (limit >= 1) return limit;
+  throw new CommandError(
+    EXIT.usage,
+    `--limit must be a number of at least 1, but it is "${String(text).slice(0, 64)}".`,
+  );
+}
+
+function collect(value: string, previous: readonly string[]): readonly string[] {
+  return [...previous, value];
+}

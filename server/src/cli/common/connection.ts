@@ -1,0 +1,135 @@
+import {
+  AdminServiceClient,
+  explainExpiredCertificate,
+  SessionServiceClient,
+} from "@coatcheck/proto";
+import {
+  type CallOptions,
+  type ClientUnaryCall,
+  makeGenericClientConstructor,
+  type Metadata,
+  type ServiceDefinition,
+  type ServiceError,
+  status,
+} from "@grpc/grpc-js";
+
+import { sleep, systemClock } from "../../base/clock.js";
+import { retryAfterMs, toCommandError } from "./call-error.js";
+import {
+  type ConnectionOptions,
+  followServiceKey,
+  followTls,
+  readServiceKey,
+  usesTls,
+} from "./credentials.js";
+import { COMMAND_DEADLINE_MS } from "./deadlines.js";
+import type { Printer } from "./print.js";
+
+/** The gRPC clients that one command uses to call the authority. */
+export interface Connection {
+  readonly sessions: SessionServiceClient;
+  readonly admin: AdminServiceClient;
+  /** The authority's address, for error messages. */
+  readonly target: string;
+  readonly isPlaintext: boolean;
+  /** Carries the current service key, if there is one. */
+  readonly metadata: Metadata;
+  close(): void;
+}
+
+/** A unary method of a generated client, in the overload with metadata and call options. */
+type UnaryMethod<Request, Response> = (
+  ...call: [
+    request: Request,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Response) => void,
+  ]
+) => ClientUnaryCall;
+
+/**
+ * Reconnects within a second instead of grpc-js's two minutes, because an operator is waiting. HTTP
+ * proxy variables are ignored, so that the service key never goes to an outbound proxy.
+ */
+const CHANNEL = {
+  "grpc.enable_http_proxy": 0,
+  "grpc.initial_reconnect_backoff_ms": 100,
+  "grpc.max_reconnect_backoff_ms": 1000,
+};
+
+/**
+ * Creates the gRPC clients, which connect on their first call. They follow renewals of the TLS
+ * files and of the service key's file until they are closed.
+ */
+export function connect(options: ConnectionOptions, serviceKey = readServiceKey()): Connection {
+  const tls = followTls(options);
+  const { metadata, ...key } = followServiceKey(options, serviceKey);
+  const channel = {
+    ...CHANNEL,
+    interceptors: [explainExpiredCertificate(tls.certificate, systemClock)],
+  };
+  const { target } = options;
+  const sessions = new (onOwnGrpc(SessionServiceClient))(target, tls.credentials, channel);
+  const admin = new (onOwnGrpc(AdminServiceClient))(target, tls.credentials, channel);
+  return {
+    sessions,
+    admin,
+    target,
+    isPlaintext: !usesTls(options),
+    metadata,
+    close: () => {
+      for (const client of [sessions, admin]) client.close();
+      for (const watch of [tls, key]) watch.stop();
+    },
+  };
+}
+
+/**
+ * Rebuilds a generated client class with the server's copy of grpc-js. In a project that has
+ * another grpc-js version, the generated class uses that copy, which rejects our credentials and
+ * metadata.
+ */
+function onOwnGrpc<Class extends { service: ServiceDefinition; serviceName: string }>(
+  generated: Class,
+): Class {
+  return makeGenericClientConstructor(generated.service, generated.serviceName) as unknown as Class;
+}
+
+/**
+ * Calls a unary method, and throws a `CommandError` if it fails. A RESOURCE_EXHAUSTED error that
+ * carries a retry delay is retried after that delay, within the original deadline.
+ */
+export async function call<Request, Response>(
+  { metadata, target, isPlaintext }: Pick<Connection, "metadata" | "target" | "isPlaintext">,
+  method: UnaryMethod<Request, Response>,
+  request: Request,
+): Promise<Response> {
+  const deadline = systemClock.wallMs() + COMMAND_DEADLINE_MS;
+  for (;;) {
+    const { error, response } = await new Promise<Answer<Response>>((resolve) => {
+      method(request, metadata, { deadline }, (failure, reply) => {
+        resolve({ error: failure, response: reply });
+      });
+    });
+    if (error === null) return response;
+    const pauseMs = error.code === status.RESOURCE_EXHAUSTED ? retryAfterMs(error) : undefined;
+    if (pauseMs === undefined || systemClock.wallMs() + pauseMs >= deadline) {
+      throw toCommandError(error, target, isPlaintext);
+    }
+    await sleep(pauseMs);
+  }
+}
+
+interface Answer<Response> {
+  readonly error: ServiceError | null;
+  readonly response: Response;
+}
+
+/** The connection to the authority and the output printer that a CLI command uses. */
+export interface Operator {
+  readonly connection: Connection;
+  readonly print: Printer;
+}
+
+/** Runs a CLI command with a connection to the authority, and then closes the connection. */
+export type Runner = (work: (operator: Operator) => Promise<void>) => Promise<void>;

@@ -1,0 +1,43 @@
+import { InvalidArgumentError } from "commander";
+
+import type { ListenAddress } from "../../base/address.js";
+import { systemClock } from "../../base/clock.js";
+import {
+  EnvironmentError,
+  parseHttpListen,
+} from "../../configuration/environment/read-environment.js";
+
+/** Under npm or npx, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
+const SAME_SIGNAL_MS = 1000;
+
+/** Runs `work` with a signal that aborts on SIGINT or SIGTERM. A second signal ends the process. */
+export async function untilStopped<Result>(
+  work: (stop: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const stopping = new AbortController();
+  let firstAtMs: number | undefined;
+  function stop(signal: NodeJS.Signals): void {
+    firstAtMs ??= systemClock.monotonicMs();
+    stopping.abort();
+    if (systemClock.monotonicMs() - firstAtMs < SAME_SIGNAL_MS) return;
+    process.off(signal, stop).kill(process.pid, signal);
+  }
+  process.on("SIGINT", stop).on("SIGTERM", stop);
+  try {
+    return await work(stopping.signal);
+  } finally {
+    process.off("SIGINT", stop).off("SIGTERM", stop);
+  }
+}
+
+/** Parses an option whose value is `host:port`, or a port on the loopback address. */
+export function listenArgument(text: string): ListenAddress {
+  try {
+    return parseHttpListen("the address", text);
+  } catch (error) {
+    if (!(error instanceof EnvironmentError)) throw error;
+    throw new InvalidArgumentError(
+      "It must be a port up to 65535, or host:port such as 127.0.0.1:9464 or [::1]:9464.",
+    );
+  }
+}

@@ -1,0 +1,217 @@
+import type { Duration, Revision, Timestamp } from "@coatcheck/proto";
+import Table from "cli-table3";
+
+import { printable, printableJson } from "../../base/sanitize.js";
+import { queueConsole, stderr, stdout } from "../../telemetry/output.js";
+
+/** One row of output, used for both tables and JSON. */
+export type Row = Readonly<Record<string, Cell>>;
+
+/** One value of a row. */
+type Cell = string | number | boolean | readonly string[] | undefined;
+
+/** The columns of a table that has to fit a terminal. */
+interface CompactColumns {
+  readonly columns: readonly string[];
+  /**
+   * Further columns, the most useful first. Their long values are shortened, and those that are
+   * empty or do not fit are omitted.
+   */
+  readonly details: readonly string[];
+}
+
+/** Prints the output of a command. */
+export interface Printer {
+  /**
+   * Prints a list as a table or a JSON array. Scripts depend on the order of `columns`, so add new
+   * ones at the end. In a terminal, `compact` replaces them.
+   */
+  list(columns: readonly string[], rows: readonly Row[], compact?: CompactColumns): void;
+  /** Prints a single record as a two-column table or a JSON object. */
+  one(row: Row): void;
+  /** Prints one item of a stream as a line of text or a line of JSON. */
+  line(row: object, text: string): void;
+  /** Prints a remark for the operator. With `--json`, it prints nothing. */
+  note(sentence: string): void;
+}
+
+const BARE = {
+  chars: {
+    top: "",
+    "top-mid": "",
+    "top-left": "",
+    "top-right": "",
+    bottom: "",
+    "bottom-mid": "",
+    "bottom-left": "",
+    "bottom-right": "",
+    left: "",
+    "left-mid": "",
+    mid: "",
+    "mid-mid": "",
+    right: "",
+    "right-mid": "",
+    middle: "  ",
+  },
+  style: { head: [], border: [], "padding-left": 0, "padding-right": 0 },
+};
+
+/** A printer on standard output. */
+export function createPrinter(isJson: boolean): Printer {
+  return isJson ? jsonPrinter : tablePrinter;
+}
+
+/** Adapts a printer to a command that serves requests, which a slow reader must not stop. */
+export function queued(printer: Printer): Printer {
+  stdout.onDropped = (lines) => {
+    stderr.write(`Dropped ${lines} lines of output, because stdout did not accept them\n`);
+  };
+  // A closed pipe is not an error, as in `coatcheck probe | head`.
+  stdout.onClosed = () => process.exit(0);
+  return {
+    ...printer,
+    line: (row, text) => {
+      queueConsole();
+      printer.line(row, text);
+    },
+    note: (sentence) => {
+      queueConsole();
+      printer.note(sentence);
+    },
+  };
+}
+
+const jsonPrinter: Printer = {
+  list: (_columns, rows) => {
+    console.log(printableJson(JSON.stringify(rows, undefined, 2)));
+  },
+  one: (row) => {
+    console.log(printableJson(JSON.stringify(row, undefined, 2)));
+  },
+  line: (row) => {
+    console.log(printableJson(JSON.stringify(row)));
+  },
+  note: () => undefined,
+};
+
+const tablePrinter: Printer = {
+  list: (columns, rows, compact) => {
+    if (rows.length === 0) {
+      console.log("none");
+      return;
+    }
+    if (compact === undefined || !(process.stdout.isTTY && process.stdout.columns > 0)) {
+      console.log(render(tableOf(columns, rows, [])));
+      return;
+    }
+    const filled = compact.details.filter((name) => rows.some((row) => show(row[name]) !== "-"));
+    console.log(fitTerminal(compact.columns, rows, filled));
+  },
+  one: (row) => {
+    console.log(blockOf(row));
+  },
+  line: (_row, text) => {
+    console.log(printable(text));
+  },
+  note: (sentence) => {
+    console.log(printable(sentence));
+  },
+};
+
+/** A narrow terminal gets at least this many detail columns. */
+const DETAILS_MIN = 3;
+
+/** Drops the last details until the table fits. If it never does, prints one block per row. */
+function fitTerminal(
+  columns: readonly string[],
+  rows: readonly Row[],
+  details: readonly string[],
+): string {
+  for (let shown = details.length; shown >= Math.min(DETAILS_MIN, details.length); shown -= 1) {
+    const table = tableOf(columns, rows, details.slice(0, shown));
+    if (table.width > process.stdout.columns) continue;
+    const hidden = details.slice(shown).join(", ");
+    const hint = hidden === "" ? "" : `\nWiden the terminal or pass --json to see ${hidden}.`;
+    return render(table) + hint;
+  }
+  return rows
+    .map((row) =>
+      blockOf({
+        ...Object.fromEntries(columns.map((name) => [name, row[name]])),
+        ...Object.fromEntries(details.map((name) => [name, shorten(row[name])])),
+      }),
+    )
+    .join("\n\n");
+}
+
+function blockOf(row: Row): string {
+  const table = new Table(BARE);
+  for (const [name, value] of Object.entries(row)) {
+    if (show(value) !== "-") table.push([name, show(value, "\n")]);
+  }
+  return render(table);
+}
+
+function tableOf(
+  columns: readonly string[],
+  rows: readonly Row[],
+  details: readonly string[],
+): Table.Table {
+  const head = [...columns, ...details].map((column) => column.toUpperCase());
+  const table = new Table({ ...BARE, head });
+  for (const row of rows) {
+    table.push([
+      ...columns.map((column) => show(row[column])),
+      ...details.map((column) => shorten(row[column])),
+    ]);
+  }
+  return table;
+}
+
+// Forty characters hold any IPv6 address.
+const LONG_DETAIL = /^(.{39}).{2,}$/u;
+
+function shorten(value: Cell): string {
+  return show(value).replace(LONG_DETAIL, "$1…");
+}
+
+function show(value: Cell, separator = ", "): string {
+  if (value === undefined || value.toString() === "") return "-";
+  if (typeof value === "boolean") return value ? "yes" : "no";
+  if (typeof value === "object") return value.map(printable).join(separator);
+  return typeof value === "string" ? printable(value).replace(INSTANT, "$1 $2Z") : String(value);
+}
+
+// Tables show times in whole seconds, because milliseconds would make rows too wide.
+const INSTANT = /^(\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)\.\d{3}Z$/;
+
+function render(table: { toString(): string }): string {
+  const lines = table.toString().split("\n");
+  return lines.map((line) => line.trimEnd()).join("\n");
+}
+
+/** The name of an enum's number, in lower case: `user_logout`. */
+export function enumName(names: Readonly<Record<string, number>>, number: number): string {
+  const found = Object.entries(names).find(([, value]) => value === number);
+  return (found?.[0] ?? String(number)).toLowerCase();
+}
+
+/** Formats a timestamp as RFC 3339 with milliseconds. */
+export function instantText(at: Timestamp | undefined): string {
+  if (at === undefined) return "";
+  return new Date(Number(at.seconds) * 1000 + at.nanos / 1_000_000).toISOString();
+}
+
+/** Converts a protobuf duration to milliseconds. */
+export function durationMs(duration: Duration | undefined): number | undefined {
+  return duration === undefined
+    ? undefined
+    : Number(duration.seconds) * 1000 + duration.nanos / 1_000_000;
+}
+
+/** Formats a revision as `partition/generation-sequence`. */
+export function revisionText(revision: Revision | undefined): string {
+  return revision === undefined
+    ? ""
+    : `${revision.partition}/${revision.generation}-${revision.sequence}`;
+}

@@ -1,0 +1,68 @@
+import { silentLog } from "../../base/log.js";
+import { printable } from "../../base/sanitize.js";
+import {
+  EnvironmentError,
+  type EnvironmentSettings,
+  readEnvironment,
+  readEnvironmentWarnings,
+} from "../../configuration/environment/read-environment.js";
+import { REDIS_LOGIN_VARIABLES } from "../../configuration/environment/redis-login.js";
+import { REDIS_SAFETY_VARIABLES } from "../../configuration/environment/redis-safety.js";
+import type { VariableName } from "../../configuration/environment/variables.js";
+import { PasswordFileError, redisCredentials } from "../../configuration/redis-credentials.js";
+import type { RedisCredentials } from "../../store/redis/connection/login.js";
+import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
+import { InspectionError } from "../../store/redis/connection/with-client.js";
+import { CertificateError } from "../../transport/certificate-files.js";
+import { CommandError, EXIT } from "./exit.js";
+
+/** The variables that a command reads to connect directly to Redis, for its help. */
+export const REDIS_VARIABLES: readonly VariableName[] = [
+  "COATCHECK_REDIS_URL",
+  ...(Object.keys({ ...REDIS_LOGIN_VARIABLES, ...REDIS_SAFETY_VARIABLES }) as VariableName[]),
+  "COATCHECK_NAMESPACE",
+  "COATCHECK_NO_AUDIT",
+];
+
+/** The authority's settings, for a command that connects directly to its Redis. */
+export interface RedisSettings extends EnvironmentSettings {
+  readonly url: string;
+  readonly credentials: () => RedisCredentials;
+}
+
+/** Runs `work` with the settings in the environment, and turns failures into exit codes. */
+export async function withRedisSettings<Result>(
+  work: (settings: RedisSettings) => Promise<Result>,
+): Promise<Result> {
+  try {
+    const settings = readEnvironment();
+    for (const warning of readEnvironmentWarnings()) {
+      process.stderr.write(`Warning: ${printable(warning)}\n`);
+    }
+    const url = readUrl(settings.redisUrl);
+    const credentials = redisCredentials(settings.redisLogin, silentLog);
+    return await work({ ...settings, url, credentials });
+  } catch (error) {
+    if (error instanceof InspectionError) throw new CommandError(EXIT.unavailable, error.message);
+    const isMistake =
+      error instanceof EnvironmentError ||
+      error instanceof PasswordFileError ||
+      error instanceof CertificateError;
+    throw isMistake ? new CommandError(EXIT.usage, error.message) : error;
+  }
+}
+
+function readUrl(url: string | undefined): string {
+  if (url === undefined) {
+    throw new CommandError(
+      EXIT.usage,
+      "COATCHECK_REDIS_URL is not set. Set it to the authority's Redis, such as redis://127.0.0.1:6379.",
+    );
+  }
+  try {
+    parseRedisUrl(url);
+  } catch (error) {
+    throw new CommandError(EXIT.usage, error instanceof Error ? error.message : "");
+  }
+  return url;
+}

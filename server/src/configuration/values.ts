@@ -1,0 +1,28 @@
+import { redact } from "../base/sanitize.js";
+
+/** The maximum number of characters of a value that an error message quotes. */
+const SHOWN_CHARS_MAX = 80;
+
+/**
+ * Parses `true`, `yes`, `on`, `1` and their opposites, ignoring case. Returns undefined for any
+ * other string.
+ */
+export function parseBoolean(text: string): boolean | undefined {
+  if (/^(?:true|yes|on|1)$/i.test(text)) return true;
+  return /^(?:false|no|off|0)$/i.test(text) ? false : undefined;
+}
+
+/** Removes white space, a CR and the quotes that `docker --env-file` keeps around a value. */
+export function cleanValue(value: string): string {
+  return value.trim().replace(/^(["'])(.*)\1$/, "$2");
+}
+
+/**
+ * Quotes an invalid value for an error message, truncated and with tokens and URL credentials
+ * redacted.
+ */
+export function quoteValue(value: string): string {
+  const login = value.lastIndexOf("@");
+  const shown = login < 0 ? value : `[redacted]${value.slice(login)}`;
+  return JSON.stringify(redact(shown)).slice(0, SHOWN_CHARS_MAX);
+}

@@ -1,0 +1,221 @@
+import { status as GrpcCode } from "@grpc/grpc-js";
+
+import type { Clock } from "../../base/clock.js";
+import type { Log } from "../../base/log.js";
+import { randomBase62 } from "../../base/random.js";
+import { redact } from "../../base/sanitize.js";
+import { hashParts, PARTITION_COUNT } from "../../session/partition.js";
+import { type AuditTrail, DENIED_BATCH_MAX, type DeniedCall } from "../../store/audit-trail.js";
+import type { AuditOrigin } from "../../store/commands/common.js";
+import type { RpcError } from "../wire/status.js";
+import type { Authentication, IncomingCall } from "./authentication.js";
+
+/** The size of the queue of pending audit entries. Entries beyond it are counted and dropped. */
+interface Capacity {
+  readonly all: number;
+  /**
+   * The limit per caller, so that one caller's flood cannot hide the denials of others. All
+   * unauthenticated peers count as one caller.
+   */
+  readonly ofCaller: number;
+}
+
+/** The queue size for calls that this authority instance denies, at one entry per call. */
+const CALLS: Capacity = { all: 256, ofCaller: 64 };
+
+/**
+ * The queue size for binding mismatches that SDKs report. A report has up to 65 entries, and a
+ * service's processes may report at the same time, so 16 full reports per caller fit.
+ */
+export const REPORTED_MISMATCH_CAPACITY: Capacity = { all: 4_160, ofCaller: 1_040 };
+
+/** The interval between batches, in ms. With the batch size, it limits what a flood can write. */
+const FLUSH_MS = 100;
+
+const DENIALS: ReadonlySet<string> = new Set(["CALLER_NOT_ALLOWED", "CALLER_UNKNOWN"]);
+
+/** The tenant and the session that a call named. */
+interface CallTarget {
+  readonly tenantId: string;
+  readonly sessionId: string;
+}
+
+/** The reason for a denial, and the status code that the caller received. */
+interface Refusal {
+  readonly reason: string;
+  readonly code: GrpcCode;
+}
+
+/** The dependencies of `DeniedCallAuditor`. */
+interface AuditorContext {
+  readonly trail: Pick<AuditTrail, "appendDenied">;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly authentication: Pick<Authentication, "identify">;
+  /** @default `CALLS` */
+  readonly capacity?: Capacity;
+}
+
+/**
+ * Writes calls that failed authentication or authorization to the audit trail (S-45).
+ *
+ * Anyone can cause unlimited denials. Therefore no call waits for its entry, the queue is bounded,
+ * and at most 64 entries are written every 100 ms. Entries that overflow the queue, or that cannot
+ * be written because the store is unreachable, are counted as dropped.
+ */
+export class DeniedCallAuditor {
+  readonly #environment: AuditorContext;
+  #waiting: DeniedCall[] = [];
+  readonly #waitingOf = new Map<string, number>();
+  #dropped = 0;
+  #isFlushing = false;
+
+  constructor(environment: AuditorContext) {
+    this.#environment = environment;
+  }
+
+  /** The number of denials that could not be written to the audit trail. */
+  get dropped(): number {
+    return this.#dropped;
+  }
+
+  /** Records a failed call if it failed authentication or authorization. */
+  recordCall(call: IncomingCall, request: unknown, error: RpcError): void {
+    if (DENIALS.has(error.reason)) {
+      const origin = { method: call.getPath().slice(1), caller: this.#nameOf(call) };
+      this.#record(origin, targetIn(request), error);
+    }
+  }
+
+  /** Records a failed batch item if it failed authentication or authorization. */
+  recordItem(origin: AuditOrigin, item: unknown, error: RpcError): void {
+    if (DENIALS.has(error.reason)) this.#record(origin, targetIn(item), error);
+  }
+
+  /**
+   * Records that a token failed its session's binding check, which suggests theft (S-31). The call
+   * itself succeeds, so the entry has the status OK.
+   */
+  recordMismatch(origin: AuditOrigin, asked: CallTarget, reason = "BINDING_MISMATCH"): void {
+    this.#record(origin, asked, { reason, code: GrpcCode.OK });
+  }
+
+  #record(
+    origin: AuditOrigin,
+    { tenantId, sessionId }: CallTarget,
+    { reason, code }: Refusal,
+  ): void {
+    const waitingOf = this.#waitingOf.get(origin.caller) ?? 0;
+    const { capacity = CALLS } = this.#environment;
+    if (this.#waiting.length >= capacity.all || waitingOf >= capacity.ofCaller) {
+      this.#dropped += 1;
+      return;
+    }
+    this.#waitingOf.set(origin.caller, waitingOf + 1);
+    this.#waiting.push({
+      ...origin,
+      eventId: randomBase62(22),
+      tenantId,
+      sessionId,
+      reasonAdmin: reason,
+      statusCode: code,
+    });
+    this.#schedule();
+  }
+
+  /** Returns the caller's name, or an empty string if the caller is not authenticated. */
+  #nameOf(call: IncomingCall): string {
+    try {
+      return this.#environment.authentication.identify(call).name;
+    } catch {
+      return "";
+    }
+  }
+
+  #leave(caller: string): void {
+    const left = (this.#waitingOf.get(caller) ?? 0) - 1;
+    if (left > 0) this.#waitingOf.set(caller, left);
+    else this.#waitingOf.delete(caller);
+  }
+
+  #schedule(): void {
+    if (this.#isFlushing || this.#waiting.length === 0) {
+      return;
+    }
+    this.#isFlushing = true;
+    const next = this.#goOn.bind(this);
+    this.#environment.clock.setTimer(FLUSH_MS, () => {
+      this.#flush().then(next, next);
+    });
+  }
+
+  #goOn(): void {
+    this.#isFlushing = false;
+    this.#schedule();
+  }
+
+  async #flush(): Promise<void> {
+    const batch = this.#waiting.splice(0, DENIED_BATCH_MAX);
+    const groups = new Map<number, DeniedCall[]>();
+    for (const call of batch) {
+      this.#leave(call.caller);
+      const partition = partitionOfCaller(call);
+      groups.set(partition, [...(groups.get(partition) ?? []), call]);
+    }
+    await Promise.all(
+      [...groups].map(async ([partition, calls]) => {
+        try {
+          await this.#environment.trail.appendDenied(partition, calls);
+        } catch {
+          this.#dropped += calls.length;
+          this.#environment.log.warn(
+            { calls: calls.length, dropped: this.#dropped },
+            "could not write denied calls to the audit trail; these entries may be lost",
+          );
+        }
+      }),
+    );
+  }
+}
+
+// All denials of a caller go to one partition, where they can evict only other denials.
+function partitionOfCaller({ caller }: AuditOrigin): number {
+  return (hashParts(caller)[0] ?? 0) & (PARTITION_COUNT - 1);
+}
+
+// The fields of a denied request have not been validated. They are truncated to the length of an
+// identifier, and any token in them is redacted (S-04).
+const TEXT_CHARS_MAX = 128;
+// Matches control characters, and lone surrogates left by the truncation.
+const UNPRINTABLE = /[\p{Cc}\p{Cs}]/gu;
+
+function targetIn(request: unknown): CallTarget {
+  return { tenantId: tenantIn(request), sessionId: sessionIn(request) };
+}
+
+/** Returns the tenant that a request names, or an empty string if it names several. */
+function tenantIn(request: unknown): string {
+  const several = fieldOf(request, "tenantIds");
+  return Array.isArray(several) && several.length === 1
+    ? toText(several[0])
+    : toText(fieldOf(request, "tenantId"));
+}
+
+/** Returns the session id that a request names. It never returns a token from the same oneof. */
+function sessionIn(request: unknown): string {
+  const target = fieldOf(request, "target");
+  const kind = fieldOf(target, "$case");
+  if (kind === "sessionId" || kind === "ownedSessionId") return toText(fieldOf(target, "value"));
+  const sessionId = toText(fieldOf(request, "sessionId"));
+  return sessionId === "" ? toText(fieldOf(request, "ownedSessionId")) : sessionId;
+}
+
+function fieldOf(request: unknown, field: string): unknown {
+  return typeof request === "object" && request !== null ? Reflect.get(request, field) : undefined;
+}
+
+function toText(value: unknown): string {
+  return typeof value === "string"
+    ? redact(value.slice(0, TEXT_CHARS_MAX)).replace(UNPRINTABLE, "?")
+    : "";
+}

@@ -1,0 +1,93 @@
+import type { handleServerStreamingCall } from "@grpc/grpc-js";
+
+import type { Caller } from "../../configuration/callers/caller.js";
+import { streamKey } from "../../overload/limits/caller-key.js";
+import { resetIfStuck } from "../../overload/limits/reset-stream.js";
+import type { WatchSink } from "../../revocations/stream/watcher-types.js";
+import type { IncomingCall } from "../auth/authentication.js";
+import { seesTheSame } from "../auth/authorization.js";
+import { RpcError, toLoggedRpcError, toServiceError } from "../wire/status.js";
+import { measureCall } from "./call-meter.js";
+import { CallSink } from "./grpc-watch-sink.js";
+import type { PipelineContext } from "./pipeline-context.js";
+
+/*
+ * Wraps the handler of every streaming method. In addition to the pitfalls listed in unary.ts, a
+ * grpc-js stream has three of its own:
+ *
+ * - A write may never complete. call-sink.ts handles that.
+ * - A stream that is dropped during server shutdown ends with CANCELLED, which clients do not
+ *   retry. Here, a stream ends with a status that the handler chose.
+ * - The status is queued behind the data. If the client does not read, the stream keeps its buffers
+ *   and counts towards the stream limit forever. A stream whose status is not delivered within a
+ *   second is therefore reset (stuck-stream.ts).
+ */
+
+/** The context that the handler of a stream receives. */
+export interface AdmittedStream {
+  readonly sink: WatchSink;
+  readonly caller: Caller;
+  /** The key under which limits count this caller's streams. */
+  readonly streamKey: string;
+}
+
+/** Serves one stream until the promise settles. A rejection becomes the gRPC status. */
+type StreamWork<Request> = (request: Request, context: AdmittedStream) => Promise<void>;
+
+/** Wraps `work` as a grpc-js handler for a server-streaming method. */
+export function stream<Request, Response>(
+  environment: PipelineContext,
+  work: StreamWork<Request>,
+): handleServerStreamingCall<Request, Response | Buffer> {
+  return (call) => {
+    const sink = new CallSink(call);
+    const finished = measureCall(environment, call);
+    start().then(
+      () => {
+        finished();
+        call.end();
+        resetIfStuck(call, environment.clock);
+      },
+      (error: unknown) => {
+        const rpcError = toLoggedRpcError(error, call.getPath(), environment.log);
+        finished(rpcError);
+        environment.deniedCalls.recordCall(call, call.request, rpcError);
+        if (!call.cancelled) {
+          call.emit("error", toServiceError(rpcError));
+          resetIfStuck(call, environment.clock);
+        }
+      },
+    );
+
+    async function start(): Promise<void> {
+      try {
+        const caller = environment.admission.admit(call, call.request);
+        const context = { sink, caller, streamKey: streamKey(caller, call.getPeer()) };
+        await holdWhileGranted(environment, { call, context }, async () => {
+          await work(call.request, context);
+        });
+      } finally {
+        sink.release();
+      }
+    }
+  };
+}
+
+interface OpenStream {
+  readonly call: IncomingCall & { readonly request: unknown };
+  readonly context: AdmittedStream;
+}
+
+/** Serves the stream until the caller loses its permission or its set of tenants changes. */
+async function holdWhileGranted(
+  { admission, reauthorizer: grants }: PipelineContext,
+  { call, context }: OpenStream,
+  serve: () => Promise<void>,
+): Promise<void> {
+  await grants.run(() => {
+    const now = admission.authorizeCall(call, call.request);
+    if (!seesTheSame(call.request, context.caller, now)) {
+      throw new RpcError("DRAINING", "The caller's allowed tenants have changed; reconnect");
+    }
+  }, serve);
+}

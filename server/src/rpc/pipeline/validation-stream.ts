@@ -1,0 +1,212 @@
+import type { ServerDuplexStream } from "@grpc/grpc-js";
+
+import type { Clock } from "../../base/clock.js";
+import { resetIfStuck } from "../../overload/limits/reset-stream.js";
+import { type Transfer, transferOf } from "../../overload/limits/transfers.js";
+import { type CallStream, http2StreamOf } from "../../transport/internals/grpc-call.js";
+import { encodeStreamResponse, type ItemResult } from "../wire/item-results.js";
+import { RpcError, toServiceError } from "../wire/status.js";
+
+/*
+ * Sends the results of one StreamValidations call, and ends the call (P-120).
+ *
+ * One response is written at a time. Results that become ready meanwhile wait here, stay
+ * outstanding and count as held bytes. A client that does not read therefore reaches the limit on
+ * outstanding items, and `transfer_wait_max` resets its stream.
+ *
+ * A stream ends only after every accepted item has its result, unless the client cancels it.
+ */
+
+/** The maximum number of outstanding items on a stream, and thus the maximum credit. */
+export const OUTSTANDING_MAX = 256;
+
+/** The maximum size of the results in one response, unless a single result is larger. */
+const RESPONSE_BYTES_MAX = 256 * 1024;
+
+/** A stream retires after this time without items, before proxies time it out (nginx: 60 s). */
+const IDLE_MS = 30_000;
+
+/** The time that a client has to half-close a retiring stream. */
+const RETIRE_GRACE_MS = 1000;
+
+/** A bidirectional call whose responses are already encoded. */
+export type ValidationCall<Request = unknown> = ServerDuplexStream<Request, Buffer>;
+
+/** What a stream needs from the registry of open streams. */
+interface StreamOwner {
+  readonly clock: Clock;
+  readonly credit: (stream: ValidationStream) => number;
+  /** Calls the stream's `flush` at the end of this turn of the event loop. */
+  readonly schedule: (stream: ValidationStream) => void;
+  readonly remove: (stream: ValidationStream) => void;
+}
+
+/** The sending side of one open stream. */
+export class ValidationStream {
+  /** The key under which limits count the stream's caller. */
+  readonly callerKey: string;
+  /** The stream's HTTP/2 session. */
+  readonly connection: object | undefined;
+  /** Resolves when the stream has ended. */
+  readonly ended: Promise<void>;
+  /** The number of accepted items whose results have not been written. */
+  outstanding = 0;
+  readonly #call: ValidationCall;
+  readonly #owner: StreamOwner;
+  readonly #transport: CallStream | undefined;
+  readonly #transfer: Transfer | undefined;
+  #ready: ItemResult[] = [];
+  #readyBytes = 0;
+  /** True if a response must be sent even without results: the greeting, or `retiring`. */
+  #isResponseDue = true;
+  #isScheduled = false;
+  #isWriting = false;
+  #isRetiring = false;
+  #idleMs = 0;
+  /** The status to end with, once the stream accepts no more items. */
+  #status: RpcError | "ok" | undefined;
+  #onEnded: (() => void) | undefined;
+
+  constructor(call: ValidationCall, callerKey: string, owner: StreamOwner) {
+    this.callerKey = callerKey;
+    this.#call = call;
+    this.#owner = owner;
+    this.#transport = http2StreamOf(call);
+    this.connection = this.#transport?.session;
+    this.#transfer = transferOf(this.#transport);
+    this.#transfer?.countMessages();
+    this.ended = new Promise((resolve) => {
+      this.#onEnded = resolve;
+    });
+    call.once("cancelled", () => {
+      this.#release();
+    });
+    this.#schedule();
+  }
+
+  /** False once the stream is ending. Items that still arrive are not processed. */
+  get isAccepting(): boolean {
+    return this.#status === undefined;
+  }
+
+  /** Counts newly arrived items as outstanding. Each of them needs one `send`. */
+  accept(count: number): void {
+    this.outstanding += count;
+    if (count > 0) this.#idleMs = 0;
+  }
+
+  /** Queues a result for the next response. */
+  send(result: ItemResult): void {
+    if (this.#onEnded === undefined) return;
+    this.#ready.push(result);
+    this.#readyBytes += result.bytes.length;
+    if (this.#isWriting) this.#transfer?.countBacklog(result.bytes.length);
+    else this.#schedule();
+  }
+
+  /** Retires the stream if it is idle or if its connection accepts no new streams. */
+  review(sinceLastMs: number): void {
+    if (this.outstanding === 0) this.#idleMs += sinceLastMs;
+    if (this.#idleMs >= IDLE_MS || this.#isConnectionClosing()) this.retire();
+  }
+
+  /** Asks the client to half-close the stream, and ends the stream if the client does not. */
+  retire(): void {
+    if (this.#isRetiring || !this.isAccepting) return;
+    this.#isRetiring = true;
+    this.#isResponseDue = true;
+    this.#schedule();
+    this.#owner.clock.setTimer(RETIRE_GRACE_MS, () => {
+      this.finish(retired());
+    });
+  }
+
+  /** Stops accepting items, and ends the stream after the outstanding results. */
+  finish(status: RpcError | "ok"): void {
+    this.#status ??= status;
+    this.#schedule();
+  }
+
+  /** Ends the stream without waiting for outstanding items. */
+  abort(): void {
+    this.#end(retired());
+  }
+
+  /** Writes the queued results, and ends a finishing stream that has none outstanding. */
+  flush(): void {
+    this.#isScheduled = false;
+    if (this.#isWriting || this.#onEnded === undefined) return;
+    if (this.#ready.length > 0 || this.#isResponseDue) this.#write();
+    else if (this.#status !== undefined && this.outstanding === 0) this.#end(this.#status);
+  }
+
+  #write(): void {
+    const results = this.#takeResults();
+    this.outstanding -= results.length;
+    this.#isResponseDue = false;
+    this.#isWriting = true;
+    const response = encodeStreamResponse(results, this.#owner.credit(this), this.#isRetiring);
+    this.#call.write(response, this.#onWritten);
+    if (this.#readyBytes > 0) this.#transfer?.countBacklog(this.#readyBytes);
+  }
+
+  readonly #onWritten = (): void => {
+    this.#isWriting = false;
+    if (this.#ready.length > 0 || this.#isResponseDue || !this.isAccepting) this.#schedule();
+  };
+
+  /** Removes as many queued results as fit into one response. */
+  #takeResults(): ItemResult[] {
+    const results = this.#ready;
+    let count = results.length;
+    let leftBytes = 0;
+    while (count > 1 && this.#readyBytes - leftBytes > RESPONSE_BYTES_MAX) {
+      count -= 1;
+      leftBytes += results[count]?.bytes.length ?? 0;
+    }
+    this.#ready = results.splice(count);
+    this.#readyBytes = leftBytes;
+    return results;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#owner.schedule(this);
+  }
+
+  #isConnectionClosing(): boolean {
+    return this.connection !== undefined && Reflect.get(this.connection, "closed") === true;
+  }
+
+  #end(status: RpcError | "ok"): void {
+    if (this.#onEnded === undefined) return;
+    this.#release();
+    endCall(this.#call, status, this.#owner.clock);
+  }
+
+  #release(): void {
+    if (this.#onEnded === undefined) return;
+    this.#status ??= "ok";
+    this.#ready = [];
+    this.#onEnded();
+    this.#onEnded = undefined;
+    this.#owner.remove(this);
+  }
+}
+
+/** Sends a call's final status. */
+export function endCall(call: ValidationCall, status: RpcError | "ok", clock: Clock): void {
+  if (call.cancelled) return;
+  if (status === "ok") call.end();
+  else call.emit("error", toServiceError(status));
+  resetIfStuck(call, clock);
+}
+
+function retired(): RpcError {
+  return new RpcError(
+    "DRAINING",
+    "The authority instance is shutting down, or the stream was idle or reached its maximum " +
+      "age; send the items without a result on a new stream",
+  );
+}

@@ -1,0 +1,31 @@
+import type { Clock } from "../../base/clock.js";
+import type { PeerStreamLimit } from "../../overload/limits/peer-stream-limit.js";
+import type { IncidentTracker } from "../../revocations/log/incident-tracker.js";
+import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
+import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
+import type { SyncClientRegistry } from "../../revocations/sync/sync-client-registry.js";
+
+/** The counters of the revocation service. */
+export interface RevocationCounters {
+  /** The number of Syncs served. */
+  syncs: number;
+  /** The number of stale validation results that clients reported having accepted. */
+  staleAccepts: number;
+}
+
+/** The dependencies of the revocation service's handlers. */
+export interface RevocationContext {
+  readonly hub: RevocationHub;
+  readonly watchers: WatcherRegistry;
+  readonly clock: Clock;
+  /** The staleness bound L in ms. */
+  readonly maxStalenessMs: number;
+  /** Tracks incident mode, which can lower the staleness bound granted to clients. */
+  readonly incidents: IncidentTracker;
+  /** The SDK clients that recently sent a Sync to this authority instance. */
+  readonly instances: SyncClientRegistry;
+  /** Counts the streams of each caller. */
+  readonly streams: PeerStreamLimit;
+  readonly deploymentId: () => Promise<string>;
+  readonly counters: RevocationCounters;
+}

@@ -1,0 +1,122 @@
+import type {
+  CreateSessionRequest,
+  Duration,
+  RotateSessionRequest,
+  Session,
+  SessionLifetime,
+} from "@coatcheck/proto";
+
+import { floorMillis } from "../../session/codec/convert.js";
+import { toStatedAuthentication } from "../../session/codec/session-codec.js";
+import type { SessionPolicy } from "../../session/policy.js";
+import { evaluateRequirements, toStoredAuthentication } from "../../session/rules/checks.js";
+import { idleLimitMs } from "../../session/rules/liveness.js";
+import { invalidField } from "../validation/field-rules.js";
+import { policyFor, policyNameOf, type SessionContext } from "./session-context.js";
+
+/**
+ * The time allowed for a creation to reach the store, which equals the SDK's call deadline. It is
+ * subtracted from `not_after`, so a session may expire this much early, but not late.
+ */
+export const CREATION_ALLOWANCE_MS = 1000;
+
+/** A policy as it applies to one new session. */
+export interface Terms extends SessionPolicy {
+  /** The longest idle timeout that an update can set, in ms. Without it, only the policy limits. */
+  readonly maxIdleTimeoutMs?: number | undefined;
+}
+
+/** The request fields that determine a new session's policy. `policy` must not be empty. */
+type RequestedTerms = Pick<
+  CreateSessionRequest,
+  "tenantId" | "policy" | "lifetime" | "aal" | "amr" | "authenticatedAt"
+>;
+
+/**
+ * Returns the policy for a new session, with the timeouts shortened as requested. Throws if the
+ * tenant has no such policy, or if the policy requires a stronger or more recent authentication.
+ */
+export function termsOf(environment: SessionContext, asked: RequestedTerms): Terms {
+  const policy = policyFor(environment, { tenantId: asked.tenantId, name: asked.policy });
+  const nowMs = environment.clock.wallMs();
+  refuseWeakAuthentication(policy, asked, nowMs);
+  return asked.lifetime === undefined ? policy : shorten(policy, asked.lifetime, nowMs);
+}
+
+/**
+ * Chooses the policy name for a session created at login. In order of precedence, it is the
+ * requested policy, the `login_policy` of the anonymous session's policy, or that policy itself.
+ */
+export function policyNameAtLogin(
+  environment: SessionContext,
+  login: Pick<RotateSessionRequest, "policy">,
+  anonymous: Pick<Session, "policy">,
+): string {
+  const own = policyNameOf(anonymous.policy);
+  const next = environment.policies.get(own)?.loginPolicy ?? "";
+  return [login.policy, next].find((name) => name !== "") ?? own;
+}
+
+function refuseWeakAuthentication(
+  { minAal, maxAuthAgeMs }: SessionPolicy,
+  asked: RequestedTerms,
+  nowMs: number,
+): void {
+  const required = {
+    minAal,
+    maxAuthAgeMs: maxAuthAgeMs === 0 ? undefined : maxAuthAgeMs,
+    requiredAmr: [],
+  };
+  switch (
+    evaluateRequirements(
+      required,
+      toStoredAuthentication(toStatedAuthentication(asked, nowMs), nowMs),
+      nowMs,
+    )
+  ) {
+    case "insufficient-aal":
+      throw invalidField(
+        "aal",
+        `at least ${minAal} under this policy`,
+        `it is ${asked.aal}; have the user authenticate with a stronger method`,
+      );
+    case "authentication-too-old":
+      throw invalidField(
+        "authenticated_at",
+        `at most ${maxAuthAgeMs / 1000} s ago under this policy`,
+        `it is ${asked.authenticatedAt === undefined ? "unset" : "older"}; ` +
+          "have the user authenticate again",
+      );
+    case undefined:
+  }
+}
+
+/**
+ * Shortens a policy's timeouts. `notAfter` is passed to the store as a remaining duration rather
+ * than a timestamp, because the store's time may be ahead of every other clock.
+ */
+function shorten(policy: SessionPolicy, lifetime: SessionLifetime, nowMs: number): Terms {
+  const { maxIdleTimeout, idleTimeout = maxIdleTimeout, absoluteTimeout, notAfter } = lifetime;
+  const idleMs = Math.min(
+    policy.idleTimeoutMs === 0 ? Infinity : policy.idleTimeoutMs,
+    millisOf(idleTimeout),
+  );
+  return {
+    ...policy,
+    idleTimeoutMs: idleMs === Infinity ? 0 : idleMs,
+    maxIdleTimeoutMs:
+      idleTimeout &&
+      Math.min(idleLimitMs(policy), Math.max(idleMs, millisOf(maxIdleTimeout ?? idleTimeout))),
+    absoluteTimeoutMs: Math.min(
+      policy.absoluteTimeoutMs,
+      millisOf(absoluteTimeout),
+      notAfter === undefined
+        ? Infinity
+        : Math.max(1, floorMillis(notAfter) - nowMs - CREATION_ALLOWANCE_MS),
+    ),
+  };
+}
+
+function millisOf(timeout: Duration | undefined): number {
+  return timeout === undefined ? Infinity : floorMillis(timeout);
+}

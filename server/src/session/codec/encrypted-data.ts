@@ -1,0 +1,122 @@
+import { Session } from "@coatcheck/proto";
+
+import type { SessionRecord } from "../../store/commands/session-record.js";
+import { KeyUnavailableError } from "../../store/store-error.js";
+import { decrypt, encrypt, type Keyring } from "../cipher.js";
+import { encodeSessionData } from "./session-codec.js";
+
+/*
+ * Encrypts the attributes inside a session's stored data, its `data` (S-58). The result is still a
+ * valid `Session` message, so it can be decoded and searched without a key. It has no attributes,
+ * and begins with the reserved field 1000:
+ *
+ *   MARK · field length (varint) · key id length (1 byte) · key id · ciphertext · other fields
+ *
+ * The plaintext is a `Session` that contains only the attributes. Concatenating protobuf messages
+ * merges them, so a validation can decrypt the attributes without decoding anything. Private
+ * attributes are stored apart from the `data`, in the same format.
+ */
+
+/** The protobuf tag of field 1000. It must match `server/lua/lib/version.lua`. */
+const MARK = Buffer.from([0xc2, 0x3e]);
+
+interface StoredData extends Pick<SessionRecord, "sessionId" | "data"> {
+  /** True if `data` holds the session's private attributes. */
+  readonly isPrivate?: boolean;
+}
+
+/** Returns the private attributes of a record or command for the functions here, if it has any. */
+export function privateDataOf({
+  sessionId,
+  privateData,
+}: Pick<SessionRecord, "sessionId" | "privateData">): StoredData | undefined {
+  return privateData && { sessionId, data: privateData, isPrivate: true };
+}
+
+/**
+ * Encrypts the attributes in the session data. Returns the data unchanged if it has no attributes
+ * or there is no write key.
+ */
+export function encryptSessionData(
+  { writeKey }: Keyring,
+  { sessionId, data: facts, isPrivate }: StoredData,
+): Buffer {
+  if (writeKey === undefined) return facts;
+  const session = Session.decode(facts);
+  const { tenantId, attributes } = session;
+  if (attributes.size === 0) return facts;
+  const plain = encodeSessionData({ ...Session.create(), attributes });
+  const sealed = encrypt(writeKey.key, { tenantId, sessionId, isPrivate }, plain);
+  const length = 1 + writeKey.id.length + sealed.length;
+  // Older authority instances expect two bytes here, even if one would be enough.
+  const rest = length < 2 ** 14 ? [length >> 7] : [((length >> 7) & 127) | 128, length >> 14];
+  return Buffer.concat([
+    MARK,
+    Buffer.from([(length & 127) | 128, ...rest, writeKey.id.length]),
+    Buffer.from(writeKey.id, "latin1"),
+    sealed,
+    encodeSessionData({ ...session, attributes: new Map() }),
+  ]);
+}
+
+/**
+ * Returns the session data with its attributes decrypted, or undefined if no key decrypts them.
+ * Passing `knownTenantId` avoids decoding the data to find the tenant.
+ */
+export function decryptSessionData(
+  { keys }: Keyring,
+  { sessionId, data: facts, isPrivate }: StoredData,
+  knownTenantId?: string,
+): Buffer | undefined {
+  const keyId = keyIdOf(facts);
+  if (keyId === undefined) return facts;
+  const key = keys.get(keyId);
+  if (key === undefined) return undefined;
+  const start = fieldStart(facts);
+  let end = start;
+  for (let at = 2; at < start; at += 1) end += (facts.readUInt8(at) & 127) << (7 * (at - 2));
+  const rest = facts.subarray(end);
+  const tenantId = knownTenantId ?? Session.decode(rest).tenantId;
+  const sealed = facts.subarray(start + 1 + keyId.length, end);
+  const plain = decrypt(key, { tenantId, sessionId, isPrivate }, sealed);
+  return plain && Buffer.concat([rest, plain]);
+}
+
+/** Returns the record with its attributes decrypted, or throws `KeyUnavailableError`. */
+export function decryptRecord<Record extends StoredData>(
+  keyring: Keyring,
+  record: Record,
+  knownTenantId?: string,
+): Record {
+  const facts = decryptSessionData(keyring, record, knownTenantId);
+  if (facts === undefined) throw keyUnavailable(record);
+  return facts === record.data ? record : { ...record, data: facts };
+}
+
+/** Creates the error for a session whose attributes cannot be decrypted. */
+export function keyUnavailable({ sessionId, data: facts }: StoredData): KeyUnavailableError {
+  return new KeyUnavailableError(sessionId, keyIdOf(facts) ?? "");
+}
+
+/**
+ * Re-encrypts session data for the current write key, or decrypts it if there is none. Returns the
+ * same buffer if no change is needed, and undefined if the data cannot be decrypted.
+ */
+export function reencryptSessionData(keyring: Keyring, stored: StoredData): Buffer | undefined {
+  const facts = decryptSessionData(keyring, stored);
+  if (facts === undefined) return undefined;
+  const isCurrent = keyIdOf(stored.data) === keyring.writeKey?.id;
+  return isCurrent ? stored.data : encryptSessionData(keyring, { ...stored, data: facts });
+}
+
+/** Returns the id of the key that encrypted the attributes, or undefined if they are plaintext. */
+export function keyIdOf(facts: Buffer): string | undefined {
+  if (facts[0] !== MARK[0] || facts[1] !== MARK[1]) return undefined;
+  const start = fieldStart(facts);
+  return facts.toString("latin1", start + 1, start + 1 + (facts[start] ?? 0));
+}
+
+/** Returns the offset after the field length, which has two or three bytes. */
+function fieldStart(facts: Buffer): number {
+  return (facts[3] ?? 0) < 128 ? 4 : 5;
+}

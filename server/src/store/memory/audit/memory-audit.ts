@@ -1,0 +1,179 @@
+import {
+  AUDIT_READ_MAX,
+  AUDIT_SCAN_MAX,
+  AUDIT_STREAMS,
+  type AuditEntry,
+  type AuditFilter,
+  type AuditOffset,
+  type AuditPage,
+  type AuditQuery,
+  type AuditStream,
+  decodeOffset,
+  encodeOffset,
+  type ExportBatch,
+  type ExportStep,
+  ownerOf,
+} from "../../audit-trail.js";
+import type { AuditOrigin } from "../../commands/common.js";
+import type { AuditSize } from "../../store-metrics.js";
+import { AuditExport } from "./audit-export.js";
+import { AuditShares } from "./audit-shares.js";
+
+/** An audit entry that has no offset yet. Omitted fields get empty values. */
+export type NewAuditEntry = Partial<Omit<AuditEntry, "offset">> & AuditOrigin;
+
+/** The maximum length and the retention period of each audit stream. */
+export interface AuditLimits {
+  readonly length: number;
+  readonly retentionMs: number;
+}
+
+/** An audit entry with its owner's key, which is cached because computing it needs a hash. */
+interface Held {
+  readonly owner: string;
+  readonly entry: AuditEntry;
+}
+
+/** The audit trail of one partition: a bounded list for each stream, oldest first. */
+export class MemoryAudit {
+  readonly #streams = forEachStream((): Held[] => []);
+  readonly #shares = forEachStream(() => new AuditShares());
+  readonly #exports = forEachStream(() => new AuditExport());
+  readonly #displaced = forEachStream(() => 0);
+  readonly #limits: AuditLimits;
+
+  constructor(limits: AuditLimits) {
+    this.#limits = limits;
+  }
+
+  /**
+   * Appends an entry, at an offset after that of the previous entry. If the stream is full, it
+   * first evicts the oldest entry of the owner that `AuditShares` selects.
+   */
+  append(stream: AuditStream, entry: NewAuditEntry, nowMs: number): void {
+    if (this.#limits.length === 0) return;
+    const entries = this.#streams[stream];
+    const newest = entries.at(-1)?.entry.offset;
+    const place = Math.max(
+      encodeOffset({ atMs: Math.floor(nowMs), order: 0 }),
+      newest === undefined ? 0 : encodeOffset(newest) + 1,
+    );
+    if (entries.length >= this.#limits.length) {
+      const owner = this.#shares[stream].longest;
+      const position = entries.findIndex((held) => held.owner === owner);
+      this.#remove(stream, position, 1);
+      this.#displaced[stream] += 1;
+    }
+    const added = { ...EMPTY, ...entry, offset: decodeOffset(place) };
+    entries.push({ owner: ownerOf(added), entry: added });
+    this.#shares[stream].count(added, 1);
+  }
+
+  /** Reads entries that match, newest first. */
+  read({ stream, before, limit, ...query }: Omit<AuditQuery, "partition">): AuditPage {
+    const entries = this.#streams[stream];
+    const end = before === undefined ? entries.length : countBefore(entries, before);
+    const since = countBefore(entries, { atMs: query.sinceMs ?? 0, order: 0 });
+    const look = Math.min(Math.max(query.scanLimit ?? AUDIT_SCAN_MAX, 1), AUDIT_SCAN_MAX);
+    const looked = entries
+      .slice(Math.max(since, end - look), Math.max(since, end))
+      .map(({ entry }) => entry)
+      .reverse();
+    const most = Math.min(Math.max(limit, 1), AUDIT_READ_MAX);
+    const found = looked.filter((entry) => matches(entry, query.filter)).slice(0, most);
+    const last = found.length === most ? found.at(-1) : undefined;
+    return last === undefined
+      ? {
+          entries: found,
+          through: looked.length === look ? looked.at(-1)?.offset : undefined,
+          scanned: looked.length,
+        }
+      : { entries: found, through: last.offset, scanned: looked.indexOf(last) + 1 };
+  }
+
+  /** Returns the entries that have not been exported yet, oldest first. */
+  export(step: ExportStep, nowMs: number): ExportBatch | undefined {
+    const entries = this.#streams[step.stream];
+    return this.#exports[step.stream].step(step, nowMs, (after) => {
+      const first = countBefore(entries, decodeOffset(after + 1));
+      return entries.slice(first, first + step.limit).map(({ entry }) => entry);
+    });
+  }
+
+  /** Returns a stream's size, the age of its oldest entry, and its evicted and missed counts. */
+  measure(stream: AuditStream, nowMs: number): AuditSize {
+    const entries = this.#streams[stream];
+    const oldest = entries[0]?.entry.offset.atMs;
+    return {
+      stream,
+      entries: entries.length,
+      oldestAgeMs: oldest === undefined ? 0 : Math.max(0, nowMs - oldest),
+      evicted: this.#displaced[stream],
+      missed: this.#exports[stream].missed,
+    };
+  }
+
+  /**
+   * Drops at most `limit` entries per stream that are older than the retention period. Returns the
+   * largest number dropped from one stream.
+   */
+  trim(nowMs: number, limit: number): number {
+    const oldest = { atMs: nowMs - this.#limits.retentionMs, order: 0 };
+    const dropped = AUDIT_STREAMS.map((stream) => {
+      const expired = Math.min(limit, countBefore(this.#streams[stream], oldest));
+      this.#remove(stream, 0, expired);
+      return expired;
+    });
+    return Math.max(...dropped);
+  }
+
+  #remove(stream: AuditStream, position: number, count: number): void {
+    for (const { entry } of this.#streams[stream].splice(position, count)) {
+      this.#shares[stream].count(entry, -1);
+      this.#exports[stream].forget(entry);
+    }
+  }
+}
+
+function forEachStream<Value>(make: () => Value): Record<AuditStream, Value> {
+  return { audit: make(), denied: make(), expired: make() };
+}
+
+const EMPTY: Omit<AuditEntry, "offset"> = {
+  eventId: "",
+  method: "",
+  caller: "",
+  tenantId: "",
+  subject: "",
+  sessionId: "",
+  reason: "unspecified",
+  initiatingEntity: "unspecified",
+  reasonAdmin: "",
+  revision: undefined,
+  statusCode: 0,
+};
+
+function matches(entry: AuditEntry, filter: AuditFilter | undefined): boolean {
+  return (
+    filter === undefined ||
+    ((filter.tenantId === "" || entry.tenantId === filter.tenantId) &&
+      (filter.subject === "" || entry.subject === filter.subject) &&
+      (filter.sessionId === "" || entry.sessionId === filter.sessionId))
+  );
+}
+
+/** Counts the entries before an offset. */
+function countBefore(entries: readonly Held[], before: AuditOffset): number {
+  let low = 0;
+  let high = entries.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const place = entries[middle]?.entry.offset;
+    if (place !== undefined && encodeOffset(place) < encodeOffset(before)) {
+      low = middle + 1;
+    } else {
+      high = middle;
+    }
+  }
+  return low;
+}

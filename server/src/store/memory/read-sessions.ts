@@ -1,0 +1,159 @@
+import { keyDigest } from "../../session/partition.js";
+import type { Precondition } from "../commands/common.js";
+import type {
+  FindQuery,
+  FindStep,
+  LabelQuery,
+  ListPage,
+  ListQuery,
+  SessionFilter,
+  SubjectScanQuery,
+  SubjectScanStep,
+} from "../commands/read-sessions.js";
+import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
+import { SESSIONS_PER_STEP } from "../steps.js";
+import type { MemoryPartition } from "./partition/memory-partition.js";
+import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
+import { findLatestRecovered } from "./partition/recovery.js";
+import type { SubjectIndex } from "./partition/session-index.js";
+
+/** The maximum number of sessions that one step skips because of their tenant or state. */
+const PASSED_MAX = 500;
+
+/**
+ * Runs one step of a search through a partition's sessions, in order of creation. The cursor
+ * (`after` and `next`) holds the generation and the number of the last session that was scanned.
+ */
+export function findSessions(
+  partition: MemoryPartition,
+  { filter, after, limit: most }: FindQuery,
+): FindStep {
+  const nowMs = partition.now();
+  const { generation } = partition.log.head;
+  const [placeIn, place = 0] = (after ?? "").split("-").map(Number);
+  let last = placeIn === generation ? place : 0;
+  let [passed, read, matched] = [0, 0, 0];
+  let next: string | undefined;
+  const records: SessionRecord[] = [];
+  for (const record of partition.records.values()) {
+    if (record.number <= last) continue;
+    if (read === SESSIONS_PER_STEP || passed === PASSED_MAX || matched === most) {
+      next = `${generation}-${last}`;
+      break;
+    }
+    last = record.number;
+    if (!isCandidate(record, filter)) {
+      passed += 1;
+      continue;
+    }
+    read += 1;
+    const shown = partition.snapshot(record, nowMs);
+    if (!isMatch(shown, filter)) continue;
+    matched += 1;
+    if (most !== undefined) records.push(shown);
+  }
+  const { tenantId } = filter;
+  const ofTenant = tenantId === undefined ? 0 : partition.counts.liveOf(keyDigest(tenantId));
+  return { records, read, matched, tenantSessions: ofTenant, next };
+}
+
+function isCandidate(record: MemoryRecord, { tenantId, state }: SessionFilter): boolean {
+  const isOfTenant = tenantId === undefined || tenantId === record.tenantId;
+  return isOfTenant && (state !== "active" || record.ended === undefined);
+}
+
+function isMatch(
+  shown: SessionRecord,
+  { state, createdBeforeMs, dataContains: factsWith }: SessionFilter,
+) {
+  return (
+    (state === undefined || state === shown.state) &&
+    (createdBeforeMs === undefined || shown.createdAtMs < createdBeforeMs) &&
+    factsWith.every((bytes) => shown.data.includes(bytes))
+  );
+}
+
+/** Reads the record of a session, live or ended. */
+export function readSession(
+  partition: MemoryPartition,
+  sessionId: string,
+  {
+    precondition,
+    history,
+    privateData,
+    latest,
+  }: ReadOptions & { readonly precondition: Precondition | undefined },
+): SessionRecord | undefined {
+  const record = partition.records.get(sessionId);
+  if (record === undefined || isForeign(record, precondition)) return undefined;
+  const read = latest === true ? findLatestRecovered(partition, record) : record;
+  return {
+    ...partition.snapshot(read, partition.now()),
+    ...(history === true && { history: read.history }),
+    ...(privateData === true && { privateData: read.privateData }),
+  };
+}
+
+/** Checks whether an unexpired idempotency record exists. */
+export function hasRequest(partition: MemoryPartition, key: string): boolean {
+  return partition.requests.has(key, partition.now());
+}
+
+/**
+ * Reads one page of a subject's live sessions. It scans at most `limit` ids, so the page is shorter
+ * if some of those sessions have ended.
+ */
+export function listSessions(partition: MemoryPartition, query: ListQuery): ListPage {
+  const index = partition.indexOf(keyDigest(query.tenantId, query.subject));
+  const { records, next } = listIndex(partition, index, query);
+  return { records: records.filter(({ state }) => state === "active"), next };
+}
+
+/** Reads one page of the live and ended sessions that have a label. */
+export function listLabeled(partition: MemoryPartition, query: LabelQuery): ListPage {
+  return listIndex(partition, partition.labels.get(query.labelDigest), query);
+}
+
+function listIndex(
+  partition: MemoryPartition,
+  index: SubjectIndex | undefined,
+  query: Pick<ListQuery, "limit" | "after">,
+): ListPage {
+  const nowMs = partition.now();
+  const entries = index?.after(query.after, query.limit) ?? [];
+  const records = entries.flatMap(({ sessionId }) => {
+    const record = partition.records.get(sessionId);
+    return record === undefined ? [] : [partition.snapshot(record, nowMs)];
+  });
+  const last = entries.at(-1);
+  const isLastPage = last === undefined || index?.after(last, 1).length === 0;
+  return {
+    records,
+    next: isLastPage ? undefined : last,
+  };
+}
+
+/**
+ * Runs one step of a scan for a subject's stored sessions. As in a search, the cursor holds the
+ * generation and the number of the last session that was returned.
+ */
+export function scanSubject(
+  partition: MemoryPartition,
+  { tenantId, subject, archivedWith, after = "" }: SubjectScanQuery,
+): SubjectScanStep {
+  if (archivedWith !== undefined) {
+    return { sessionIds: [], archived: partition.archive.find(archivedWith), next: undefined };
+  }
+  const { generation } = partition.log.head;
+  const [cursorGeneration, number = 0] = after.split("-").map(Number);
+  const last = cursorGeneration === generation ? number : 0;
+  const sessionIds: string[] = [];
+  for (const record of partition.records.values()) {
+    if (record.number <= last || record.subject !== subject || record.tenantId !== tenantId)
+      continue;
+    if (sessionIds.push(record.sessionId) === SESSIONS_PER_STEP) {
+      return { sessionIds, archived: [], next: `${generation}-${record.number}` };
+    }
+  }
+  return { sessionIds, archived: [], next: undefined };
+}

@@ -1,0 +1,345 @@
+import type { EventTarget } from "../../session/event.js";
+import { keyDigest } from "../../session/partition.js";
+import { compareRevisions, type Revision } from "../../session/revision.js";
+import { findToken } from "../../session/rules/token-slots.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
+import type { ListCursor } from "../commands/read-sessions.js";
+import type {
+  DeviceProgress,
+  RevocationScope,
+  RevokeCommand,
+  RevokeDeviceCommand,
+  RevokeDeviceResult,
+  RevokeResult,
+  RevokeScopeCommand,
+  RevokeScopeResult,
+} from "../commands/revoke-sessions.js";
+import { beginSettling, SETTLE_MAX, sweepRecords } from "./cleanup.js";
+import { CLIENT_CUTOFFS_MAX, type CutoffScope } from "./partition/cutoff-table.js";
+import type { MemoryPartition } from "./partition/memory-partition.js";
+import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
+import { findLatestRecovered, isRevoked, latestRecoveredIdOf } from "./partition/recovery.js";
+
+/** The maximum number of the subject's sessions that one batch checks for the device. */
+const DEVICE_SCAN_MAX = 100;
+
+/** The maximum number of sessions that one batch revokes, which keeps each step short. */
+const DEVICE_END_MAX = 10;
+
+/**
+ * Revokes one batch of a subject's sessions on one device. Only sessions that existed at the first
+ * batch are affected, so a login during the revocation stays valid. If such a session is recovered
+ * in the meantime, its latest recovered session is revoked.
+ *
+ * The last batch makes caches revalidate the subject's sessions, because they may still hold one
+ * that expired here after a forward clock jump.
+ */
+export function revokeDevice(
+  partition: MemoryPartition,
+  command: RevokeDeviceCommand,
+): RevokeDeviceResult {
+  const nowMs = partition.now();
+  const { leaseMaxMs } = partition;
+  const known = partition.requests.find(command.request, nowMs);
+  if (known !== undefined && known.kind !== "device") {
+    return REQUEST_ID_REUSED;
+  }
+  if (known?.finished === true) {
+    return { kind: "progress", finished: true, progress: known.progress, leaseMaxMs };
+  }
+  const from = known?.progress ?? command.progress ?? begin(partition, nowMs);
+  const index = partition.indexOf(keyDigest(command.tenantId, command.subject));
+  // Read one extra entry to find out whether this is the last batch.
+  const found = index?.after(from.after, DEVICE_SCAN_MAX + 1) ?? [];
+  let { after, revision, revokedCount } = from;
+  let looked = 0;
+  let ofDevice = 0;
+  for (const entry of found.slice(0, DEVICE_SCAN_MAX)) {
+    if (ofDevice === DEVICE_END_MAX) break;
+    const record = partition.records.get(entry.sessionId);
+    if (record?.device.id === command.deviceId) {
+      ofDevice += 1;
+      const latest = findLatestRecovered(partition, record);
+      if (isOlder(record, from) && !isRevoked(partition, latest, nowMs)) {
+        revokedCount += 1;
+        revision = revokeOne(partition, latest, { command, nowMs, number: revokedCount });
+      }
+    }
+    after = entry;
+    looked += 1;
+  }
+  const finished = looked === found.length;
+  const notifiesCaches = finished && !(revokedCount === 0 && command.ifAny === true);
+  if (notifiesCaches) revision = appendChangedSubject(partition, command, nowMs);
+  const progress = { ...from, after, revision, revokedCount };
+  if (notifiesCaches || !finished) {
+    partition.requests.save(command.request, { kind: "device", progress, finished }, nowMs);
+  }
+  return { kind: "progress", finished, progress, leaseMaxMs };
+}
+
+function appendChangedSubject(
+  partition: MemoryPartition,
+  { tenantId, subject, eventId }: RevokeDeviceCommand,
+  nowMs: number,
+): Revision {
+  return partition.append({
+    eventId,
+    kind: "changed",
+    trigger: undefined,
+    target: { kind: "subject", subject, except: [] },
+    cutoff: false,
+    tenantId,
+    reason: "unspecified",
+    initiatingEntity: "unspecified",
+    atMs: nowMs,
+  });
+}
+
+function begin(partition: MemoryPartition, nowMs: number): DeviceProgress {
+  const { head } = partition.log;
+  return {
+    startHead: head,
+    startedAtMs: nowMs,
+    after: undefined,
+    revokedCount: 0,
+    revision: head,
+  };
+}
+
+/**
+ * True if the session existed at the first batch. The creation time decides, and the original issue
+ * revision breaks a tie within the same millisecond.
+ */
+function isOlder({ createdAtMs, issuedFirst }: MemoryRecord, from: DeviceProgress): boolean {
+  return createdAtMs === from.startedAtMs
+    ? compareRevisions(issuedFirst, from.startHead) <= 0
+    : createdAtMs < from.startedAtMs;
+}
+
+function revokeOne(
+  partition: MemoryPartition,
+  record: MemoryRecord,
+  {
+    command,
+    nowMs,
+    number,
+  }: { readonly command: RevokeDeviceCommand; readonly nowMs: number; readonly number: number },
+): DeviceProgress["revision"] {
+  const { reason, initiatingEntity, reasonUser } = command.cause;
+  return partition.revoke(record, {
+    end: { reason, atMs: nowMs, initiatingEntity, reasonUser },
+    eventId: `${command.eventId}.${number}`,
+    audit: command.audit,
+    reasonAdmin: command.cause.reasonAdmin,
+  });
+}
+
+/**
+ * Revokes one session. An expired session is revoked too, because it could otherwise be recovered.
+ * If the session has already been recovered, its latest recovered session is revoked instead.
+ */
+export function revokeSession(partition: MemoryPartition, command: RevokeCommand): RevokeResult {
+  const nowMs = partition.now();
+  const { leaseMaxMs } = partition;
+  const record = partition.records.get(command.sessionId);
+  if (isForeign(record, command.precondition)) {
+    return withoutRecord(partition, command, nowMs);
+  }
+  const known = partition.requests.find(command.request, nowMs);
+  if (known !== undefined) {
+    return known.kind === "revoke" ? { ...known, kind: "revoked", leaseMaxMs } : REQUEST_ID_REUSED;
+  }
+  if (record === undefined) {
+    return withoutRecord(partition, command, nowMs);
+  }
+  if (!holdsToken(record, command.presentedDigest, nowMs)) {
+    return { kind: "not-found" };
+  }
+  const sessionId = latestRecoveredIdOf(partition, record);
+  const latest = partition.records.get(sessionId);
+  if (latest === undefined) {
+    return withoutRecord(partition, { ...command, sessionId }, nowMs);
+  }
+  const recoveredAs = latest === record ? undefined : latest.sessionId;
+  const verdict = partition.statusOf(latest, nowMs);
+  if (verdict.kind === "dead" && verdict.revision !== undefined) {
+    return { kind: "already-revoked", revision: verdict.revision, leaseMaxMs, recoveredAs };
+  }
+  const { reason, initiatingEntity, reasonUser } = command.cause;
+  const revision = partition.revoke(latest, {
+    end: { reason, atMs: nowMs, initiatingEntity, reasonUser },
+    eventId: command.eventId,
+    audit: command.audit,
+    reasonAdmin: command.cause.reasonAdmin,
+  });
+  const result = { revision, recoveredAs };
+  partition.requests.save(command.request, { kind: "revoke", ...result }, nowMs);
+  return { kind: "revoked", ...result, leaseMaxMs };
+}
+
+function withoutRecord(
+  partition: MemoryPartition,
+  { sessionId, precondition, eventId, notifiesCaches: tellsCaches }: RevokeCommand,
+  atMs: number,
+): RevokeResult {
+  if (tellsCaches !== true) return { kind: "no-record" };
+  for (const [index, tenantId] of (precondition?.tenantIds ?? [""]).entries()) {
+    const change = { eventId: `${eventId}.${index + 1}`, trigger: undefined, atMs };
+    partition.appendChanged({ sessionId, tenantId }, change);
+  }
+  return { kind: "caches-notified", revision: partition.log.head, leaseMaxMs: partition.leaseMaxMs };
+}
+
+function holdsToken(record: MemoryRecord, digest: string | undefined, nowMs: number): boolean {
+  return digest === undefined || findToken(record.tokens, digest, nowMs).kind !== "unknown";
+}
+
+/**
+ * Revokes a group of sessions with a cutoff. An exempted session is reissued in the same step,
+ * because otherwise it would briefly appear revoked.
+ */
+export function revokeScope(
+  partition: MemoryPartition,
+  command: RevokeScopeCommand,
+): RevokeScopeResult {
+  const nowMs = partition.now();
+  const { leaseMaxMs } = partition;
+  const known = partition.requests.find(command.request, nowMs);
+  if (known !== undefined) {
+    return known.kind === "scope" ? { ...known, kind: "revoked", leaseMaxMs } : REQUEST_ID_REUSED;
+  }
+  const scope = toCutoffScope(command.scope);
+  const createdBeforeMs = boundInstant(command.scope, nowMs);
+  const exempt = findExempt(partition, command.scope, nowMs);
+  if (exempt === "not-live") {
+    return { kind: "except-not-live" };
+  }
+  if (!partition.cutoffs.hasRoomFor(scope, createdBeforeMs !== undefined)) {
+    return { kind: "too-many-cutoffs", limit: CLIENT_CUTOFFS_MAX };
+  }
+  const index = scope.kind === "subject" ? partition.indexOf(scope.subjectKey) : undefined;
+  const indexed = index?.unrecovered ?? 0;
+  if (command.scope.kind === "subject" && command.scope.ifAny === true && indexed === 0) {
+    return { kind: "no-sessions" };
+  }
+  const revision = append(partition, command, { createdBeforeMs, nowMs });
+  const countEstimate =
+    command.scope.kind === "tenant"
+      ? (command.scope.countEstimate ?? partition.counts.liveOf(keyDigest(command.scope.tenantId)))
+      : indexed - (exempt === undefined ? 0 : 1);
+  const { reason, initiatingEntity, reasonUser } = command.cause;
+  const end = { reason, atMs: nowMs, initiatingEntity, reasonUser };
+  if (scope.kind !== "subject" || indexed > 0) {
+    partition.cutoffs.add(scope, { revision, createdBeforeMs, end });
+  }
+  if (exempt !== undefined) {
+    exempt.issued = revision;
+  }
+  if (index !== undefined) {
+    // Mark a subject's sessions as revoked now, up to the limit of one step. The sweeper handles
+    // the rest.
+    const records = recordsOf(partition, index.after(undefined, SETTLE_MAX));
+    if (command.skipsArchive === true)
+      partition.archive.skipping(() => sweepRecords(partition, records));
+    else sweepRecords(partition, records);
+  }
+  // `indexed` includes the exempted session, which may have used one of this step's slots.
+  if (scope.kind !== "subject" || indexed > SETTLE_MAX) {
+    beginSettling(partition);
+  }
+  if (scope.kind === "tenant" && createdBeforeMs === undefined) {
+    partition.counts.discount(scope.tenantKey);
+  }
+  const result = { revision, countEstimate };
+  partition.requests.save(command.request, { kind: "scope", ...result }, nowMs);
+  return { kind: "revoked", ...result, leaseMaxMs };
+}
+
+/** Appends the event of a cutoff, and its entry in the audit trail. */
+function append(
+  partition: MemoryPartition,
+  { scope, cause, eventId, audit }: RevokeScopeCommand,
+  at: { readonly createdBeforeMs: number | undefined; readonly nowMs: number },
+): Revision {
+  const { reason, initiatingEntity, reasonAdmin } = cause;
+  const event = {
+    eventId,
+    tenantId: scope.kind === "all" ? "" : scope.tenantId,
+    reason,
+    initiatingEntity,
+  };
+  const revision = partition.append({
+    ...event,
+    kind: "revoked",
+    trigger: undefined,
+    target: toTarget(scope, at.createdBeforeMs),
+    cutoff: at.createdBeforeMs === undefined,
+    atMs: at.nowMs,
+  });
+  const subject = scope.kind === "subject" ? scope.subject : "";
+  partition.appendAudit(audit, { ...event, subject, reasonAdmin, revision }, at.nowMs);
+  return revision;
+}
+
+function recordsOf(
+  partition: MemoryPartition,
+  entries: readonly ListCursor[],
+): readonly MemoryRecord[] {
+  return entries.flatMap(({ sessionId }) => partition.records.get(sessionId) ?? []);
+}
+
+function toCutoffScope(scope: RevocationScope): CutoffScope {
+  switch (scope.kind) {
+    case "subject":
+      return { kind: "subject", subjectKey: keyDigest(scope.tenantId, scope.subject) };
+    case "tenant": {
+      const tenantKey = keyDigest(scope.tenantId);
+      return scope.clientId === ""
+        ? { kind: "tenant", tenantKey }
+        : { kind: "client", tenantKey, clientKey: keyDigest(scope.tenantId, scope.clientId) };
+    }
+    case "all":
+      return { kind: "all" };
+  }
+}
+
+/**
+ * Caps `createdBeforeMs` at the current time, because a future time would revoke sessions that do
+ * not exist yet.
+ */
+function boundInstant(scope: RevocationScope, nowMs: number): number | undefined {
+  return scope.kind === "tenant" && scope.createdBeforeMs !== undefined
+    ? Math.min(scope.createdBeforeMs, nowMs)
+    : undefined;
+}
+
+function findExempt(
+  partition: MemoryPartition,
+  scope: RevocationScope,
+  nowMs: number,
+): MemoryRecord | "not-live" | undefined {
+  if (scope.kind !== "subject" || scope.exceptSessionId === undefined) {
+    return undefined;
+  }
+  const record = partition.records.get(scope.exceptSessionId);
+  const isTheirs = record?.tenantId === scope.tenantId && record.subject === scope.subject;
+  return isTheirs && partition.statusOf(record, nowMs).kind === "live" ? record : "not-live";
+}
+
+function toTarget(scope: RevocationScope, createdBeforeMs: number | undefined): EventTarget {
+  switch (scope.kind) {
+    case "subject": {
+      const { subject, exceptSessionId } = scope;
+      return {
+        kind: "subject",
+        subject,
+        except: exceptSessionId === undefined ? [] : [exceptSessionId],
+      };
+    }
+    case "tenant":
+      return { kind: "tenant", clientId: scope.clientId, createdBeforeMs };
+    case "all":
+      return { kind: "all" };
+  }
+}

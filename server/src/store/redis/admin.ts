@@ -1,0 +1,123 @@
+import { PARTITION_COUNT } from "../../session/partition.js";
+import { AUDIT_STREAMS } from "../audit-trail.js";
+import type { SetIncidentCommand, SetIncidentResult } from "../incident.js";
+import {
+  LIFETIME_BUCKETS,
+  type PartitionStatistics,
+  STATISTICS_TENANTS_MAX,
+  type StatisticsQuery,
+} from "../statistics.js";
+import { IDLE_SAMPLES_MAX, type PartitionSize } from "../store-metrics.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
+import { readCounts, ReplyList } from "./scripts/reply.js";
+
+/** Sets the incident mode of a partition. */
+export async function setIncident(
+  link: ScriptRunner,
+  command: SetIncidentCommand,
+): Promise<SetIncidentResult> {
+  const { partition } = command;
+  const reply = new ReplyList(
+    await link.run("set_incident", {
+      partition,
+      attempt: "set the incident mode",
+      keys: [link.keys.head(partition)],
+      args: [
+        JSON.stringify({
+          lasts: command.lastsMs,
+          staleness: command.maxStalenessMs,
+          caching: command.stopCaching,
+          creating: command.stopCreating,
+          rank: command.rank,
+          leads: command.leads,
+          event: command.eventId,
+          ...link.auditArgument(command.audit, command.reasonAdmin),
+        }),
+      ],
+    }),
+  );
+  link.knowledge.incidents.note(partition, { rank: reply.number(2), mode: reply.text(3) });
+  await link.knowledge.saved?.();
+  const endsAtMs = reply.number(0);
+  return {
+    endsAtMs: endsAtMs === 0 ? undefined : endsAtMs,
+    leaseMaxMs: reply.number(1),
+    rank: reply.number(2),
+  };
+}
+
+/** Reads the daily statistics of one partition. */
+export async function readStatistics(
+  link: ScriptRunner,
+  { partition, tenantId, firstDay, days }: StatisticsQuery,
+): Promise<PartitionStatistics> {
+  const reply = new ReplyList(
+    await link.run("read_statistics", {
+      partition,
+      attempt: "read statistics",
+      weight: days,
+      keys: [link.keys.head(partition)],
+      args: [firstDay, days, tenantId === "" ? "" : link.keys.tenant(tenantId)],
+    }),
+  );
+  const counted = Math.max(0, reply.number(0));
+  return {
+    counted,
+    active: Math.max(0, counted - reply.number(1)),
+    subjects: reply.number(2),
+    days: Array.from({ length: days }, (_, index) => {
+      const day = reply.list(3 + index);
+      return {
+        hasTooManyTenants: day.number(0) > STATISTICS_TENANTS_MAX,
+        subjects: day.number(1),
+        counts: new Map([...readCounts(day.list(2))].filter(([name]) => name !== "tenants")),
+      };
+    }),
+  };
+}
+
+/** Returns the size of every partition, omitting those that cannot be read. */
+export async function measurePartitions(link: ScriptRunner): Promise<readonly PartitionSize[]> {
+  const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
+  const answers = await Promise.allSettled(
+    partitions.map(async (partition) => await measurePartition(link, partition)),
+  );
+  return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
+}
+
+async function measurePartition(link: ScriptRunner, partition: number): Promise<PartitionSize> {
+  const reply = await link.run("measure_partition", {
+    partition,
+    attempt: "read the size of a partition",
+    keys: [link.keys.head(partition)],
+    args: [IDLE_SAMPLES_MAX, "peak", "reaped", "lasted", ...LIFETIME_BUCKETS],
+  });
+  const counts = new ReplyList(reply);
+  const fields = readCounts(counts.list(6));
+  const [memory, idle] = [counts.list(8), counts.list(9)];
+  return {
+    partition,
+    liveSessions: counts.number(0),
+    storedSessions: counts.number(1),
+    expiredSessions: counts.number(2),
+    logEvents: counts.number(3),
+    clockAheadMs: counts.number(4),
+    peakSessions: fields.get("peak") ?? 0,
+    reapedSessions: fields.get("reaped") ?? 0,
+    lifetimes: new Map([...fields].filter(([name]) => name.startsWith("lasted"))),
+    reaperLagMs: counts.number(7),
+    memory: { usedBytes: memory.number(0), limitBytes: memory.number(1) },
+    idleSamplesMs: Array.from({ length: idle.length }, (_, position) => idle.number(position)),
+    archiveWaiting: counts.number(10),
+    audit: AUDIT_STREAMS.map((stream, position) => {
+      const trail = counts.list(5).list(position);
+      return {
+        stream,
+        entries: trail.number(0),
+        oldestAgeMs: trail.number(1),
+        evicted: trail.number(2),
+        missed: trail.number(3),
+      };
+    }),
+  };
+}

@@ -1,0 +1,197 @@
+import { ARCHIVE_WAIT_MS_MAX, type ArchiveBatch, type ArchiveStep } from "../archive.js";
+import {
+  AUDIT_READ_MAX,
+  AUDIT_SCAN_MAX,
+  type AuditEntry,
+  type AuditOffset,
+  type AuditPage,
+  type AuditQuery,
+  decodeOffset,
+  DENIED_BATCH_MAX,
+  type DeniedCall,
+  encodeOffset,
+  type ExportBatch,
+  type ExportStep,
+  ORDERS_PER_MS,
+} from "../audit-trail.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
+import { decodeRecord, parseEntity, parseReason } from "./scripts/decode-session.js";
+import { decodeRevision, readJsonFields, ReplyList, toNumber } from "./scripts/reply.js";
+
+const FIRST_OFFSET = { atMs: 0, order: 0 };
+
+/** The length of the chain hash that precedes an entry's fields. */
+const CHAIN_LENGTH = 40;
+
+/** Reads entries of the audit trail, newest first. */
+export async function readAudit(link: ScriptRunner, query: AuditQuery): Promise<AuditPage> {
+  const {
+    partition,
+    stream,
+    before,
+    limit,
+    scanLimit: look = AUDIT_SCAN_MAX,
+    sinceMs = 0,
+    filter,
+  } = query;
+  const reply = await link.run("read_audit", {
+    partition,
+    attempt: "read the audit trail",
+    keys: [link.keys.head(partition)],
+    args: [
+      JSON.stringify({
+        trail: stream,
+        before: before && encodeOffset({ ...before, order: Math.min(before.order, ORDERS_PER_MS) }),
+        legacy_before: before && toLegacyId(before),
+        since: encodeOffset({ atMs: sinceMs, order: 0 }),
+        limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
+        look: Math.min(Math.max(look, 1), AUDIT_SCAN_MAX),
+        // An empty filter value matches everything, so it is omitted from the JSON.
+        tenant: filter?.tenantId === "" ? undefined : filter?.tenantId,
+        subject: filter?.subject === "" ? undefined : filter?.subject,
+        session: filter?.sessionId === "" ? undefined : filter?.sessionId,
+      }),
+    ],
+  });
+  const list = new ReplyList(reply);
+  const through = list.optionalText(1);
+  return {
+    scanned: list.number(0),
+    entries: decodeEntries(partition, list),
+    through: through === undefined ? undefined : parseOffset(through),
+  };
+}
+
+/** Returns the oldest audit entries that have not been exported yet. */
+export async function exportAudit(
+  link: ScriptRunner,
+  { partition, stream, exporter, claimMs, limit, written }: ExportStep,
+): Promise<ExportBatch | undefined> {
+  const place = written?.offset ?? FIRST_OFFSET;
+  const isLegacy = place.order >= ORDERS_PER_MS;
+  const reply = await link.run("export_audit", {
+    partition,
+    attempt: "export the audit trail",
+    keys: [link.keys.head(partition)],
+    args: [
+      JSON.stringify({
+        trail: stream,
+        exporter,
+        claim: claimMs,
+        limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
+        written: written && encodeOffset(isLegacy ? FIRST_OFFSET : place),
+        legacy_written: isLegacy ? toLegacyId(place) : undefined,
+        told: written?.missed,
+      }),
+    ],
+  });
+  if (reply === null) {
+    return undefined;
+  }
+  const list = new ReplyList(reply);
+  const entries = decodeEntries(partition, list);
+  return {
+    entries,
+    missed: list.number(1),
+    mark: { offset: entries.at(-1)?.offset, missed: list.number(0) },
+  };
+}
+
+/**
+ * Parses an offset in a reply. A legacy entry (`lua/lib/legacy_trail.lua`) has a stream id instead.
+ * Its order starts at `ORDERS_PER_MS`, so it never collides with a current entry of that instant.
+ */
+function parseOffset(text: string): AuditOffset {
+  const [first = "", sequence] = text.split("-");
+  return sequence === undefined
+    ? decodeOffset(toNumber(first))
+    : { atMs: toNumber(first), order: ORDERS_PER_MS + toNumber(sequence) };
+}
+
+/** Returns the lowest stream id that is not before the offset. */
+function toLegacyId({ atMs, order }: AuditOffset): string {
+  return `${atMs}-${Math.max(0, order - ORDERS_PER_MS)}`;
+}
+
+/** Decodes the offsets and entries that follow the first two items of a reply. */
+function decodeEntries(partition: number, list: ReplyList): readonly AuditEntry[] {
+  const count = (list.length - 2) / 2;
+  return Array.from({ length: count }, (_, index) =>
+    decodeEntry(partition, parseOffset(list.text(2 + 2 * index)), list.text(3 + 2 * index)),
+  );
+}
+
+function decodeEntry(partition: number, place: AuditOffset, entry: string): AuditEntry {
+  const fields = readJsonFields(entry.slice(CHAIN_LENGTH));
+  const revision = fields.get("rev");
+  return {
+    offset: place,
+    eventId: fields.get("id") ?? "",
+    method: fields.get("method") ?? "",
+    caller: fields.get("caller") ?? "",
+    origin: fields.get("origin"),
+    tenantId: fields.get("tenant") ?? "",
+    subject: fields.get("subject") ?? "",
+    sessionId: fields.get("session") ?? "",
+    reason: parseReason(fields.get("reason")),
+    initiatingEntity: parseEntity(fields.get("entity")),
+    reasonAdmin: fields.get("admin") ?? "",
+    revision: revision === undefined ? undefined : decodeRevision(partition, revision),
+    statusCode: Number(fields.get("status") ?? 0),
+  };
+}
+
+/** Writes denied calls to the audit trail. */
+export async function appendDenied(
+  link: ScriptRunner,
+  partition: number,
+  calls: readonly DeniedCall[],
+): Promise<void> {
+  await link.run("append_denied", {
+    partition,
+    attempt: "write denied calls to the audit trail",
+    keys: [link.keys.head(partition)],
+    args: [
+      JSON.stringify({
+        max: link.auditLength,
+        calls: calls.slice(0, DENIED_BATCH_MAX).map((call) => ({
+          id: call.eventId,
+          method: call.method,
+          caller: call.caller,
+          tenant: call.tenantId,
+          session: call.sessionId,
+          admin: call.reasonAdmin,
+          status: String(call.statusCode),
+        })),
+      }),
+    ],
+  });
+}
+
+/** Returns the ended sessions that have waited longest to be archived. */
+export async function exportArchive(
+  link: ScriptRunner,
+  { partition, exporter, claimMs, limit, waitingMax, written }: ArchiveStep,
+): Promise<ArchiveBatch | undefined> {
+  const command = {
+    exporter,
+    claim: claimMs,
+    limit,
+    max: waitingMax,
+    keep: ARCHIVE_WAIT_MS_MAX,
+    written: written?.records.map(({ sessionId }) => sessionId) ?? [],
+    told: written?.missed ?? 0,
+  };
+  const reply = await link.run("export_archive", {
+    partition,
+    attempt: "export the archive",
+    keys: [link.keys.head(partition)],
+    args: [JSON.stringify(command)],
+  });
+  if (reply === null) return undefined;
+  const list = new ReplyList(reply);
+  const records = Array.from({ length: (list.length - 1) / 2 }, (_, index) =>
+    decodeRecord(list.text(1 + 2 * index), list.bytes(2 + 2 * index)),
+  );
+  return { records, missed: list.number(0) };
+}

@@ -1,0 +1,92 @@
+import type { EraseResult, SweepResult } from "../commands/cleanup.js";
+import { mutate, mutateSession, unexpected } from "./connection/mutation.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
+
+/** The number of entries that one catch-up step deletes from each audit trail. */
+const AUDIT_BATCH = 100;
+
+/** The maximum number of catch-up steps per round and partition, so that none is starved. */
+const AUDIT_BATCHES_MAX = 200;
+
+/** How long audit entries and revocation events are kept, in ms. */
+export interface Retentions {
+  readonly auditRetentionMs: number;
+  readonly logRetentionMs: number;
+}
+
+/** The most sessions that one step checks, and the most entries that it deletes per audit trail. */
+interface ReapStep extends Retentions {
+  readonly limit: number;
+  readonly auditLimit: number;
+}
+
+/** Deletes records, audit entries and revocation events whose retention period has ended. */
+export async function reapSessions(
+  link: ScriptRunner,
+  partition: number,
+  step: ReapStep,
+): Promise<number> {
+  const looked = await link.run("reap_sessions", {
+    partition,
+    attempt: "clean up expired sessions",
+    keys: [link.keys.head(partition)],
+    args: [
+      JSON.stringify({
+        limit: step.limit,
+        audit_limit: step.auditLimit,
+        audit_retention: step.auditRetentionMs,
+        audit_max: link.auditLength,
+        log_retention: step.logRetentionMs,
+      }),
+    ],
+  });
+  return typeof looked === "number" ? looked : 0;
+}
+
+/**
+ * Deletes the overdue audit entries that a reaper round has left in a partition. Entries become
+ * due as fast as they were written, which can be faster than the pace of the rounds.
+ */
+export async function catchUpOnAudit(
+  link: ScriptRunner,
+  partition: number,
+  retentions: Retentions,
+): Promise<void> {
+  const step = { ...retentions, limit: 0, auditLimit: AUDIT_BATCH };
+  for (let steps = 0; steps < AUDIT_BATCHES_MAX; steps += 1) {
+    if ((await reapSessions(link, partition, step)) < AUDIT_BATCH) return;
+  }
+}
+
+/** Runs one step of the sweep that marks the sessions covered by a cutoff as revoked. */
+export async function settleSessions(
+  link: ScriptRunner,
+  partition: number,
+  pauseMs: number,
+): Promise<SweepResult> {
+  const reply = await mutate(link, {
+    script: "settle_sessions",
+    attempt: "sweep revoked sessions",
+    partition,
+    keys: [],
+    command: { pause: Math.ceil(pauseMs) },
+  });
+  return {
+    swept: reply.number(0),
+    nextInMs: reply.text(1) === "" ? undefined : reply.number(1),
+  };
+}
+
+/** Deletes an ended session's record, and its copy in the archive's queue. */
+export async function eraseSession(link: ScriptRunner, sessionId: string): Promise<EraseResult> {
+  const reply = await mutateSession(link, sessionId, {
+    script: "erase_session",
+    attempt: "erase a session",
+    command: {},
+  });
+  const status = reply.text(0);
+  if (status === "ERASED") return "erased";
+  if (status === "ABSENT") return "absent";
+  if (status === "NOT_ENDED") return "not-ended";
+  throw unexpected("erase_session", status);
+}

@@ -1,0 +1,228 @@
+import type { Clock } from "../../../base/clock.js";
+import type { Log } from "../../../base/log.js";
+import { type ReportedState, StateReporter } from "../../../base/state-reporter.js";
+import type { ScriptName } from "../scripts/script-loader.js";
+import { explainReason } from "./failure-reason.js";
+import { isRefusal } from "./redis-error.js";
+
+/*
+ * Logs one line, with the reason, whenever Redis becomes unavailable or available again.
+ *
+ * There are two sources of information. A connection reports why it is down. A partition counts as
+ * healthy on a connection once a pull (a read of the revocation log) has succeeded there. A pull
+ * also writes, so it fails on a read-only Redis replica or a full disk. Other scripts can fail
+ * while pulls succeed, for example because a command is denied or memory is full. Those failures
+ * are tracked by script name until the script succeeds again.
+ *
+ * All connections lead to the same Redis, so a reason found on one applies to all. Redis counts as
+ * available only if every connection is healthy.
+ */
+
+/** The script whose success shows that a partition is healthy. */
+const PULL: ScriptName = "pull_revocations";
+
+/** Transient script errors that are not logged, because a retry or a pull follows immediately. */
+const PASSING = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY"]);
+
+/** Call failures that may only be symptoms of a connection error, which is then logged instead. */
+const CONSEQUENCES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);
+
+/** Unspecific connection errors, which never replace a more specific reason. */
+const VAGUE = new Set(["CLOSED", "UNKNOWN"]);
+
+/**
+ * Errors that only mean that an open connection closed. The reconnect attempt gives a better
+ * reason.
+ */
+const BREAKS = new Set(["ECONNRESET", "EPIPE"]);
+
+/** Combines the state of all Redis connections and logs each change. */
+export class LinkState {
+  readonly #report: StateReporter;
+  readonly #partitions: number;
+  readonly #connections: ConnectionState[] = [];
+  /** The reason why a connection is down, or undefined while all are up. */
+  #downBy: string | undefined = "CLOSED";
+  /** The last error reason that any connection reported. */
+  #cause = "CLOSED";
+  readonly #clock: Clock;
+
+  constructor(clock: Clock, log: Log, partitions: number) {
+    this.#clock = clock;
+    this.#partitions = partitions;
+    this.#report = new StateReporter(clock, (state) => {
+      logState(log, state);
+    });
+  }
+
+  /** Adds a connection, which starts as down with no partition read. */
+  addConnection(): ConnectionState {
+    const connection = new ConnectionState(this, this.#partitions);
+    this.#connections.push(connection);
+    return connection;
+  }
+
+  /** Stops logging, so that the store's own shutdown is not reported as an outage. */
+  stop(): void {
+    this.#report.stop();
+  }
+
+  /** Records a connection error as the reason for the current or the next disconnect. */
+  connectionFailed(reason: string): void {
+    if (reason === "CLOSED" || (VAGUE.has(reason) && this.#cause !== "CLOSED")) {
+      return;
+    }
+    this.#cause = reason;
+    if (this.#downBy !== undefined) {
+      this.#downBy = reason;
+      this.note();
+    }
+  }
+
+  /** Records that a connection went down, and returns the monotonic time. */
+  connectionDown(): number {
+    // The driver disconnects without an error from a primary that has become a Redis replica, so
+    // keep the previous reason.
+    const before = this.#downBy ?? this.#reasons() ?? "CLOSED";
+    this.#downBy = this.#cause === "CLOSED" ? before : this.#cause;
+    return this.#clock.monotonicMs();
+  }
+
+  /** Notes that a connection came up. */
+  connectionUp(): void {
+    if (this.#connections.every(({ isDown }) => !isDown)) {
+      this.#downBy = undefined;
+      this.#cause = "CLOSED";
+    }
+  }
+
+  /** Returns the connection error behind a call's failure if one is known, otherwise `reason`. */
+  causeOf(reason: string): string {
+    return CONSEQUENCES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
+  }
+
+  /** True if a connection is down for an unknown reason, which the reconnect attempt may reveal. */
+  get isDownWithoutReason(): boolean {
+    return this.#downBy === "CLOSED";
+  }
+
+  /** Logs the state if it has changed. */
+  note(): void {
+    const trouble = this.#downBy ?? this.#reasons();
+    const brokeAtMs = this.#takeBreak();
+    if (trouble !== undefined || brokeAtMs !== undefined) {
+      this.#report.record(trouble ?? "CLOSED", brokeAtMs);
+    }
+    if (trouble === undefined && this.#connections.every(({ isRead }) => isRead)) {
+      this.#cause = "CLOSED";
+      this.#report.record(undefined);
+    }
+  }
+
+  /** Returns and clears the time of the earliest disconnect that has not been logged, if any. */
+  #takeBreak(): number | undefined {
+    const instants = this.#connections.flatMap(({ brokeAtMs }) => brokeAtMs ?? []);
+    for (const connection of this.#connections) connection.brokeAtMs = undefined;
+    return instants.length === 0 ? undefined : Math.min(...instants);
+  }
+
+  #reasons(): string | undefined {
+    const reasons = new Set(this.#connections.flatMap(({ troubles }) => [...troubles.values()]));
+    return reasons.size === 0 ? undefined : [...reasons].sort().join(", ");
+  }
+}
+
+/** The state of one connection and of the scripts that ran on it. */
+export class ConnectionState {
+  isDown = true;
+  /**
+   * The time of a disconnect without a known reason. It is logged after the next connection
+   * attempt.
+   */
+  brokeAtMs: number | undefined;
+  /**
+   * The reason for each current failure, keyed by partition number for pulls and by name for other
+   * scripts.
+   */
+  readonly troubles = new Map<number | string, string>();
+  readonly #state: LinkState;
+  readonly #partitions: readonly number[];
+  /** The partitions that no pull has read since the connection came up. */
+  readonly #unread: Set<number>;
+
+  constructor(state: LinkState, partitions: number) {
+    this.#state = state;
+    this.#partitions = Array.from({ length: partitions }, (_, partition) => partition);
+    this.#unread = new Set(this.#partitions);
+  }
+
+  /** True if every partition has been read since the connection came up. */
+  get isRead(): boolean {
+    return this.#unread.size === 0;
+  }
+
+  /** Notes an error of the connection. */
+  connectionFailed(reason: string): void {
+    if (!this.isDown && BREAKS.has(reason)) return;
+    this.#state.connectionFailed(reason);
+  }
+
+  /** Records that the connection has closed. */
+  down(): void {
+    const atMs = this.#state.connectionDown();
+    this.isDown = true;
+    this.troubles.clear();
+    for (const partition of this.#partitions) this.#unread.add(partition);
+    // If the reason is unknown, delay the log line: the reconnect attempt will either reveal it or
+    // succeed.
+    if (this.#state.isDownWithoutReason && this.brokeAtMs === undefined) this.brokeAtMs = atMs;
+    else this.#state.note();
+  }
+
+  /** Records that the connection is up. It counts as healthy once every partition has been read. */
+  up(): void {
+    this.isDown = false;
+    this.#state.connectionUp();
+  }
+
+  /** Records that a script succeeded in a partition. */
+  answered(script: ScriptName, partition: number): void {
+    const key = script === PULL ? partition : script;
+    const wasUnread = script === PULL && this.#unread.delete(partition);
+    const wasInTrouble = this.troubles.size > 0 && this.troubles.delete(key);
+    // A success here does not change the overall state while another connection is down.
+    if ((wasUnread || wasInTrouble) && !this.#state.isDownWithoutReason) this.#state.note();
+  }
+
+  /** Notes that a script failed in a partition. */
+  failed(script: ScriptName, partition: number, reason: string): void {
+    if (script !== PULL && (PASSING.has(reason) || !isRefusal(reason))) {
+      return;
+    }
+    const known = this.#state.causeOf(reason);
+    if (known === "CLOSED") {
+      // The connection's error event or the reconnect attempt will supply the reason.
+      this.#unread.add(partition);
+    } else if (!this.isDown) {
+      this.troubles.set(script === PULL ? partition : script, known);
+      this.#state.note();
+    }
+  }
+}
+
+function logState(
+  log: Log,
+  { problem: trouble, problemMs: troubledMs, isRepeat, changesUntold }: ReportedState,
+): void {
+  const unlogged = changesUntold === 0 ? {} : { changesUntold };
+  const forMs = Math.round(troubledMs);
+  if (trouble === undefined) {
+    log.info({ afterMs: forMs, ...unlogged }, "Redis is available for all partitions");
+    return;
+  }
+  const meaning = trouble.split(", ").map(explainReason).join("; ");
+  log.warn(
+    { reason: trouble, forMs, ...unlogged },
+    `Requests to Redis are ${isRepeat ? "still failing" : "failing"}: ${meaning}`,
+  );
+}

@@ -1,0 +1,407 @@
+import { type Clock, systemClock } from "../../../base/clock.js";
+import { PARTITION_COUNT } from "../../../session/partition.js";
+import { activeTraces, traceScript } from "../../../telemetry/tracing/active-traces.js";
+import type { AuditOrigin } from "../../commands/common.js";
+import { StoreUnavailableError } from "../../store-error.js";
+import type { CommandMeter, CommandResult } from "../../store-metrics.js";
+import { hasEvents, type PartitionState } from "../failover/state/partition-state.js";
+import type { KeySpace } from "../scripts/keys.js";
+import type { Reply } from "../scripts/reply.js";
+import {
+  callScript,
+  type ScriptCall,
+  type ScriptClient,
+  type ScriptName,
+} from "../scripts/script-loader.js";
+import type { ConnectionState } from "./availability-log.js";
+import { ClusterMoves } from "./cluster-moves.js";
+import { failureReason } from "./failure-reason.js";
+import { Outstanding } from "./pending-calls.js";
+import {
+  HistoryChangedError,
+  isChangeOfPrimary,
+  isRefusal,
+  isTriedAgain,
+  notReady,
+  replyCode,
+  silent,
+  toStoreError,
+  withNothingApplied,
+} from "./redis-error.js";
+import type { ReplicaDeclaration } from "./replica-declaration.js";
+import { ReplicaProofs } from "./replica-proofs.js";
+
+/*
+ * Runs all script calls on one Redis connection.
+ *
+ * A partition is *closed* until a pull (a read of its revocation log) has succeeded on the current
+ * connection. A new connection may lead to another primary, or to the same one restarted from an
+ * older file. The pull compares Redis's replication id and starts a new generation if necessary.
+ * Without it, a reply could say "valid as of revision r" although this Redis never had revision r.
+ *
+ * A disconnect closes all partitions, on the other connection too. An error that indicates a Redis
+ * replica or an emptied Redis closes only the affected partition. All calls that wait for a
+ * partition share one pull. For an open partition, the check is just an array lookup.
+ *
+ * While a reply is overdue, new calls fail immediately without being sent, because they would only
+ * add to Redis's backlog.
+ *
+ * Socket writes are buffered until the end of the event loop turn, so that its commands share one
+ * system call. This is the most valuable optimization on the hot path.
+ */
+
+/**
+ * The maximum number of attempts to open a partition. A cluster client's slot refreshes can
+ * interrupt a few.
+ */
+const OPEN_ATTEMPTS_MAX = 3;
+
+/** The minimum time between two forced reconnects away from a replaced primary, in ms. */
+const DEPARTURE_INTERVAL_MS = 2_000;
+
+/** The scripts that open a partition, and therefore must not wait for it to be open. */
+const OPENING: ReadonlySet<ScriptName> = new Set([
+  "pull_revocations",
+  "reassert_events",
+  "reassert_imports",
+  "track_journal",
+]);
+
+/** Returns a fallback reply for a Redis error code, or undefined if there is no fallback. */
+type OtherWay = (code: string) => Promise<Reply> | undefined;
+
+/** The options of a link. */
+export interface LinkOptions {
+  readonly client: ScriptClient;
+  readonly keys: KeySpace;
+  readonly logRetention: number;
+  /** True if scripts publish a Pub/Sub notification when they append an event. */
+  readonly pubSub: boolean;
+  /** Records the latency of each script, from sending it to receiving the reply. */
+  readonly meter: { readonly clock: Clock; readonly command: CommandMeter } | undefined;
+  /** Entries kept in each stream of the audit trail. */
+  readonly auditLength: number;
+  readonly knowledge: PartitionState;
+  /** The declared Redis replicas, if any. */
+  readonly declaration?: ReplicaDeclaration | undefined;
+  /** Receives the outcome of every script, for logging. */
+  readonly state: ConnectionState;
+  /** The time that a caller waits for a reply, in ms. */
+  readonly waitMaxMs: number;
+  /** Returns true if the partition is open on the other connection. */
+  readonly isOpenElsewhere: (partition: number) => boolean;
+  /** Called when Redis denies a command to the user. */
+  readonly onDenied: () => void;
+}
+
+/** A call of a script in a partition. */
+export interface LinkCall extends ScriptCall {
+  readonly partition: number;
+  /** The action for error messages, such as "validate a token". */
+  readonly attempt: string;
+  /** The number of sessions that the call handles. @default 1 */
+  readonly weight?: number;
+  /**
+   * True for a batch, which its caller splits instead of retrying if a slot migration has moved
+   * some of its keys. @default false
+   */
+  readonly isShared?: boolean;
+}
+
+/** Runs scripts on one Redis connection, and only in partitions whose log has been verified. */
+export class ScriptRunner {
+  readonly keys: KeySpace;
+  /** The first arguments of every script that uses the log. */
+  readonly logArguments: readonly (string | number)[];
+  /** Entries kept in each stream of the audit trail. */
+  readonly auditLength: number;
+  /** The latest time and revision of each partition, as reported in Redis's replies. */
+  readonly knowledge: PartitionState;
+  readonly #client: ScriptClient;
+  /**
+   * For each partition, the value of `knowledge.closings` when a pull last opened it on this
+   * connection.
+   */
+  readonly #openedAfter: (number | undefined)[] = [];
+  readonly #opening = new Map<number, Promise<void>>();
+  #openPartition: ((partition: number) => Promise<void>) | undefined;
+  #hold: ((partition: number) => Promise<void> | undefined) | undefined;
+  readonly #meter: LinkOptions["meter"];
+  readonly #state: ConnectionState;
+  readonly #moves: ClusterMoves;
+  readonly #outstanding: Outstanding;
+  readonly #proofs: ReplicaProofs;
+  readonly #onDenied: LinkOptions["onDenied"];
+  readonly #isOpenElsewhere: LinkOptions["isOpenElsewhere"];
+  #leftAtMs = -Infinity;
+  #corked: { uncork(): void } | undefined;
+  #breaks = 0;
+
+  constructor(options: LinkOptions) {
+    const { client, keys, logRetention, pubSub, waitMaxMs } = options;
+    this.keys = keys;
+    this.#client = client;
+    this.#meter = options.meter;
+    this.#state = options.state;
+    this.#onDenied = options.onDenied;
+    this.#isOpenElsewhere = options.isOpenElsewhere;
+    this.#moves = new ClusterMoves({ client, clock: systemClock });
+    this.#outstanding = new Outstanding({ clock: systemClock, waitMaxMs });
+    this.#proofs = new ReplicaProofs({
+      client,
+      keys,
+      timeoutMs: waitMaxMs,
+      declaration: options.declaration,
+    });
+    this.auditLength = options.auditLength;
+    this.knowledge = options.knowledge;
+    this.logArguments = [logRetention, pubSub ? keys.notificationChannel : ""];
+    for (const event of ["close", "end", "refresh", "-node", "node error"]) {
+      client.on(event, () => {
+        this.#breaks += 1;
+        this.#proofs.reset();
+        for (let partition = 0; partition < PARTITION_COUNT; partition += 1) this.#close(partition);
+      });
+    }
+  }
+
+  /** The calls that have been sent and have no reply yet. */
+  get outstanding(): Pick<Outstanding, "weight" | "takeLeastWaitMs"> {
+    return this.#outstanding;
+  }
+
+  /** The number of disconnects and cluster topology changes on this connection. */
+  get breaks(): number {
+    return this.#breaks;
+  }
+
+  /** True if there is a connection. */
+  get isConnected(): boolean {
+    return this.#client.status === "ready";
+  }
+
+  /** Sets the function that opens a partition by pulling its log. */
+  openWith(openPartition: (partition: number) => Promise<void>): void {
+    this.#openPartition = openPartition;
+  }
+
+  /** Sets the function that can delay a call. It returns undefined if the call may run now. */
+  holdWith(hold: (partition: number) => Promise<void> | undefined): void {
+    this.#hold = hold;
+  }
+
+  /** Returns the command fields that make a script write an audit entry. */
+  auditArgument(origin: AuditOrigin | undefined, reasonAdmin = ""): object {
+    return origin === undefined
+      ? {}
+      : {
+          audit: {
+            method: origin.method,
+            caller: origin.caller,
+            origin: origin.origin,
+            admin: reasonAdmin,
+            max: this.auditLength,
+          },
+        };
+  }
+
+  /** True if calls in the partition can run without a pull first. */
+  isOpen(partition: number): boolean {
+    const opened = this.#openedAfter[partition];
+    return opened !== undefined && opened === this.knowledge.closings(partition);
+  }
+
+  /**
+   * True if a call in the partition would be sent now, instead of waiting for a pull or failing
+   * immediately.
+   */
+  isServing(partition: number): boolean {
+    return this.isConnected && this.isOpen(partition) && !this.#isSilent(partition);
+  }
+
+  /**
+   * Runs a script, after opening its partition if necessary. Rejects with a store error. If Redis
+   * replies with an error, `onRefusal` may supply a fallback reply.
+   */
+  async run(name: ScriptName, call: LinkCall, onRefusal?: OtherWay): Promise<Reply> {
+    if (activeTraces().length > 0) {
+      return await traceScript(name, call, () => this.run(name, call, onRefusal));
+    }
+    const held = this.#hold?.(call.partition);
+    if (held !== undefined) await held;
+    for (let attempt = 1; ; attempt += 1) {
+      // Loop, because the partition may have been closed again before this call resumes.
+      while (!this.isOpen(call.partition)) await this.ready(call.partition);
+      try {
+        return await this.send(name, call, onRefusal);
+      } catch (error) {
+        if (!(error instanceof HistoryChangedError) || attempt === OPEN_ATTEMPTS_MAX) throw error;
+      }
+    }
+  }
+
+  /**
+   * Runs a script without waiting for its partition to be open, as the scripts that open it must.
+   */
+  async send(name: ScriptName, call: LinkCall, onRefusal?: OtherWay): Promise<Reply> {
+    if (this.#client.status !== "ready") {
+      this.#state.failed(name, call.partition, "CLOSED");
+      throw notReady(call.attempt);
+    }
+    if (this.#isSilent(call.partition)) {
+      this.#state.failed(name, call.partition, "TIMEOUT");
+      throw silent(call.attempt);
+    }
+    const startedAtMs = this.#meter?.clock.monotonicMs() ?? 0;
+    try {
+      this.#cork();
+      const envelope = await this.#callUntilServed(name, call);
+      const reply = this.knowledge.open(call.partition, envelope);
+      if (!this.#proofs.hold(call.partition)) await this.#proofs.renew(call);
+      this.#measure(name, "ok", startedAtMs);
+      this.#state.answered(name, call.partition);
+      // A caller learns of an event only once the journal has it (F-23).
+      if (hasEvents(envelope) && !OPENING.has(name)) await this.knowledge.saved?.();
+      return reply;
+    } catch (error) {
+      const code = replyCode(error);
+      const reason = failureReason(error);
+      this.#state.failed(name, call.partition, reason);
+      if (reason === "NOPERM") this.#onDenied();
+      this.#measure(name, isRefusal(code) ? "refused" : "unknown", startedAtMs);
+      if (isChangeOfPrimary(code)) {
+        this.#close(call.partition);
+      }
+      if (code === "DEPOSED" && this.#isOpenElsewhere(call.partition)) this.#leave();
+      const otherWay = code === undefined ? undefined : onRefusal?.(code);
+      if (otherWay !== undefined) return await otherWay;
+      throw toStoreError(call.attempt, error);
+    }
+  }
+
+  /** Calls a script, and retries it while its cluster slot is moving. */
+  async #callUntilServed(name: ScriptName, call: LinkCall): Promise<Reply> {
+    const endsAtMs = this.#moves.endsAtMs();
+    for (;;) {
+      // Rebuild the arguments for each attempt, because other replies may have advanced the time or
+      // revision.
+      const args = [...call.args, ...this.knowledge.arguments(call.partition)];
+      const reply = callScript(this.#client, name, { keys: call.keys, args });
+      try {
+        return await this.#outstanding.watch(
+          { queue: this.#queueOf(call.partition), weight: call.weight ?? 1 },
+          reply,
+        );
+      } catch (error) {
+        const code = replyCode(error);
+        // The reply may still arrive after a timeout. Record its revision and events, although the
+        // caller has given up.
+        if (code === undefined) this.#learnLate(call.partition, reply).catch(() => undefined);
+        if (!isTriedAgain(call, code) || !(await this.#moves.next(code, endsAtMs))) throw error;
+        if (code === "MOVED") this.#close(call.partition);
+        // The log on the slot's new node must be verified first, even if another call detected the
+        // move.
+        if (!OPENING.has(name)) await this.ready(call.partition);
+      }
+    }
+  }
+
+  async #learnLate(partition: number, reply: Promise<Reply>): Promise<void> {
+    this.knowledge.open(partition, await reply);
+  }
+
+  /** Waits until the partition is open. Concurrent callers share one pull. */
+  async ready(partition: number): Promise<void> {
+    if (this.isOpen(partition)) return;
+    const pending = this.#opening.get(partition);
+    if (pending !== undefined) {
+      await pending;
+      return;
+    }
+    const opening = this.#openNow(partition)
+      .catch((error: unknown) => {
+        throw withNothingApplied(error);
+      })
+      .finally(() => {
+        this.#opening.delete(partition);
+      });
+    this.#opening.set(partition, opening);
+    await opening;
+  }
+
+  /**
+   * Repeats the pull until one completes without a disconnect or closing, either of which would
+   * invalidate its result.
+   */
+  async #openNow(partition: number): Promise<void> {
+    for (let attempt = 0; attempt < OPEN_ATTEMPTS_MAX; attempt += 1) {
+      const breaks = this.#breaks;
+      const closings = this.knowledge.closings(partition);
+      await this.#openPartition?.(partition);
+      if (breaks === this.#breaks && closings === this.knowledge.closings(partition)) {
+        this.#openedAfter[partition] = closings;
+        return;
+      }
+    }
+    throw new StoreUnavailableError(
+      `Cannot verify the revocation log of partition ${partition}: a disconnect or ` +
+        `failover of Redis interrupted all ${OPEN_ATTEMPTS_MAX} attempts`,
+      "no",
+    );
+  }
+
+  #measure(name: ScriptName, result: CommandResult, startedAtMs: number): void {
+    this.#meter?.command(name, result, this.#meter.clock.monotonicMs() - startedAtMs);
+  }
+
+  /**
+   * Closes a partition on every connection, but only if it is open on this one. That way, a
+   * connection that keeps failing does not repeatedly block the other.
+   */
+  #close(partition: number): void {
+    if (this.isOpen(partition)) this.knowledge.close(partition);
+  }
+
+  /**
+   * Reconnects, to leave a replaced primary. Such a primary keeps its connections open, although
+   * the other connection shows that the address now leads to its successor. A cluster client
+   * refreshes its slot map instead.
+   */
+  #leave(): void {
+    const nowMs = systemClock.monotonicMs();
+    if (this.#client.isCluster || nowMs - this.#leftAtMs < DEPARTURE_INTERVAL_MS) return;
+    this.#leftAtMs = nowMs;
+    this.#client.disconnect(true);
+  }
+
+  /**
+   * Returns the reply queue of a partition. In a cluster each partition has its own, because a
+   * single node can stall.
+   */
+  #queueOf(partition: number): number {
+    return this.#client.isCluster ? partition : 0;
+  }
+
+  #isSilent(partition: number): boolean {
+    return this.#outstanding.isSilent(this.#queueOf(partition));
+  }
+
+  /**
+   * Flushes the buffered commands now. It is for callers that already run at the end of the event
+   * loop turn.
+   */
+  flush(): void {
+    this.#corked?.uncork();
+    this.#corked = undefined;
+  }
+
+  #cork(): void {
+    // A cluster client has one socket per node and picks it later, so its writes are not buffered.
+    if (this.#corked || this.#client.isCluster || !("stream" in this.#client)) return;
+    this.#corked = this.#client.stream;
+    this.#client.stream.cork();
+    setImmediate(() => {
+      this.flush();
+    });
+  }
+}

@@ -1,0 +1,68 @@
+import type { Clock } from "../../../base/clock.js";
+import type { Log } from "../../../base/log.js";
+import { StateReporter } from "../../../base/state-reporter.js";
+import { type Denial, findDenials, type PermissionQuery } from "./permissions.js";
+
+/** The deployment to check, and where to log the result. */
+interface RightsOptions extends PermissionQuery {
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Tracks the permissions and script features that are missing in Redis, and logs each change. */
+export class Rights {
+  readonly #options: RightsOptions;
+  readonly #report: StateReporter;
+  #denial: Denial | undefined;
+  #isAsking = false;
+  #isDue = false;
+
+  constructor(options: RightsOptions) {
+    this.#options = options;
+    this.#report = new StateReporter(options.clock, ({ problem: trouble, isFirst }) => {
+      if (trouble !== undefined) {
+        options.log.warn({ denied: this.#denial?.names }, trouble);
+      } else if (!isFirst) {
+        options.log.info({}, "The Redis user now has every permission that Coatcheck uses");
+      }
+    });
+  }
+
+  /** True if the last conclusive check found that a required permission or feature is missing. */
+  get isBlocking(): boolean {
+    return this.#denial?.isBlocking === true;
+  }
+
+  /**
+   * True if the last check was inconclusive, if another was requested while it ran, or if
+   * readiness is waiting for a permission.
+   */
+  get isDue(): boolean {
+    return this.#isDue || this.isBlocking;
+  }
+
+  /** Checks the permissions. An inconclusive check leaves the previous result in place. */
+  async check(): Promise<void> {
+    this.#isDue = this.#isAsking;
+    if (this.#isAsking) {
+      return;
+    }
+    this.#isAsking = true;
+    try {
+      const { permissions, features } = await findDenials(this.#options);
+      const [topic, denial] =
+        typeof features === "object" ? ["scripts", features] : ["permissions", permissions];
+      this.#denial = denial;
+      this.#report.record(denial && `Redis ${topic}: ${denial.message}`);
+    } catch {
+      this.#isDue = true;
+    } finally {
+      this.#isAsking = false;
+    }
+  }
+
+  /** Stops logging. */
+  stop(): void {
+    this.#report.stop();
+  }
+}

@@ -1,0 +1,85 @@
+import { VOID_MAPPING } from "../../session/foreign-id.js";
+import { keyDigest } from "../../session/partition.js";
+import type { Revision } from "../../session/revision.js";
+import type {
+  ImportedSession,
+  ImportMappingCommand,
+  ProviderIndexCommand,
+  ProviderIndexResult,
+} from "../commands/external-ids.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
+import type { WrittenMapping } from "./failover/state/recent-imports.js";
+import { encodeRevision, ReplyList, toBytes } from "./scripts/reply.js";
+
+/**
+ * Reads an import mapping. Depending on the command, it also creates a missing one or extends its
+ * lifetime. Imports and void mappings are copied, so that they can be replayed if Redis loses them.
+ */
+export async function keepTicket(
+  link: ScriptRunner,
+  { partition, mappingKey: ticket, keepMs, sessionId, imported }: ImportMappingCommand,
+): Promise<string | undefined> {
+  const { knowledge } = link;
+  // The copy comes first, because this mapping makes the session usable.
+  if (imported !== undefined) await copy(link, imported.issued, encodeImport(imported));
+  const before = knowledge.history(partition);
+  const reply = await link.run("keep_ticket", {
+    partition,
+    attempt: "read or store an import mapping",
+    keys: [link.keys.head(partition)],
+    args: [JSON.stringify({ ticket, keep: keepMs, session: sessionId })],
+  });
+  const held = reply === null ? undefined : toBytes(reply).toString();
+  if (sessionId === VOID_MAPPING && held === VOID_MAPPING && keepMs !== undefined) {
+    const { generation } = knowledge.history(partition);
+    const sequence = generation === before.generation ? before.sequence : 0;
+    const expires = Math.ceil(knowledge.now() + keepMs);
+    await copy(link, { partition, generation, sequence }, { ticket, expires });
+  }
+  return held;
+}
+
+/** Copies a mapping that was written after revision `head` to memory and the journal. */
+async function copy(
+  { knowledge }: ScriptRunner,
+  head: Revision,
+  effect: WrittenMapping["effect"],
+): Promise<void> {
+  knowledge.imports.remember({ revision: { ...head, sequence: head.sequence + 1 }, effect });
+  await knowledge.saved?.();
+}
+
+function encodeImport(imported: ImportedSession): object {
+  const { tenantId, subject } = imported;
+  return {
+    ticket: imported.mappingKey,
+    keep: imported.keepMs,
+    id: imported.sessionId,
+    issued: encodeRevision(imported.issued),
+    created: imported.createdAtMs,
+    tenant: keyDigest(tenantId),
+    client: keyDigest(tenantId, imported.clientId),
+    subject: subject === "" ? "" : keyDigest(tenantId, subject),
+  };
+}
+
+/** Runs one step on a provider index. */
+export async function indexProvider(
+  link: ScriptRunner,
+  command: ProviderIndexCommand,
+): Promise<ProviderIndexResult> {
+  const { partition } = command;
+  const reply = new ReplyList(
+    await link.run("index_provider", {
+      partition,
+      attempt: "read or change the index of provider logins",
+      keys: [link.keys.head(partition)],
+      args: [JSON.stringify(command)],
+    }),
+  );
+  return {
+    isLoggedOut: reply.number(0) === 1,
+    size: reply.number(1),
+    sessionIds: Array.from({ length: reply.length - 2 }, (_, index) => reply.text(index + 2)),
+  };
+}

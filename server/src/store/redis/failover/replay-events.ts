@@ -1,0 +1,184 @@
+import type { RevocationEvent } from "../../../session/event.js";
+import type { Revision } from "../../../session/revision.js";
+import type { RevocationScope } from "../../commands/revoke-sessions.js";
+import { encodeCause, encodeScope } from "../connection/mutation.js";
+import type { ScriptRunner } from "../connection/script-runner.js";
+import { decodeEvents } from "../scripts/decode-event.js";
+import { encodeRevision, ReplyList } from "../scripts/reply.js";
+import type { Reassertion } from "./loss-report.js";
+import type { RememberedEvent } from "./state/recent-events.js";
+
+/** The number of events that one script call reads. */
+const PRELOAD_BATCH = 200;
+
+/**
+ * Loads a partition's recent events into memory, so that a newly started instance can also replay
+ * them after a failover.
+ */
+export async function preloadEvents(link: ScriptRunner, partition: number): Promise<void> {
+  let before = "+";
+  for (;;) {
+    const { generation } = link.knowledge.history(partition);
+    const reply = await link.run("recall_events", {
+      partition,
+      attempt: "read recent revocation events",
+      weight: PRELOAD_BATCH,
+      keys: [link.keys.head(partition)],
+      args: [before, PRELOAD_BATCH],
+    });
+    const events = decodeEvents(partition, new ReplyList(reply));
+    const nowMs = link.knowledge.now();
+    const areRemembered = events.every((event) =>
+      link.knowledge.events.remember(event, Math.max(1, nowMs - event.atMs)),
+    );
+    if (events.length > 0) link.knowledge.noteSource(partition, generation);
+    const last = events.at(-1);
+    if (last === undefined || events.length < PRELOAD_BATCH || !areRemembered) return;
+    before = encodeRevision(last.revision);
+  }
+}
+
+/**
+ * The number of events per script call. It is small because each event may end up to 25 sessions,
+ * and Redis is blocked meanwhile.
+ */
+export const STEP = 10;
+
+/** The method and caller that the audit trail shows for replayed events. */
+export const ORIGIN = { method: "reassertion", caller: "coatcheck" };
+
+/** An event to replay. A log that contains either revision has the event's effect. */
+interface Replay {
+  readonly first: Revision;
+  readonly place: Revision;
+  readonly effect: object;
+}
+
+/** The parts of `ScriptRunner` that a replay needs. */
+type Link = Pick<ScriptRunner, "auditArgument" | "keys" | "knowledge" | "logArguments" | "send">;
+
+/**
+ * Replays the events that this instance remembers and that the partition's log has lost. It runs
+ * before any other call in the partition.
+ *
+ * If the log lacks an event, it also lacks all later events of the same generation. Each generation
+ * is therefore searched from newest to oldest, until an event is found that is present. Generations
+ * are searched separately, because some events may already have been replayed into a later one.
+ */
+export async function reassertEvents(link: Link, partition: number): Promise<Reassertion> {
+  const { knowledge } = link;
+  const strays = knowledge.events.strays(partition);
+  const opened = knowledge.history(partition).generation;
+  const events = knowledge.events.latestFirst(partition);
+  const moved: RememberedEvent[] = [];
+  let lost = 0;
+  let replayed = 0;
+  for (let first = 0; first < events.length;) {
+    const end = endOfGeneration(events, first);
+    const part = events.slice(first, Math.min(first + STEP, end));
+    const result = await reassertSome(link, partition, part.map(toReplay));
+    moved.push(...part.slice(0, result.searched));
+    lost += result.lost;
+    replayed += result.replayed;
+    first = result.searched < part.length ? end : first + part.length;
+  }
+  const { generation, sequence } = knowledge.history(partition);
+  // The other connection has found a newer generation, which may lack the events that were just
+  // replayed.
+  if (generation !== opened) return { lost: 0, replayed };
+  const place = { partition, generation, sequence };
+  // Both connections may detect the same loss, so count it only once.
+  const isCounted = knowledge.events.isHeldBy(place);
+  knowledge.events.hold(place, moved, strays);
+  return { lost: isCounted ? 0 : lost, replayed };
+}
+
+/**
+ * Returns the index after the last event that has the same generation as the event at `position`.
+ */
+function endOfGeneration(events: readonly RememberedEvent[], position: number): number {
+  const generation = events[position]?.place.generation;
+  const end = events.findIndex(
+    ({ place }, index) => index > position && place.generation !== generation,
+  );
+  return end < 0 ? events.length : end;
+}
+
+/** Replays the events that the log lacks, up to the first one whose `place` it contains. */
+export async function reassertSome(
+  link: Link,
+  partition: number,
+  events: readonly Replay[],
+): Promise<Reassertion & { readonly searched: number }> {
+  const reply = new ReplyList(
+    await link.send("reassert_events", {
+      partition,
+      attempt: "replay revocations that Redis lost",
+      weight: events.length,
+      keys: [link.keys.head(partition)],
+      args: [
+        ...link.logArguments,
+        JSON.stringify({
+          partition,
+          ...link.auditArgument(ORIGIN),
+          events: events.map(({ first, place, effect }) => ({
+            first: encodeRevision(first),
+            place: encodeRevision(place),
+            ...effect,
+          })),
+        }),
+      ],
+    }),
+  );
+  return { searched: reply.number(1), lost: reply.number(2), replayed: reply.number(3) };
+}
+
+function toReplay({ event, place }: RememberedEvent): Replay {
+  const subject = event.target.kind === "subject" ? event.target.subject : undefined;
+  return { first: event.revision, place, effect: { ...effectOf(event), subject_id: subject } };
+}
+
+/**
+ * Encodes an event for the replay script and the journal, with only the digest of a subject. A lost
+ * rotation is replayed as a revocation of the session, because the old token would otherwise be
+ * valid again, and an attacker may hold it.
+ */
+export function effectOf(event: RevocationEvent): object {
+  const isRotation = event.kind === "changed";
+  return {
+    // The revocation is a different event from the rotation, so it needs its own id.
+    event: isRotation ? `${event.eventId}.1` : event.eventId,
+    ...encodeCause({
+      reason: isRotation ? "security-policy" : event.reason,
+      initiatingEntity: isRotation ? "system" : event.initiatingEntity,
+      reasonAdmin: "",
+      reasonUser: "",
+    }),
+    ...(event.target.kind === "session"
+      ? { session: event.target.sessionId }
+      : {
+          ...encodeScope(scopeOf(event, event.target)),
+          subject_id: undefined,
+          cutoff: encodeRevision(event.cutoff ?? event.revision),
+        }),
+  };
+}
+
+function scopeOf(
+  { tenantId }: RevocationEvent,
+  target: Exclude<RevocationEvent["target"], { kind: "session" }>,
+): RevocationScope {
+  switch (target.kind) {
+    case "subject":
+      return {
+        kind: "subject",
+        tenantId,
+        subject: target.subject,
+        exceptSessionId: target.except[0],
+      };
+    case "tenant":
+      return { ...target, tenantId };
+    case "all":
+      return target;
+  }
+}

@@ -1,0 +1,286 @@
+import type { Clock } from "../../../../base/clock.js";
+import { PARTITION_COUNT } from "../../../../session/partition.js";
+import { TimeFloor } from "../../../time-floor.js";
+import { decodeEvents } from "../../scripts/decode-event.js";
+import { type Reply, ReplyList } from "../../scripts/reply.js";
+import { IncidentMemory } from "./latest-incidents.js";
+import type { RecentEvents } from "./recent-events.js";
+import { ImportMemory } from "./recent-imports.js";
+
+/*
+ * Tracks what this authority instance has learned about each partition: its time, the latest
+ * revision of its log, and its recent events.
+ *
+ * Every script reply includes the time and the revision, and every script call sends the latest
+ * known values back. Neither can therefore move backwards unnoticed, whether a clock is set back, a
+ * backup is restored, or an old primary keeps responding after a failover.
+ *
+ * All Redis connections share this state, because after a failover they may lead to different
+ * primaries. Replies on one connection are checked against what the other has seen. A partition
+ * that is closed (see redis-link.ts) is closed on every connection, and reopens on each one after a
+ * successful pull there.
+ */
+
+/** A revision without its partition number. */
+interface LogPosition {
+  readonly generation: number;
+  readonly sequence: number;
+}
+
+/** The latest known revision of a partition's log, and when and where it was seen. */
+interface LastSeenRevision {
+  generation: number;
+  sequence: number;
+  /** Redis's replication id at the last pull, or undefined before the first pull. */
+  replicationId: string | undefined;
+  /** The monotonic time of the last reply whose revision was not older than the known one. */
+  seenAtMs: number;
+  /** The monotonic time of the last pull. */
+  pulledAtMs: number;
+  /** The partition's time at the last pull, in ms; undefined before the first. */
+  pulledNowMs: number | undefined;
+  /**
+   * The last revision seen on the previous Redis, if the current Redis has no trace of that log.
+   * The host name may have resolved to the wrong server, so the instance may return to the previous
+   * one.
+   */
+  left: LogPosition | undefined;
+}
+
+/**
+ * The state of a log as this instance last saw it. The pull script compares it with what Redis has
+ * now.
+ */
+interface SeenHistory extends LogPosition {
+  readonly rid: string | undefined;
+  /** The time since the revision was last seen, in ms. */
+  readonly unseen: number;
+  readonly left: LogPosition | undefined;
+  /** The partition's time at the last pull, in ms. */
+  readonly pulled: number | undefined;
+}
+
+/**
+ * What a pull found out about the log. The header of `pull_revocations.lua` lists the values of
+ * `found`.
+ */
+interface FoundHistory {
+  readonly replicationId: string;
+  /** The generation of the head that the pull returned. */
+  readonly generation: number;
+  readonly found: string;
+}
+
+type Copies = Pick<PartitionState, "imports" | "incidents" | "saved">;
+
+interface Known {
+  readonly floor: TimeFloor;
+  readonly log: LastSeenRevision;
+}
+
+/** This authority instance's view of all partitions, shared by its Redis connections. */
+export class PartitionState {
+  /** The recent events, which are replayed if Redis loses them. */
+  readonly events: RecentEvents;
+  /** The recent import mappings, which are replayed together with the events. */
+  readonly imports: ImportMemory;
+  /** The latest incident modes, which are stored again if Redis loses them. */
+  readonly incidents: IncidentMemory;
+  /** Waits until the journal has the events and incident modes. Undefined without a journal. */
+  readonly saved: (() => Promise<void>) | undefined;
+  readonly #clock: Clock;
+  readonly #known: readonly Known[];
+  readonly #closings: number[] = Array.from({ length: PARTITION_COUNT }, () => 0);
+
+  constructor(
+    clock: Clock,
+    events: RecentEvents,
+    {
+      imports = new ImportMemory({ clock, keptMs: 0 }),
+      incidents = new IncidentMemory(),
+      saved,
+    }: Partial<Copies> = {},
+  ) {
+    this.events = events;
+    this.imports = imports;
+    this.incidents = incidents;
+    this.saved = saved;
+    this.#clock = clock;
+    this.#known = Array.from({ length: PARTITION_COUNT }, () => ({
+      floor: new TimeFloor(),
+      log: {
+        generation: 0,
+        sequence: 0,
+        replicationId: undefined,
+        seenAtMs: 0,
+        pulledAtMs: -Infinity,
+        pulledNowMs: undefined,
+        left: undefined,
+      },
+    }));
+  }
+
+  /**
+   * Returns how often a partition has been closed. A pull that started before the latest closing
+   * does not reopen it.
+   */
+  closings(partition: number): number | undefined {
+    return this.#closings[partition];
+  }
+
+  /** Closes a partition on every connection, because its primary or its data may have changed. */
+  close(partition: number): void {
+    this.#closings[partition] = (this.#closings[partition] ?? 0) + 1;
+  }
+
+  /**
+   * Records that the latest revisions came from a node that was not the primary. The next pull then
+   * treats them as long past, and starts a new generation instead of refusing the real primary.
+   */
+  distrust(): void {
+    for (const { log } of this.#known) log.seenAtMs = -Number.MAX_SAFE_INTEGER / 2;
+  }
+
+  /**
+   * Returns the trailing arguments of every script: the lower bound on the time, and the latest
+   * known revision.
+   */
+  arguments(partition: number): readonly [floorMs: number, generation: number, sequence: number] {
+    const { floor, log } = this.#of(partition);
+    const floorMs = Math.max(0, floor.at(this.#clock.monotonicMs()));
+    return [floorMs, log.generation, log.sequence];
+  }
+
+  /**
+   * Records the time, revision and events that wrap every reply, and returns the script's own
+   * result. Call it as soon as the reply arrives.
+   */
+  open(partition: number, envelope: Reply): Reply {
+    if (!isEnvelope(envelope)) {
+      throw new TypeError(
+        "Unexpected reply from a Redis script: expected a list that starts with the " +
+          "partition's time and revision",
+      );
+    }
+    const [nowMs, generation, sequence, reply = null, appended] = envelope;
+    const { floor, log } = this.#of(partition);
+    const monotonicMs = this.#clock.monotonicMs();
+    if (typeof nowMs === "number") {
+      floor.raise(nowMs, monotonicMs);
+    }
+    if (typeof generation === "number" && typeof sequence === "number") {
+      // A new generation may have lost events. Close the partition until they have been replayed.
+      if (generation > log.generation && log.generation > 0) this.close(partition);
+      see(log, { generation, sequence, atMs: monotonicMs });
+    }
+    if (appended !== undefined) {
+      const events = decodeEvents(partition, new ReplyList(appended));
+      for (const event of events) this.events.remember(event);
+      this.noteSource(partition, Number(generation));
+    }
+    return reply;
+  }
+
+  /**
+   * Records which generation delivered some events. If a newer generation is already known, they
+   * may have come from a replaced primary and be missing on its successor, so the partition is
+   * closed for a replay.
+   */
+  noteSource(partition: number, generation: number): void {
+    if (generation < this.#of(partition).log.generation) {
+      this.events.noteStray(partition);
+      this.close(partition);
+    }
+  }
+
+  /** Returns the earliest time of all partitions, or this machine's time before the first reply. */
+  now(): number {
+    const monotonicMs = this.#clock.monotonicMs();
+    const floors = this.#known.map(({ floor }) => floor.at(monotonicMs)).filter(Number.isFinite);
+    return floors.length === 0 ? this.#clock.wallMs() : Math.min(...floors);
+  }
+
+  /**
+   * Returns the value that a new generation must exceed: the highest generation seen, or this
+   * machine's time in microseconds if that is higher. A restored Redis may have a slow clock, while
+   * clients still hold revisions from before the restore.
+   */
+  generation(partition: number): number {
+    return Math.max(this.#of(partition).log.generation, this.#clock.wallMs() * 1_000);
+  }
+
+  /**
+   * True if this instance pulled the log within `withinMs`, and so would have noticed a restore.
+   */
+  isFollowed(partition: number, withinMs: number): boolean {
+    return this.#clock.monotonicMs() - this.#of(partition).log.pulledAtMs <= withinMs;
+  }
+
+  /** Returns the state of the partition's log as this instance last saw it. */
+  history(partition: number): SeenHistory {
+    const { log } = this.#of(partition);
+    return {
+      generation: log.generation,
+      sequence: log.sequence,
+      rid: log.replicationId,
+      unseen: Math.floor(this.#clock.monotonicMs() - log.seenAtMs),
+      left: log.left,
+      pulled: log.pulledNowMs,
+    };
+  }
+
+  /**
+   * Records the result of a pull. `before` is the state that was known when the pull was sent.
+   *
+   * A pull starts a new generation if one is needed, so it returns an outdated one only if the
+   * other connection has reached a new primary in the meantime. Such a result is ignored, because
+   * it would record the old primary as the most recently seen one.
+   */
+  notePull(partition: number, pulled: FoundHistory, before: SeenHistory): void {
+    const { replicationId, found, generation } = pulled;
+    const { floor, log } = this.#of(partition);
+    if (generation < log.generation) return;
+    if (found === "elsewhere") {
+      log.left ??= { generation: before.generation, sequence: before.sequence };
+    } else if (found === "begun") {
+      log.left = { generation: 0, sequence: 0 };
+    } else if (found === "returned" || log.replicationId !== replicationId) {
+      log.left = undefined;
+    }
+    log.replicationId = replicationId;
+    log.pulledAtMs = this.#clock.monotonicMs();
+    log.pulledNowMs = floor.at(log.pulledAtMs);
+  }
+
+  #of(partition: number): Known {
+    const known = this.#known[partition];
+    if (known === undefined) {
+      throw new RangeError(
+        `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
+      );
+    }
+    return known;
+  }
+}
+
+/** Records a revision, unless a newer one is already known from a reply that arrived earlier. */
+function see(
+  log: LastSeenRevision,
+  { generation, sequence, atMs }: { generation: number; sequence: number; atMs: number },
+): void {
+  if (generation < log.generation || (generation === log.generation && sequence < log.sequence)) {
+    return;
+  }
+  log.generation = generation;
+  log.sequence = sequence;
+  log.seenAtMs = atMs;
+}
+
+/** True if the script appended or confirmed events. */
+export function hasEvents(envelope: Reply): boolean {
+  return isEnvelope(envelope) && envelope[4] !== undefined;
+}
+
+function isEnvelope(reply: Reply): reply is readonly Reply[] {
+  return Array.isArray(reply) && reply.length >= 3;
+}

@@ -1,0 +1,188 @@
+import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.js";
+import type { Precondition } from "../commands/common.js";
+import type {
+  FindQuery,
+  FindStep,
+  LabelQuery,
+  ListPage,
+  ListQuery,
+  SubjectScanQuery,
+  SubjectScanStep,
+} from "../commands/read-sessions.js";
+import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
+import { SESSIONS_PER_STEP } from "../steps.js";
+import { encodePrecondition } from "./connection/mutation.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
+import { decodeRecord, encodeState, unpackHistory } from "./scripts/decode-session.js";
+import { ReplyList, toBytes } from "./scripts/reply.js";
+
+/** Reads the record of a session, live or ended. */
+export async function readSession(
+  link: ScriptRunner,
+  sessionId: string,
+  {
+    precondition,
+    history,
+    privateData,
+    latest,
+  }: ReadOptions & { readonly precondition: Precondition | undefined },
+): Promise<SessionRecord | undefined> {
+  const partition = partitionOf(sessionId);
+  const reply = await link.run("read_session", {
+    partition,
+    attempt: "read a session",
+    keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
+    args: [
+      JSON.stringify({
+        ...encodePrecondition(precondition),
+        history,
+        private: privateData,
+        latest,
+      }),
+    ],
+  });
+  if (reply === null) return undefined;
+  if (history !== true && privateData !== true && latest !== true) {
+    return decodeRecord(sessionId, toBytes(reply));
+  }
+  const list = new ReplyList(reply);
+  return {
+    ...decodeRecord(list.text(3), list.bytes(0)),
+    ...(history === true && { history: unpackHistory(list.bytes(1)) }),
+    ...(list.bytes(2).length > 0 && { privateData: list.bytes(2) }),
+  };
+}
+
+/** Checks whether an unexpired idempotency record exists. */
+export async function hasRequest(
+  link: ScriptRunner,
+  partition: number,
+  key: string,
+): Promise<boolean> {
+  const reply = await link.run("has_request", {
+    partition,
+    attempt: "look up an idempotency record",
+    keys: [link.keys.head(partition)],
+    args: [JSON.stringify({ request: key })],
+  });
+  return reply === 1;
+}
+
+/** A request for one page of the index with the key `index`. */
+interface IndexQuery extends Pick<ListQuery, "limit" | "after"> {
+  readonly partition: number;
+  readonly index: string;
+  readonly includesEnded: boolean;
+}
+
+/** Reads one page of a subject's live sessions. */
+export async function listSessions(link: ScriptRunner, query: ListQuery): Promise<ListPage> {
+  const { tenantId, subject } = query;
+  const partition = subjectPartition(tenantId, subject);
+  const index = link.keys.index(partition, keyDigest(tenantId, subject));
+  return await listIndex(link, { ...query, partition, index, includesEnded: false });
+}
+
+/** Reads one page of a partition's live and ended sessions that have a label. */
+export async function listLabeled(link: ScriptRunner, query: LabelQuery): Promise<ListPage> {
+  const index = link.keys.label(query.partition, query.labelDigest);
+  return await listIndex(link, { ...query, index, includesEnded: true });
+}
+
+/** Reads a few sessions per script call. It checks at most `limit` ids, so a page may be short. */
+async function listIndex(link: ScriptRunner, query: IndexQuery): Promise<ListPage> {
+  const records: SessionRecord[] = [];
+  let { after } = query;
+  for (let left = query.limit; ; left -= SESSIONS_PER_STEP) {
+    const page = await listStep(link, {
+      ...query,
+      after,
+      limit: Math.min(left, SESSIONS_PER_STEP),
+    });
+    records.push(...page.records);
+    if (page.next === undefined || left <= SESSIONS_PER_STEP) {
+      return { records, next: page.next };
+    }
+    after = page.next;
+  }
+}
+
+async function listStep(link: ScriptRunner, query: IndexQuery): Promise<ListPage> {
+  const { partition, index, limit, after, includesEnded } = query;
+  const reply = await link.run("list_sessions", {
+    partition,
+    attempt: "list sessions",
+    weight: limit,
+    keys: [link.keys.head(partition), index],
+    args: [limit, after?.sessionId ?? "", after?.createdAtMs ?? 0, ...(includesEnded ? [1] : [])],
+  });
+  const list = new ReplyList(reply);
+  const records: SessionRecord[] = [];
+  for (let position = 2; position + 1 < list.length; position += 2) {
+    const sessionId = list.text(position);
+    records.push(decodeRecord(sessionId, list.bytes(position + 1)));
+  }
+  const last = list.text(0);
+  return {
+    records,
+    next: last === "" ? undefined : { sessionId: last, createdAtMs: list.number(1) },
+  };
+}
+
+/** Runs one step of a search for matching sessions in a partition. */
+export async function findSessions(link: ScriptRunner, query: FindQuery): Promise<FindStep> {
+  const { partition, filter, after, limit: most } = query;
+  const { tenantId, state, createdBeforeMs, dataContains: factsWith } = filter;
+  const command = {
+    ...{ partition, after, most, before: createdBeforeMs },
+    tenant: tenantId === undefined ? undefined : keyDigest(tenantId),
+    state: state === undefined ? undefined : encodeState(state),
+  };
+  const reply = await link.run("find_sessions", {
+    partition,
+    attempt: "find sessions",
+    weight: SESSIONS_PER_STEP,
+    keys: [link.keys.head(partition)],
+    args: [...link.logArguments, JSON.stringify(command), ...factsWith],
+  });
+  const list = new ReplyList(reply);
+  const next = list.text(0);
+  return {
+    records: Array.from({ length: (list.length - 4) / 2 }, (_, index) =>
+      decodeRecord(list.text(4 + 2 * index), list.bytes(5 + 2 * index)),
+    ),
+    read: list.number(1),
+    matched: list.number(2),
+    tenantSessions: list.number(3),
+    next: next === "" ? undefined : next,
+  };
+}
+
+/** Runs one step of a scan for a subject's stored sessions. */
+export async function scanSubject(
+  link: ScriptRunner,
+  { tenantId, subject, archivedWith, after }: SubjectScanQuery,
+): Promise<SubjectScanStep> {
+  const partition = subjectPartition(tenantId, subject);
+  const archive = archivedWith !== undefined;
+  const command = { partition, archive, after, subject: keyDigest(tenantId, subject) };
+  const reply = new ReplyList(
+    await link.run("scan_subject", {
+      partition,
+      attempt: "find a subject's stored sessions",
+      weight: SESSIONS_PER_STEP,
+      keys: [link.keys.head(partition)],
+      args: [...link.logArguments, JSON.stringify(command), archivedWith ?? ""],
+    }),
+  );
+  const next = reply.text(0) === "" ? undefined : reply.text(0);
+  const length = reply.length - 1;
+  if (!archive) {
+    const sessionIds = Array.from({ length }, (_, index) => reply.text(1 + index));
+    return { sessionIds, archived: [], next };
+  }
+  const archived = Array.from({ length: length / 2 }, (_, index) =>
+    decodeRecord(reply.text(1 + 2 * index), reply.bytes(2 + 2 * index)),
+  );
+  return { sessionIds: [], archived, next };
+}

@@ -1,0 +1,174 @@
+import { keyDigest, partitionOf, subjectPartition } from "../../session/partition.js";
+import { REQUEST_ID_REUSED } from "../commands/common.js";
+import type {
+  DeviceProgress,
+  RevokeCommand,
+  RevokeDeviceCommand,
+  RevokeDeviceResult,
+  RevokeResult,
+  RevokeScopeCommand,
+  RevokeScopeResult,
+} from "../commands/revoke-sessions.js";
+import {
+  encodeCause,
+  encodePrecondition,
+  encodeRequest,
+  encodeScope,
+  mutate,
+  mutateSession,
+  unexpected,
+} from "./connection/mutation.js";
+import type { ScriptRunner } from "./connection/script-runner.js";
+import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
+
+/** Revokes one session. */
+export async function revokeSession(
+  link: ScriptRunner,
+  command: RevokeCommand,
+): Promise<RevokeResult> {
+  const { sessionId } = command;
+  const reply = await mutateSession(link, sessionId, {
+    script: "revoke_session",
+    attempt: "revoke a session",
+    command: {
+      ...encodeRequest(command.request),
+      ...link.auditArgument(command.audit, command.cause.reasonAdmin),
+      event: command.eventId,
+      presented: command.presentedDigest,
+      tell: command.notifiesCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
+      ...encodePrecondition(command.precondition),
+      ...encodeCause(command.cause),
+    },
+  });
+  const status = reply.text(0);
+  switch (status) {
+    case "REVOKED":
+    case "ALREADY": {
+      const latestRecoveredId = reply.text(3);
+      return {
+        kind: status === "REVOKED" ? "revoked" : "already-revoked",
+        revision: decodeRevision(partitionOf(sessionId), reply.text(1)),
+        leaseMaxMs: reply.number(2),
+        recoveredAs: latestRecoveredId === "" ? undefined : latestRecoveredId,
+      };
+    }
+    case "NOT_FOUND":
+      return { kind: "not-found" };
+    case "NO_RECORD":
+      return { kind: "no-record" };
+    case "TOLD":
+      return {
+        kind: "caches-notified",
+        revision: decodeRevision(partitionOf(sessionId), reply.text(1)),
+        leaseMaxMs: reply.number(2),
+      };
+    case "REUSED":
+      return REQUEST_ID_REUSED;
+    default:
+      throw unexpected("revoke_session", status);
+  }
+}
+
+/** Revokes a group of sessions with a single cutoff event. */
+export async function revokeScope(
+  link: ScriptRunner,
+  command: RevokeScopeCommand,
+): Promise<RevokeScopeResult> {
+  const { partition } = command;
+  const reply = await mutate(link, {
+    script: "revoke_scope",
+    attempt: "revoke sessions",
+    partition,
+    keys: [],
+    command: {
+      ...encodeRequest(command.request),
+      ...link.auditArgument(command.audit, command.cause.reasonAdmin),
+      event: command.eventId,
+      skips_archive: command.skipsArchive,
+      ...encodeScope(command.scope),
+      ...encodeCause(command.cause),
+    },
+  });
+  const status = reply.text(0);
+  switch (status) {
+    case "REVOKED":
+      return {
+        kind: "revoked",
+        revision: decodeRevision(partition, reply.text(1)),
+        countEstimate: reply.number(2),
+        leaseMaxMs: reply.number(3),
+      };
+    case "EMPTY":
+      return { kind: "no-sessions" };
+    case "NOT_LIVE":
+      return { kind: "except-not-live" };
+    case "TOO_MANY":
+      return { kind: "too-many-cutoffs", limit: reply.number(1) };
+    case "REUSED":
+      return REQUEST_ID_REUSED;
+    default:
+      throw unexpected("revoke_scope", status);
+  }
+}
+
+/** Revokes one batch of a subject's sessions on one device. */
+export async function revokeDevice(
+  link: ScriptRunner,
+  command: RevokeDeviceCommand,
+): Promise<RevokeDeviceResult> {
+  const { tenantId, subject } = command;
+  const partition = subjectPartition(tenantId, subject);
+  const reply = await mutate(link, {
+    script: "revoke_device",
+    attempt: "revoke a device's sessions",
+    partition,
+    keys: [link.keys.index(partition, keyDigest(tenantId, subject))],
+    command: {
+      ...encodeRequest(command.request),
+      ...link.auditArgument(command.audit, command.cause.reasonAdmin),
+      event: command.eventId,
+      tenant_id: tenantId,
+      subject_id: subject,
+      device: command.deviceId,
+      if_any: command.ifAny,
+      ...encodeCause(command.cause),
+      progress: command.progress && encodeProgress(command.progress),
+    },
+  });
+  const status = reply.text(0);
+  switch (status) {
+    case "PROGRESS":
+      return {
+        kind: "progress",
+        finished: reply.text(1) === "finished",
+        progress: decodeProgress(partition, reply),
+        leaseMaxMs: reply.number(8),
+      };
+    case "REUSED":
+      return REQUEST_ID_REUSED;
+    default:
+      throw unexpected("revoke_device", status);
+  }
+}
+
+function encodeProgress(progress: DeviceProgress): object {
+  return {
+    head: encodeRevision(progress.startHead),
+    at: progress.startedAtMs,
+    after_id: progress.after?.sessionId ?? "",
+    after_at: progress.after?.createdAtMs,
+    count: progress.revokedCount,
+    revision: encodeRevision(progress.revision),
+  };
+}
+
+function decodeProgress(partition: number, reply: ReplyList): DeviceProgress {
+  const afterId = reply.text(4);
+  return {
+    startHead: decodeRevision(partition, reply.text(2)),
+    startedAtMs: reply.number(3),
+    after: afterId === "" ? undefined : { sessionId: afterId, createdAtMs: reply.number(5) },
+    revokedCount: reply.number(6),
+    revision: decodeRevision(partition, reply.text(7)),
+  };
+}

@@ -1,0 +1,26 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+
+/** Returns why the process must not receive traffic, or undefined if it is ready. */
+export type Readiness = () => string | undefined;
+
+const HEADERS = { "content-type": "text/plain; charset=utf-8", "cache-control": "no-store" };
+
+/**
+ * Responds to `/livez` and `/readyz`, and returns false for any other path. Anyone can call these
+ * endpoints, so the reason for not being ready must be a fixed string.
+ */
+export function handleHealthRequest(
+  request: IncomingMessage,
+  response: ServerResponse,
+  readiness: Readiness,
+): boolean {
+  const path = request.url?.split("?", 1)[0];
+  if (path !== "/livez" && path !== "/readyz") return false;
+  if (request.method !== "GET" && request.method !== "HEAD") {
+    response.writeHead(405, { allow: "GET, HEAD" }).end();
+    return true;
+  }
+  const problem = path === "/readyz" ? readiness() : undefined;
+  response.writeHead(problem === undefined ? 200 : 503, HEADERS).end(`${problem ?? "ok"}\n`);
+  return true;
+}

@@ -1,0 +1,173 @@
+import { generateKeyPairSync, randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  request,
+  type RequestListener,
+} from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+
+import { sign } from "#client/web/signatures.js";
+import { call, connect } from "#server/cli/common/connection.js";
+import { type CreateOptions, createSessionClient, type SessionClient } from "@coatcheck/client";
+import { ImportSessionsRequest } from "@coatcheck/proto";
+import { startTestAuthority } from "@coatcheck/server/testing";
+import { onTestFinished } from "vitest";
+import { parseDocument } from "yaml";
+
+import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
+import { listeningPort } from "../../kit/process/free-port.js";
+import { python, traefik } from "../../kit/reverse-proxies/programs.js";
+import {
+  type Ports,
+  PROXIES,
+  type ProxyName,
+  type Scope,
+} from "../../kit/reverse-proxies/start-proxy.js";
+
+/** The proxies that can run on this machine. */
+export const ALL: readonly ProxyName[] =
+  traefik() === undefined ? PROXIES : [...PROXIES, "Traefik"];
+/** The bound L, which passes in real time here. */
+export const BOUND_MS = 4_000;
+/** The environment in which Python finds the shipped verifier, and writes nothing beside it. */
+export const PYTHON_ENV = { PYTHONPATH: `${ROOT}server/edge`, PYTHONDONTWRITEBYTECODE: "1" };
+
+const SECRET = "a secret of at least thirty-two bytes";
+const SHIPPED_RULES = `${ROOT}server/edge/edge.yaml`;
+
+/** All that is behind a proxy: an authority, an edge whose line to it can be cut, and a service. */
+export interface Site extends Scope {
+  readonly ports: Ports;
+  readonly line: TcpProxy;
+  readonly sessions: SessionClient;
+  readonly logIn: (options?: CreateOptions) => Promise<string>;
+}
+
+export async function startSite(defer: Scope["defer"]): Promise<Site> {
+  const folder = mkdtempSync(join(tmpdir(), "coatcheck-proxies-"));
+  const authority = await startTestAuthority({
+    maxStalenessMs: BOUND_MS,
+    limits: { eventLoopDelayMaxMs: 0 },
+    policies: { bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } } },
+  });
+  const line = await startTcpProxy({ targetPort: authority.port });
+  const sessions = createSessionClient({
+    target: authority.address,
+    credentials: "plaintext",
+    deadlineMs: 30_000,
+    tenantId: "acme",
+    clientName: "login",
+  });
+  defer(async () => {
+    await Promise.all([sessions.close(), line.close(), authority.close()]);
+    rmSync(folder, { recursive: true });
+  });
+  const { http, grpc } = await startEdgeProcess({ defer, line }, writeRules(folder));
+  const keys = `http://127.0.0.1:${http}/.well-known/jwks.json`;
+  const service = startProcess(python(), ["test/external/proxies/service.py", keys], {
+    env: PYTHON_ENV,
+  });
+  defer(() => service.kill());
+  const [, port] = await service.waitForLine(/^listens on (\d+)/);
+  let users = 0;
+  return {
+    ...{ folder, defer, line, sessions },
+    ports: { http, grpc, service: Number(port) },
+    logIn: async (options = { subject: `user-${++users}` }) =>
+      (await sessions.create(options)).token.reveal(),
+  };
+}
+
+/** Imports a session of express-session, and returns its cookie. The edge answers it with four. */
+export async function importedCookie({ line }: Site): Promise<string> {
+  const connection = connect({ target: line.address });
+  const foreignId = randomUUID();
+  const items = [{ foreignId, session: { subject: randomUUID() } }];
+  await call(
+    connection,
+    connection.sessions.importSessions.bind(connection.sessions),
+    ImportSessionsRequest.create({ tenantId: "acme", items }),
+  );
+  connection.close();
+  return `connect.sid=s:${foreignId}.${sign(foreignId, SECRET)}`;
+}
+
+/** Starts `coatcheck edge`, by default on the shipped file. */
+export async function startEdgeProcess(
+  { defer, line }: Pick<Site, "defer" | "line">,
+  file = SHIPPED_RULES,
+): Promise<{ child: Child; http: number; grpc: number }> {
+  const args = ["edge", file, `--target=${line.address}`, "--http=0", "--grpc=0"];
+  const child = startChild("server/src/cli/coatcheck.ts", { args });
+  defer(() => child.kill());
+  const [, http, grpc] = await child.waitForLine(/listens: http \S+:(\d+), grpc \S+:(\d+)/);
+  return { child, http: Number(http), grpc: Number(grpc) };
+}
+
+/** Writes the shipped rules, with assertions and with all that makes further cookies. */
+function writeRules(folder: string): string {
+  const { privateKey } = generateKeyPairSync("ed25519");
+  writeFileSync(join(folder, "key.pem"), privateKey.export({ type: "pkcs8", format: "pem" }));
+  writeFileSync(join(folder, "secret"), SECRET);
+  const rules = parseDocument(readFileSync(SHIPPED_RULES, "utf8"));
+  rules.setIn(["rules", "user", "audience"], "shop");
+  rules.setIn(["rules", "user", "attributes"], ["note"]);
+  rules.set("assertions", { issuer: "https://shop.example", key_files: ["key.pem"] });
+  rules.set("cookie", { recovery_path: "/login" });
+  rules.set("csrf", { secret_files: ["secret"] });
+  rules.set("express_session", { secret_files: ["secret"] });
+  writeFileSync(join(folder, "edge.yaml"), rules.toString());
+  return join(folder, "edge.yaml");
+}
+
+/** Starts a server that ends with the test, and returns its port. */
+export async function ownServer(answer: RequestListener): Promise<number> {
+  const server = createServer(answer);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    server.close().closeAllConnections();
+  });
+  return listeningPort(server.address());
+}
+
+export interface Sent {
+  readonly host?: string;
+  readonly method?: string;
+  /** A token for the cookie. */
+  readonly token?: string;
+  readonly headers?: OutgoingHttpHeaders;
+  readonly body?: string;
+  readonly trailers?: Record<string, string>;
+}
+
+export interface Answer {
+  /** The status, and the code of a refusal: `200`, `401 revoked`. */
+  readonly verdict: string;
+  readonly headers: IncomingHttpHeaders;
+  /** The body. The service's has the request's headers by their names in WSGI. */
+  readonly json: Readonly<Record<string, string>>;
+}
+
+/** Sends a request as it is given. `fetch` would mend its path and headers. */
+export async function send(
+  port: number,
+  path: string,
+  { host = "127.0.0.1", method, token, headers, body, trailers }: Sent = {},
+): Promise<Answer> {
+  const all = { ...(token !== undefined && { cookie: `__Host-session=${token}` }), ...headers };
+  const sent = request({ host, port, path, method, headers: all, agent: false });
+  if (trailers !== undefined) sent.addTrailers(trailers);
+  const [response] = (await once(sent.end(body), "response")) as [IncomingMessage];
+  const received = await text(response);
+  const json = (received.startsWith("{") ? JSON.parse(received) : {}) as Answer["json"];
+  const verdict = [response.statusCode, json["code"]].join(" ").trim();
+  return { verdict, headers: response.headers, json };
+}

@@ -1,0 +1,85 @@
+import { startAuthorityProcess } from "../../../kit/deployment/authority-process.js";
+import { startTcpProxy, type TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import { ROOT } from "../../../kit/process/child.js";
+import { freePort } from "../../../kit/process/free-port.js";
+import { parseSeries } from "../../../kit/telemetry/prometheus.js";
+import type { WallClock } from "../../../kit/time/wall-clock.js";
+import { SiteProcess } from "./restartable-process.js";
+
+interface AuthorityOptions {
+  readonly name: string;
+  readonly namespace: string;
+  readonly redisUrl: string;
+  readonly maxStalenessMs: number;
+  readonly clock: WallClock;
+}
+
+/** The longest wait for its metrics, in ms. */
+const METRICS_MS = 5_000;
+
+/** A replica of the authority, and its way to Redis. */
+export class AuthorityInstance extends SiteProcess {
+  readonly port: number;
+  readonly #metricsPort: number;
+  readonly redisLink: TcpProxy;
+  readonly #options: AuthorityOptions;
+
+  private constructor(
+    options: AuthorityOptions,
+    [port, metricsPort]: readonly [number, number],
+    redisLink: TcpProxy,
+  ) {
+    super(options.name, options.clock);
+    this.port = port;
+    this.#metricsPort = metricsPort;
+    this.redisLink = redisLink;
+    this.#options = options;
+  }
+
+  static async open(options: AuthorityOptions): Promise<AuthorityInstance> {
+    const redisLink = await startTcpProxy({ targetPort: Number(new URL(options.redisUrl).port) });
+    const ports = [await freePort(), await freePort()] as const;
+    const authority = new AuthorityInstance(options, ports, redisLink);
+    await authority.start();
+    return authority;
+  }
+
+  /** Starts it on its port, also again after a kill. */
+  override async start(): Promise<void> {
+    const { namespace, maxStalenessMs } = this.#options;
+    const { child } = await startAuthorityProcess({
+      redisUrl: `redis://${this.redisLink.address}`,
+      namespace,
+      port: this.port,
+      env: {
+        ...this.clock.env,
+        COATCHECK_METRICS_LISTEN: String(this.#metricsPort),
+        COATCHECK_MAX_STALENESS: String(maxStalenessMs),
+        COATCHECK_CONFIG: `${ROOT}test/guarantee/harness/deployment/authority.yaml`,
+      },
+    });
+    this.run(child);
+  }
+
+  /** Reads a counter, the sum over its labels; 0 where it does not answer. */
+  async count(metric: string): Promise<number> {
+    const response = await this.#metrics();
+    const series = parseSeries((await response?.text()) ?? "");
+    return series.reduce((sum, { name, value }) => (name === metric ? sum + value : sum), 0);
+  }
+
+  /** Reads its wall clock; undefined where it does not answer. */
+  async wallMs(): Promise<number | undefined> {
+    const date = (await this.#metrics())?.headers.get("date");
+    return typeof date === "string" ? Date.parse(date) : undefined;
+  }
+
+  async #metrics(): Promise<Response | undefined> {
+    const url = `http://127.0.0.1:${String(this.#metricsPort)}/metrics`;
+    return await fetch(url, { signal: AbortSignal.timeout(METRICS_MS) }).catch(() => undefined);
+  }
+
+  override async stop(): Promise<void> {
+    await this.child.kill();
+  }
+}

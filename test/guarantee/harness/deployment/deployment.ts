@@ -1,0 +1,145 @@
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+
+import { freshNamespace } from "../../../kit/deployment/authority-process.js";
+import { startTcpProxy, type TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import { ReplicatedRedis } from "../../../kit/redis/replicated.js";
+import { WallClock } from "../../../kit/time/wall-clock.js";
+import { AuthorityInstance } from "./authority-instance.js";
+import { ListenerProcess } from "./listener-process.js";
+import type { SiteProcess } from "./restartable-process.js";
+import { ServiceProcess } from "./service-process.js";
+
+/** The staleness bound L of the site, in ms. */
+export const L_MS = 1_000;
+
+/** The time after which a primary without replicas refuses everything, in ms. */
+export const MAX_LAG_MS = 3_000;
+
+const AUTHORITIES = ["authority-a", "authority-b"] as const;
+const SERVICES = ["service-a", "service-b", "service-c"] as const;
+
+/** As docs/operations/redis.md has it for a primary with two replicas. */
+const REDIS_CONFIG = {
+  appendonly: "yes",
+  "min-replicas-to-write": "1",
+  "min-replicas-max-lag": String(MAX_LAG_MS / 1_000),
+};
+
+type SiteParts = Pick<
+  Site,
+  "redis" | "redisClocks" | "namespace" | "authorities" | "services" | "listener"
+>;
+
+/** The system under test: Redis, replicas of the authority and services, each a process, with a proxy between any two. */
+export class Site {
+  readonly redis: ReplicatedRedis;
+  readonly redisClocks: readonly WallClock[];
+  readonly namespace: string;
+  readonly authorities: readonly AuthorityInstance[];
+  readonly services: readonly ServiceProcess[];
+  readonly listener: ListenerProcess;
+
+  private constructor(parts: SiteParts) {
+    this.redis = parts.redis;
+    this.redisClocks = parts.redisClocks;
+    this.namespace = parts.namespace;
+    this.authorities = parts.authorities;
+    this.services = parts.services;
+    this.listener = parts.listener;
+  }
+
+  /** Starts everything. Logs and histories go into `folder`. */
+  static async start(folder: string, seed: number): Promise<Site> {
+    mkdirSync(folder, { recursive: true });
+    function clockOf(name: string): WallClock {
+      return new WallClock(join(folder, `${name}.clock`));
+    }
+    const redisClocks = [clockOf("redis-a"), clockOf("redis-b"), clockOf("redis-c")];
+    const redis = await ReplicatedRedis.start({
+      config: REDIS_CONFIG,
+      envs: redisClocks.map(({ env }) => env),
+    });
+    await redis.reset();
+    const namespace = freshNamespace();
+    const authorities = await Promise.all(
+      AUTHORITIES.map(
+        async (name) =>
+          await AuthorityInstance.open({
+            name,
+            namespace,
+            redisUrl: redis.url,
+            maxStalenessMs: L_MS,
+            clock: clockOf(name),
+          }),
+      ),
+    );
+    const services: ServiceProcess[] = [];
+    for (const [at, name] of SERVICES.entries()) {
+      const links = await Promise.all(
+        authorities.map(async ({ port }) => ({
+          calls: await startTcpProxy({ targetPort: port }),
+          stream: await startTcpProxy({ targetPort: port }),
+        })),
+      );
+      services.push(
+        new ServiceProcess({
+          name,
+          links,
+          seed: seed + at,
+          folder,
+          clock: clockOf(name),
+          onShared: (shared) => {
+            for (const other of services) if (other.name !== name) other.hear(shared);
+          },
+        }),
+      );
+    }
+    await Promise.all(
+      services.map(async (service) => {
+        await service.start();
+      }),
+    );
+    const ports = authorities.map(({ port }) => port);
+    const listener = await ListenerProcess.open(clockOf("listener"), ports, folder);
+    return new Site({ redis, redisClocks, namespace, authorities, services, listener });
+  }
+
+  /** Every proxy in front of a replica of the authority. */
+  get callerLinks(): readonly TcpProxy[] {
+    const links = this.services.flatMap((service) => service.links);
+    return [...links.flatMap(({ calls, stream }) => [calls, stream]), ...this.listener.links];
+  }
+
+  /** Every proxy in front of one replica of the authority. */
+  linksTo(authority: AuthorityInstance): readonly TcpProxy[] {
+    const at = this.authorities.indexOf(authority);
+    return [...this.services, this.listener].flatMap(({ links }) =>
+      links
+        .slice(at, at + 1)
+        .flatMap((link) => ("calls" in link ? [link.calls, link.stream] : [link])),
+    );
+  }
+
+  /** Every process of ours. */
+  get processes(): readonly SiteProcess[] {
+    return [...this.services, this.listener, ...this.authorities];
+  }
+
+  /** Writes what every process printed into a folder. */
+  writeLogs(folder: string): void {
+    for (const process of this.processes) process.writeLogs(folder);
+  }
+
+  /** Stops the services, which write what they have not written yet, and ends the rest. */
+  async stop(): Promise<void> {
+    for (const process of this.processes) await process.stop();
+    const links = [...this.callerLinks, ...this.authorities.map(({ redisLink }) => redisLink)];
+    await Promise.all(
+      links.map(async (link) => {
+        await link.close();
+      }),
+    );
+    await this.redis.close();
+  }
+}

@@ -1,0 +1,43 @@
+import { startTcpProxy, type TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import { startChild } from "../../../kit/process/child.js";
+import type { WallClock } from "../../../kit/time/wall-clock.js";
+import type { ListenerOptions } from "../traffic/messages.js";
+import { SiteProcess } from "./restartable-process.js";
+
+/** A reader of the raw stream, and its ways to the authority. */
+export class ListenerProcess extends SiteProcess {
+  readonly links: readonly TcpProxy[];
+  readonly #folder: string;
+
+  private constructor(clock: WallClock, links: readonly TcpProxy[], folder: string) {
+    super("listener", clock);
+    this.links = links;
+    this.#folder = folder;
+  }
+
+  static async open(
+    clock: WallClock,
+    ports: readonly number[],
+    folder: string,
+  ): Promise<ListenerProcess> {
+    const links = await Promise.all(ports.map((targetPort) => startTcpProxy({ targetPort })));
+    const listener = new ListenerProcess(clock, links, folder);
+    await listener.start();
+    return listener;
+  }
+
+  override start(): Promise<void> {
+    const options: ListenerOptions = {
+      name: this.name,
+      targets: this.links.map(({ address }) => address),
+      folder: this.#folder,
+    };
+    const child = startChild("test/guarantee/harness/traffic/listener.ts", {
+      args: [JSON.stringify(options)],
+      env: this.clock.env,
+      onMessage: () => undefined,
+    });
+    this.run(child);
+    return Promise.resolve();
+  }
+}

@@ -1,0 +1,92 @@
+import type { Clock } from "#client/base/clock.js";
+import type { PendingValidation } from "#client/cache/verdict.js";
+import { ValidationBacklog, type PendingItem } from "#client/transport/validation-backlog.js";
+import { ValidationStream } from "#client/transport/validation-stream.js";
+import { ValidateSessionResponse, ValidationOutcome } from "@coatcheck/proto";
+import { status } from "@grpc/grpc-js";
+
+import { FakeValidationChannel } from "../../../unit/client/support/fake-validation-streams.js";
+
+/** Deadlines never pass in the model: a late response is checked like any other. */
+const STILL: Clock = {
+  monotonicMs: () => 0,
+  wallMs: () => 0,
+  setTimer: () => ({ cancel: () => undefined }),
+};
+
+/** Stands for the response, whose content the model passes to the cache directly. */
+const RESULT = {
+  $case: "response",
+  value: ValidateSessionResponse.create({ outcome: ValidationOutcome.NOT_FOUND }),
+} as const;
+
+/**
+ * The shipped validation stream, between the model's requests and their responses. The stream
+ * decides when a request is captured, and which capture a response is paired with (P-112).
+ */
+export class StreamedRequests {
+  /** The latest capture of each request in flight, by slot. */
+  readonly captures = new Map<number, PendingValidation>();
+  readonly #channel = new FakeValidationChannel();
+  readonly #backlog = new ValidationBacklog();
+  readonly #items = new Map<number, PendingItem>();
+  #stream: ValidationStream | undefined;
+  #paired: number | undefined;
+
+  /** Writes a slot's request. If its previous stream was cut, the same item is written again. */
+  write(slot: number, capture: () => PendingValidation): void {
+    this.#stream ??= new ValidationStream(this.#channel.context(STILL), {
+      onFailure: fail,
+      onResponse: () => undefined,
+      onEnd: () => (this.#stream = undefined),
+    });
+    const item = this.#items.get(slot) ?? this.#newItem(slot, capture);
+    this.#items.set(slot, item);
+    this.#backlog.add(item);
+    this.#stream.write(this.#backlog);
+  }
+
+  /** Breaks the stream. No request in flight gets a response. */
+  cut(): void {
+    this.#channel.last.fail(status.UNAVAILABLE);
+  }
+
+  /** Delivers the result for a slot's request. Returns the capture that the stream pairs it with. */
+  respond(slot: number): PendingValidation | undefined {
+    const call = this.#channel.last;
+    const { id = 0 } = call.items.findLast(({ request }) => request?.token === String(slot)) ?? {};
+    this.#paired = undefined;
+    call.respond({ items: [{ id, result: RESULT }] });
+    const capture = this.#pairedCapture();
+    this.#items.delete(slot);
+    this.captures.delete(slot);
+    return capture;
+  }
+
+  #pairedCapture(): PendingValidation | undefined {
+    return this.#paired === undefined ? undefined : this.captures.get(this.#paired);
+  }
+
+  #newItem(slot: number, capture: () => PendingValidation): PendingItem {
+    return {
+      outgoing: {
+        call: { tenantId: "", token: String(slot), touch: false, minRevision: undefined },
+        partition: 0,
+        deadlineMs: 1,
+        isNeeded: () => true,
+        onSend: () => this.captures.set(slot, capture()),
+        onLate: fail,
+      },
+      endsAtMs: 1,
+      parents: undefined,
+      resolve: () => (this.#paired = slot),
+      reject: fail,
+      failures: 0,
+      mayHaveApplied: false,
+    };
+  }
+}
+
+function fail(): never {
+  throw new Error("A streamed request failed or expired");
+}

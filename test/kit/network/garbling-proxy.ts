@@ -1,0 +1,161 @@
+import type { EventEmitter } from "node:events";
+
+import { RevocationServiceService, SessionServiceService } from "@coatcheck/proto";
+import {
+  Client,
+  credentials,
+  type ClientReadableStream,
+  type handleBidiStreamingCall,
+  type handleServerStreamingCall,
+  type handleUnaryCall,
+  type MethodDefinition,
+  Server,
+  ServerCredentials,
+  type ServiceDefinition,
+  type UntypedHandleCall,
+  type UntypedServiceImplementation,
+} from "@grpc/grpc-js";
+
+import { pick, seededRandom } from "../random/seeded-random.js";
+
+type Method = MethodDefinition<unknown, unknown>;
+
+const LOG_SERVICE = "RevocationService";
+
+/** The replies that are remembered, to be told again in place of others. */
+const REMEMBERED_MAX = 200;
+
+/** Numbers that end fields: in varints, the largest ones and those at the edges of what JavaScript counts. */
+const HUGE = [
+  Buffer.from("ffffffffffffffffff01", "hex"),
+  Buffer.from("ffffffffffffff0f", "hex"),
+  Buffer.from("8080808080808010", "hex"),
+  Buffer.from("00", "hex"),
+];
+
+/**
+ * An authority that says anything: it asks a real one and, while `isGarbling`, changes the bytes of
+ * what that said, or says something that it has said before.
+ */
+export class GarblingProxy {
+  isGarbling = false;
+  /** True: what is said of the revocation log is passed on as it is. */
+  isLogSpared = false;
+  /** The replies that were changed. */
+  garbled = 0;
+  readonly #random: () => number;
+  readonly #client: Client;
+  readonly #server = new Server();
+  readonly #said: Buffer[] = [];
+  #port = 0;
+
+  private constructor(address: string, seed: number) {
+    this.#random = seededRandom(seed);
+    this.#client = new Client(address, credentials.createInsecure());
+  }
+
+  static async start(address: string, seed: number): Promise<GarblingProxy> {
+    const proxy = new GarblingProxy(address, seed);
+    for (const service of [SessionServiceService, RevocationServiceService]) {
+      const methods = Object.entries(service as Readonly<Record<string, Method>>);
+      const raw = methods.map(([name, method]) => [name, { ...method, ...RAW }] as const);
+      const handlers = methods.map(([name, method]) => [name, proxy.#handlerOf(method)] as const);
+      const definition: ServiceDefinition = Object.fromEntries(raw);
+      const implementation: UntypedServiceImplementation = Object.fromEntries(handlers);
+      proxy.#server.addService(definition, implementation);
+    }
+    proxy.#port = await new Promise<number>((resolve, reject) => {
+      proxy.#server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, port) => {
+        if (error === null) resolve(port);
+        else reject(error);
+      });
+    });
+    return proxy;
+  }
+
+  get address(): string {
+    return `127.0.0.1:${String(this.#port)}`;
+  }
+
+  close(): void {
+    this.#server.forceShutdown();
+    this.#client.close();
+  }
+
+  #handlerOf({ path, requestStream, responseStream }: Method): UntypedHandleCall {
+    if (requestStream) return this.#bothWays(path);
+    return responseStream ? this.#streamFrom(path) : this.#callOf(path);
+  }
+
+  #callOf(path: string): handleUnaryCall<Buffer, Buffer> {
+    return ({ request }, callback) => {
+      this.#client.makeUnaryRequest(path, same, same, request, (error, reply) => {
+        callback(error, reply === undefined ? reply : this.#garble(path, reply));
+      });
+    };
+  }
+
+  #streamFrom(path: string): handleServerStreamingCall<Buffer, Buffer> {
+    return (call) => {
+      const stream = this.#client.makeServerStreamRequest(path, same, same, call.request);
+      this.#relay(path, stream, call);
+    };
+  }
+
+  #bothWays(path: string): handleBidiStreamingCall<Buffer, Buffer> {
+    return (call) => {
+      const stream = this.#client.makeBidiStreamRequest(path, same, same);
+      call.on("data", (message: Buffer) => stream.write(message));
+      call.on("end", () => stream.end());
+      this.#relay(path, stream, call);
+    };
+  }
+
+  #relay(
+    path: string,
+    stream: ClientReadableStream<Buffer>,
+    call: EventEmitter & { write(message: Buffer): boolean; end(): unknown },
+  ): void {
+    stream.on("data", (message: Buffer) => call.write(this.#garble(path, message)));
+    stream.on("error", (error) => call.emit("error", error));
+    stream.on("end", () => {
+      call.end();
+    });
+    call.on("cancelled", () => {
+      stream.cancel();
+    });
+  }
+
+  #garble(path: string, reply: Buffer): Buffer {
+    if (this.#said.length < REMEMBERED_MAX) this.#said.push(reply);
+    // Now and then the truth, or nobody gets anywhere.
+    if (!this.isGarbling || this.#random() < 0.2) return reply;
+    if (this.isLogSpared && path.includes(LOG_SERVICE)) return reply;
+    this.garbled += 1;
+    const at = this.#at(reply);
+    const [before, after] = [reply.subarray(0, at), reply.subarray(at)];
+    return pick(this.#random, [
+      () => before,
+      () => Buffer.concat([before, Buffer.from([this.#random() * 256]), after.subarray(1)]),
+      () => Buffer.concat([before, pick(this.#random, HUGE), after.subarray(1)]),
+      () => Buffer.concat([before, after.subarray(this.#at(after))]),
+      () => Buffer.concat([reply, reply.subarray(at)]),
+      () => pick(this.#random, this.#said),
+    ])();
+  }
+
+  #at(bytes: Buffer): number {
+    return Math.floor(this.#random() * bytes.length);
+  }
+}
+
+function same(bytes: Buffer): Buffer {
+  return bytes;
+}
+
+const RAW = {
+  requestSerialize: same,
+  requestDeserialize: same,
+  responseSerialize: same,
+  responseDeserialize: same,
+};

@@ -1,0 +1,79 @@
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { buildSync } from "esbuild";
+
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+export const WORKSPACES = ["proto", "client", "server"];
+
+/**
+ * Compiles the workspaces, file by file, into a copy of the repository's layout, and
+ * returns its root. The copy is removed when this process exits.
+ */
+export function compileTree(): string {
+  const root = createRoot(createTemporaryFolder("built"));
+  for (const name of WORKSPACES) {
+    compile(`${ROOT}${name}/src`, join(root, name, "dist"));
+    cpSync(`${ROOT}${name}/package.json`, join(root, name, "package.json"));
+    // A workspace's own versions of packages, if it has any.
+    symlinkSync(`${ROOT}${name}/node_modules`, join(root, name, "node_modules"));
+  }
+  for (const path of ["server/lua", "server/edge", "server/redis", "proto/descriptors.binpb"]) {
+    cpSync(ROOT + path, join(root, path), { recursive: true });
+  }
+  return root;
+}
+
+/** Creates a directory in `dist` that is removed when this process exits. */
+export function createTemporaryFolder(prefix: string): string {
+  mkdirSync(`${ROOT}dist`, { recursive: true });
+  const folder = mkdtempSync(`${ROOT}dist/${prefix}-`);
+  process.once("exit", () => {
+    rmSync(folder, { recursive: true, force: true });
+  });
+  return folder;
+}
+
+/** Makes `root` a package in which `@coatcheck/*` resolves to its own workspaces. Returns `root`. */
+export function createRoot(root: string): string {
+  mkdirSync(join(root, "node_modules/@coatcheck"), { recursive: true });
+  for (const name of WORKSPACES) {
+    symlinkSync(join(root, name), join(root, "node_modules/@coatcheck", name));
+  }
+  const imports = { "#server/*": "./server/dist/*", "#client/*": "./client/dist/*" };
+  writeFileSync(join(root, "package.json"), JSON.stringify({ type: "module", imports }));
+  return root;
+}
+
+/** The path of a TypeScript entry in a compiled tree. */
+export function compiledEntry(root: string, entry: string): string {
+  return join(root, entry.replace("/src/", "/dist/").replace(/\.ts$/, ".js"));
+}
+
+/** Compiles each TypeScript file under `outbase` to the same path under `outdir`. */
+export function compile(outbase: string, outdir: string): void {
+  buildSync({
+    entryPoints: sourcesIn(outbase),
+    outbase,
+    outdir,
+    target: "es2023",
+    platform: "node",
+  });
+}
+
+function sourcesIn(folder: string): string[] {
+  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    if (!entry.isDirectory()) return /\.tsx?$/.test(path) ? [path] : [];
+    return ["dist", "node_modules"].includes(entry.name) ? [] : sourcesIn(path);
+  });
+}

@@ -1,0 +1,155 @@
+// The suite runs against a real Redis or not at all. The ways to one, in order:
+//
+//   1. COATCHECK_TEST_REDIS_URL: somebody chose it, so it is used or the run fails
+//   2. COATCHECK_TEST_REDIS_SERVER: the same for a program, started on a free port
+//   3. a container, where an engine answers and the image starts
+//   4. the redis-server on the PATH, which scripts/launch.mjs provides, started on a free port
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Redis } from "ioredis";
+
+import {
+  configuredProgram,
+  productOfInfo,
+  productOfProgram,
+  REDIS_PROGRAM,
+  type RedisProduct,
+} from "./program.js";
+import { startRedisServer } from "./start-redis.js";
+
+/** A Redis that answers, and the way to give it back. */
+export interface AcquiredRedis {
+  readonly url: string;
+  readonly product: RedisProduct;
+  /** The way in which it was found, for people. */
+  readonly source: string;
+  release(): Promise<void>;
+}
+
+const IMAGE = "redis:7.4.6-alpine3.21";
+/** Pulling and starting the image; a registry that hangs must not hang the suite. */
+const CONTAINER_TIMEOUT_MS = 90_000;
+/** The first version whose scripts take `#!lua` flags. */
+const REDIS_MAJOR_MIN = 7;
+
+/** Finds a Redis, says which way on standard output, or throws one sentence. */
+export async function acquireRedis(): Promise<AcquiredRedis> {
+  const redis =
+    (await fromUrl()) ??
+    (await fromProgram()) ??
+    (await fromContainer()) ??
+    (await fromLocalServer());
+  if (redis === undefined) {
+    throw new TestRedisMissing(
+      "The tests need a real Redis 7 or later: install redis-server, start Docker, or set COATCHECK_TEST_REDIS_URL or COATCHECK_TEST_REDIS_SERVER",
+    );
+  }
+  const { name, version } = redis.product;
+  process.stdout.write(`Redis: ${name} ${version}, ${redis.source}\n`);
+  return redis;
+}
+
+/** The suite cannot run here. The message is one sentence that says what to do about it. */
+export class TestRedisMissing extends Error {
+  override readonly name = "TestRedisMissing";
+}
+
+async function fromUrl(): Promise<AcquiredRedis | undefined> {
+  const url = process.env["COATCHECK_TEST_REDIS_URL"];
+  if (url === undefined || url === "") return undefined;
+  const product = checked("COATCHECK_TEST_REDIS_URL", await productAt(url));
+  return { url, product, source: "COATCHECK_TEST_REDIS_URL", release: () => Promise.resolve() };
+}
+
+async function fromProgram(): Promise<AcquiredRedis | undefined> {
+  const program = configuredProgram();
+  if (program === undefined) return undefined;
+  return await started(checked("COATCHECK_TEST_REDIS_SERVER", productOfProgram(program)));
+}
+
+/** Fails the run unless what somebody chose can be used. */
+function checked(variable: string, product: RedisProduct | undefined): RedisProduct {
+  if (product !== undefined && product.major >= REDIS_MAJOR_MIN) return product;
+  const found = product === undefined ? "no server" : `${product.name} ${product.version}`;
+  throw new TestRedisMissing(
+    `Cannot use ${variable}: ${found} is there, and the tests need Redis ${REDIS_MAJOR_MIN} or later, or Valkey`,
+  );
+}
+
+async function fromContainer(): Promise<AcquiredRedis | undefined> {
+  // The reaper is an image of its own that may not be there to pull; we stop our container.
+  process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true";
+  const { getContainerRuntimeClient } = await import("testcontainers");
+  try {
+    await getContainerRuntimeClient();
+  } catch {
+    return undefined;
+  }
+  const { RedisContainer } = await import("@testcontainers/redis");
+  const starting = new RedisContainer(IMAGE).withStartupTimeout(30_000).start();
+  try {
+    const container = await Promise.race([starting, failAfter(CONTAINER_TIMEOUT_MS)]);
+    const url = container.getConnectionUrl();
+    const product = await productAt(url);
+    if (product === undefined) throw new Error(`nothing answers at ${url}`);
+    return {
+      url,
+      product,
+      source: `container of ${IMAGE}`,
+      release: async () => {
+        await container.stop();
+      },
+    };
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    process.stdout.write(`Redis: no container of ${IMAGE} (${reason.split("\n", 1).join("")})\n`);
+    // One that comes up after all is not left behind.
+    starting.then(
+      async (late) => await late.stop(),
+      () => undefined,
+    );
+    return undefined;
+  }
+}
+
+async function failAfter(ms: number): Promise<never> {
+  await sleep(ms, undefined, { ref: false });
+  throw new Error(`not started within ${ms} ms`);
+}
+
+async function fromLocalServer(): Promise<AcquiredRedis | undefined> {
+  const product = productOfProgram(REDIS_PROGRAM);
+  if (product === undefined || product.major < REDIS_MAJOR_MIN) return undefined;
+  return await started(product);
+}
+
+async function started(product: RedisProduct): Promise<AcquiredRedis> {
+  const server = await startRedisServer();
+  return {
+    url: server.url,
+    product,
+    source: `${REDIS_PROGRAM} on port ${server.port}`,
+    release: async () => {
+      await server.close();
+    },
+  };
+}
+
+async function productAt(url: string): Promise<RedisProduct | undefined> {
+  const redis = new Redis(url, {
+    lazyConnect: true,
+    connectTimeout: 5_000,
+    commandTimeout: 5_000,
+    retryStrategy: () => null,
+  });
+  // Its connection errors also reject the command, which is where they are looked at.
+  redis.on("error", () => undefined);
+  try {
+    return productOfInfo(await redis.info("server"));
+  } catch {
+    return undefined;
+  } finally {
+    redis.disconnect();
+  }
+}

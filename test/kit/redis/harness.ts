@@ -1,0 +1,104 @@
+import { randomBase62 } from "#server/base/random.js";
+import { partitionOf } from "#server/session/partition.js";
+import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import { createKeySpace, type KeySpace } from "#server/store/redis/scripts/keys.js";
+import { Redis } from "ioredis";
+
+import type { StoreHarness } from "../store/store-harness.js";
+import { ManualClock } from "../time/manual-clock.js";
+
+/** A Redis store in a namespace of its own, with a plain connection beside it. */
+export interface RedisHarness extends StoreHarness {
+  readonly redis: Redis;
+  readonly keys: KeySpace;
+  readonly namespace: string;
+}
+
+/** The options of the store, and of the connection beside it. */
+interface HarnessOptions extends Partial<RedisStoreOptions> {
+  /** The URL of that connection, where the store's user may not do what a test does. */
+  readonly adminUrl?: string;
+}
+
+/** Starts a Redis store that shares nothing with any other. Its reaper is off. */
+export async function createRedisHarness(
+  url: string,
+  { adminUrl = url, ...options }: HarnessOptions = {},
+): Promise<RedisHarness> {
+  const namespace = options.namespace ?? `t${randomBase62(10)}:`;
+  const keys = createKeySpace(namespace);
+  const clock = new ManualClock();
+  const store = createRedisStore({
+    dangerousRedis: true,
+    clock,
+    maxStalenessMs: 3_000,
+    logRetention: 10_000,
+    // A busy test machine pauses for longer than production should wait.
+    commandTimeoutMs: 5_000,
+    reapIntervalMs: 0,
+    pubSub: false,
+    ...options,
+    url,
+    namespace,
+  });
+  const redis = new Redis(adminUrl);
+  redis.on("error", () => undefined);
+  await store.start();
+  return {
+    store,
+    redis,
+    keys,
+    namespace,
+    setNow: async (partition, nowMs) => {
+      await redis.hset(keys.head(partition), "now", nowMs);
+    },
+    elapse: async (ms) => {
+      clock.advance(ms);
+      await Promise.resolve();
+    },
+    openGeneration: async (partition, { lostEvents }) => {
+      const head = keys.head(partition);
+      const log = head.replace(/head$/, "log");
+      const generation = await redis.hget(head, "gen");
+      const newest = await redis.xrevrange(
+        log,
+        "+",
+        `${String(generation)}-0`,
+        "COUNT",
+        lostEvents,
+      );
+      if (lostEvents > 0 && newest.length > 0) {
+        await redis.xdel(log, ...newest.map(([id]) => id));
+        await redis.hincrby(head, "seq", -newest.length);
+      }
+      // As another primary would have it.
+      await redis.hset(head, "rid", "another");
+      await store.log.pull(partition, undefined, 1);
+    },
+    recoveryDigest: async (sessionId) =>
+      (await redis.hget(keys.session(partitionOf(sessionId), sessionId), "recovery")) ?? undefined,
+    close: async () => {
+      await store.close();
+      await removeNamespace(redis, namespace);
+      redis.disconnect();
+    },
+  };
+}
+
+async function removeNamespace(redis: Redis, namespace: string): Promise<void> {
+  if (redis.status !== "ready") return;
+  const keys = await scanKeys(redis, namespace);
+  if (keys.length > 0) await redis.unlink(...keys);
+}
+
+/** Every key of a namespace. */
+export async function scanKeys(redis: Redis, namespace: string): Promise<readonly string[]> {
+  const found: string[] = [];
+  let cursor = "0";
+  do {
+    const [next, keys] = await redis.scan(cursor, "MATCH", `${namespace}*`, "COUNT", 1_000);
+    found.push(...keys);
+    cursor = next;
+  } while (cursor !== "0");
+  return found;
+}

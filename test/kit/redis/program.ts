@@ -1,0 +1,44 @@
+import { spawnSync } from "node:child_process";
+
+import { ROOT } from "../process/child.js";
+
+/**
+ * The server that tests start: alone, in clusters and as Sentinels. A path, or a name on the PATH.
+ * `COATCHECK_TEST_REDIS_SERVER` chooses it: Valkey, or another version of Redis. Otherwise
+ * `scripts/launch.mjs --redis` has put a suitable one on the PATH.
+ */
+export const REDIS_PROGRAM = configuredProgram() ?? "redis-server";
+
+/** The path that somebody chose; undefined if nobody did. */
+export function configuredProgram(): string | undefined {
+  const path = process.env["COATCHECK_TEST_REDIS_SERVER"];
+  return path === "" ? undefined : path;
+}
+
+/** A server's own name and its version: `{ name: "Valkey", version: "9.1.2", major: 9 }`. */
+export interface RedisProduct {
+  readonly name: "Redis" | "Valkey";
+  readonly version: string;
+  readonly major: number;
+}
+
+/** The product that a program is; undefined if it does not run, or is neither of the two. */
+export function productOfProgram(program: string): RedisProduct | undefined {
+  const run = spawnSync(program, ["--version"], { cwd: ROOT, encoding: "utf8" });
+  if (run.error !== undefined) return undefined;
+  const [, name, version] = /^(Redis|Valkey) server v=([\d.]+)/.exec(run.stdout) ?? [];
+  return name === undefined ? undefined : product(name === "Valkey", version);
+}
+
+/** The product that an answer to INFO is from. */
+export function productOfInfo(info: string): RedisProduct | undefined {
+  // Valkey gives the version of Redis that it is compatible with too, so its own comes first.
+  const [, valkey] = /^valkey_version:([\d.]+)/m.exec(info) ?? [];
+  const [, redis] = /^redis_version:([\d.]+)/m.exec(info) ?? [];
+  return product(valkey !== undefined, valkey ?? redis);
+}
+
+function product(isValkey: boolean, version: string | undefined): RedisProduct | undefined {
+  if (version === undefined) return undefined;
+  return { name: isValkey ? "Valkey" : "Redis", version, major: Number.parseInt(version, 10) };
+}

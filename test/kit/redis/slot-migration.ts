@@ -1,0 +1,71 @@
+import type { Redis } from "ioredis";
+
+import type { RedisCluster } from "./cluster.js";
+
+/** The move of a key's slot from the node that has it to another. */
+export class SlotMigration {
+  readonly #slot: number;
+  readonly #source: Redis;
+  readonly #target: Redis;
+  readonly #ids: readonly [source: string, target: string];
+  #isMoving = false;
+
+  private constructor(slot: number, nodes: readonly Redis[], ids: readonly [string, string]) {
+    const [source, target] = nodes;
+    if (source === undefined || target === undefined) throw new Error("Cannot move: no node");
+    this.#slot = slot;
+    this.#source = source;
+    this.#target = target;
+    this.#ids = ids;
+  }
+
+  /** Prepares the move of the slot of a key that is there. */
+  static async of({ admins }: RedisCluster, key: string): Promise<SlotMigration> {
+    const slot = Number(await admins[0]?.call("CLUSTER", "KEYSLOT", key));
+    const holds = await Promise.all(
+      admins.map(async (admin) => await admin.exists(key).then(Boolean, () => false)),
+    );
+    const at = holds.indexOf(true);
+    const nodes = [...admins.slice(at), ...admins.slice(0, at)];
+    const [source = "", target = ""] = await Promise.all(
+      nodes.slice(0, 2).map(async (node) => String(await node.call("CLUSTER", "MYID"))),
+    );
+    return new SlotMigration(slot, nodes, [source, target]);
+  }
+
+  /** Declares the move, and moves the keys whose names fit. */
+  async begin(isMoved: (name: string) => boolean): Promise<void> {
+    const [sourceId, targetId] = this.#ids;
+    this.#isMoving = true;
+    await this.#target.call("CLUSTER", "SETSLOT", this.#slot, "IMPORTING", sourceId);
+    await this.#source.call("CLUSTER", "SETSLOT", this.#slot, "MIGRATING", targetId);
+    await this.#moveKeys(isMoved);
+  }
+
+  /** Moves the other keys too, and gives the slot to its new node. */
+  async finish(): Promise<void> {
+    if (!this.#isMoving) return;
+    this.#isMoving = false;
+    await this.#moveKeys(() => true);
+    for (const node of [this.#target, this.#source]) {
+      await node.call("CLUSTER", "SETSLOT", this.#slot, "NODE", this.#ids[1]);
+    }
+  }
+
+  /** The names of the keys that the new node has. */
+  async targetKeys(): Promise<readonly string[]> {
+    return (await keysIn(this.#target, this.#slot)).sort();
+  }
+
+  async #moveKeys(isMoved: (name: string) => boolean): Promise<void> {
+    const { host = "127.0.0.1", port = 0 } = this.#target.options;
+    for (const name of (await keysIn(this.#source, this.#slot)).filter(isMoved)) {
+      await this.#source.call("MIGRATE", host, port, name, 0, 5_000);
+    }
+  }
+}
+
+async function keysIn(node: Redis, slot: number): Promise<string[]> {
+  const names = await node.call("CLUSTER", "GETKEYSINSLOT", slot, 10_000);
+  return Array.isArray(names) ? names.map(String) : [];
+}

@@ -1,0 +1,51 @@
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+
+import { Redis } from "ioredis";
+
+import { scanKeys } from "./harness.js";
+import type { RedisServer } from "./start-redis.js";
+
+/** Every key with its value, as `DUMP` has it. */
+export async function dumpKeys(
+  redis: Redis,
+  namespace: string,
+): Promise<ReadonlyMap<string, Buffer>> {
+  const values = new Map<string, Buffer>();
+  for (const key of await scanKeys(redis, namespace)) {
+    values.set(key, await redis.dumpBuffer(key));
+  }
+  return values;
+}
+
+/** Puts the data of before in the place of what is there, as a failover to a late replica does. */
+export async function rollBackTo(
+  { redis, namespace }: { readonly redis: Redis; readonly namespace: string },
+  older: ReadonlyMap<string, Buffer>,
+): Promise<void> {
+  await redis.unlink(...(await scanKeys(redis, namespace)));
+  await restoreKeys(redis, older);
+}
+
+/** Puts dumped values in the place of what is there, as RESTORE does. */
+export async function restoreKeys(
+  redis: Redis,
+  values: ReadonlyMap<string, Buffer>,
+): Promise<void> {
+  for (const [key, value] of values) await redis.restore(key, 0, value, "REPLACE");
+}
+
+/** Takes a snapshot of a Redis without an append-only file. Returns a function that restores it. */
+export async function backUp(server: RedisServer): Promise<() => Promise<void>> {
+  const admin = new Redis(server.url);
+  await admin.save().finally(() => {
+    admin.disconnect();
+  });
+  const path = join(server.folder, "dump.rdb");
+  const snapshot = await readFile(path);
+  return async () => {
+    await server.kill();
+    await writeFile(path, snapshot);
+    await server.start();
+  };
+}

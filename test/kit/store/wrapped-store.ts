@@ -1,0 +1,70 @@
+import type { AuthorityOptions } from "#server/authority/create-authority.js";
+import { createMemoryStore } from "#server/store/memory/memory-store.js";
+import type { SessionStore } from "#server/store/session-store.js";
+import type { Store } from "#server/store/store.js";
+
+type Method = keyof SessionStore;
+
+/** Stands between the handlers and a real store: every call may be counted, delayed or failed. */
+export interface Intercept {
+  /**
+   * Runs before the store, with what the store is handed; what it throws is what the handler
+   * sees, and the store is not asked.
+   */
+  before?: ((method: Method, command?: unknown) => void | Promise<void>) | undefined;
+  /** Runs after the store answered: the effect has happened, and what it throws hides that. */
+  after?: ((method: Method) => void | Promise<void>) | undefined;
+}
+
+type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
+
+/**
+ * The store that the tests of test/api/rpc use. `test/store/redis/rpc.redis.test.ts` runs the
+ * same files with another one.
+ */
+export const storeUnderTest: { create: CreateStore } = { create: createMemoryStore };
+
+/** A store whose methods are its own, so that a test can replace some of them. */
+export function boundStore(store: Store): Store {
+  return {
+    kind: store.kind,
+    sessions: store.sessions,
+    log: store.log,
+    audit: store.audit,
+    setIncident: (command) => store.setIncident(command),
+    exportArchive: (step) => store.exportArchive(step),
+    readStatistics: (query) => store.readStatistics(query),
+    start: () => store.start(),
+    deploymentId: () => store.deploymentId(),
+    health: () => store.health(),
+    takeMinLatencyMs: () => store.takeMinLatencyMs(),
+    now: () => store.now(),
+    replicate: (revisions, withinMs) => store.replicate(revisions, withinMs),
+    stalePrimaryWindowMs: () => store.stalePrimaryWindowMs(),
+    measure: () => store.measure(),
+    close: () => store.close(),
+  };
+}
+
+/** A store whose session methods go through `intercept`. */
+export function wrappedStore(intercept: Intercept): CreateStore {
+  return (options) => {
+    const store = storeUnderTest.create(options);
+    return { ...boundStore(store), sessions: wrap(store.sessions, intercept) };
+  };
+}
+
+function wrap(sessions: SessionStore, intercept: Intercept): SessionStore {
+  return new Proxy(sessions, {
+    get(target, name) {
+      const method = name as Method;
+      const real = target[method].bind(target) as (...parts: unknown[]) => Promise<unknown>;
+      return async (...parts: unknown[]) => {
+        await intercept.before?.(method, parts[0]);
+        const answer = await real(...parts);
+        await intercept.after?.(method);
+        return answer;
+      };
+    },
+  });
+}

@@ -1,0 +1,20 @@
+import { describe, expect, it } from "vitest";
+
+import { runBatch } from "../../../guarantee/schedules/batch.js";
+import { SEED } from "../../../kit/random/seed.js";
+
+const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? 10_000);
+/** The part of the schedules in which each thing has to have happened. The rarest is in 5 %. */
+const SHARE_MIN = 0.02;
+
+describe("the promise", () => {
+  // I1, I2, I3, I4, I10, I11, I12, and S-28 for what a client is told.
+  it("holds under every schedule", { timeout: 900_000 }, async () => {
+    const { violation, tally } = await runBatch({ seed: SEED, schedules: SCHEDULES });
+
+    process.stdout.write(`seed ${SEED}, ${SCHEDULES} schedules: ${JSON.stringify(tally)}\n`);
+    if (violation !== undefined) throw new Error(`${violation.error}\n${violation.schedule}`);
+    // The world is not empty: all of this happened.
+    for (const count of Object.values(tally)) expect(count).toBeGreaterThan(SCHEDULES * SHARE_MIN);
+  });
+});

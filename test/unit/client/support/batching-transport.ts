@@ -1,0 +1,36 @@
+import type { ValidationReply } from "#client/base/session.js";
+import { sessionIdOf } from "#client/base/token.js";
+import type { BatchReply, ValidateCall, CallOptions } from "#client/transport/transport.js";
+
+import { fakeToken } from "./fake-token.js";
+import { deferred, FakeTransport } from "./fake-transport.js";
+import { reply, rev, session } from "./fixtures.js";
+
+/** An authority that a test plays, and that takes batches. */
+export class BatchingTransport extends FakeTransport {
+  readonly batches: {
+    calls: readonly ValidateCall[];
+    options: CallOptions;
+    reply: ReturnType<typeof deferred<BatchReply>>;
+  }[] = [];
+
+  async validateBatch(calls: readonly ValidateCall[], options: CallOptions): Promise<BatchReply> {
+    const answer = deferred<BatchReply>();
+    this.batches.push({ calls, options, reply: answer });
+    return await answer.promise;
+  }
+
+  get sizes(): number[] {
+    return this.batches.map(({ calls }) => calls.length);
+  }
+}
+
+/** A token of a partition; one for each index. */
+export function tokenInPartition(partition: number, index: number): string {
+  return fakeToken(16 * index + partition).token;
+}
+
+/** The answer that a token of partition 0 is valid, computed at a sequence. */
+export function yesTo({ token }: Pick<ValidateCall, "token">, sequence = 0): ValidationReply {
+  return reply({ session: session({ sessionId: sessionIdOf(token) ?? "" }), asOf: rev(sequence) });
+}

@@ -1,0 +1,64 @@
+import type { ValidationReply } from "#client/base/session.js";
+import { sessionIdOf } from "#client/base/token.js";
+import type { SessionClientOptions } from "#client/options/client-options.js";
+import type { OutgoingValidation } from "#client/transport/transport.js";
+import { ValidationQueue } from "#client/transport/validation-queue.js";
+import { toDuration, toRevision } from "#client/transport/wire-values.js";
+import {
+  SessionState,
+  ValidateSessionResponse,
+  ValidationOutcome,
+  type StreamValidationsResponse,
+} from "@coatcheck/proto";
+
+import { createBench } from "./client-harness.js";
+import { FakeTransport } from "./fake-transport.js";
+import { FakeValidationChannel, type WrittenItem } from "./fake-validation-streams.js";
+import { L_MS, rev } from "./fixtures.js";
+
+/** The result of one item. */
+export type ItemResult = StreamValidationsResponse["items"][number];
+
+/** Creates a client whose misses take the real queue and streams, on a channel that a test plays. */
+export async function createStreamBench(
+  options: Partial<SessionClientOptions> = {},
+  fake = new FakeTransport(),
+) {
+  const transport = Object.assign(fake, {
+    streamValidation: (outgoing: OutgoingValidation): Promise<ValidationReply> =>
+      queue.send(outgoing),
+    close: () => {
+      parts.open.endAll();
+    },
+  });
+  const bench = await createBench(options, transport);
+  const channel = new FakeValidationChannel();
+  const parts = { ...channel.context(bench.clock), logger: options.logger };
+  const queue = new ValidationQueue(parts, (call, given) => transport.validate(call, given));
+  return { ...bench, channel, budget: parts.retries.budget };
+}
+
+/** The result for an item, computed at a log sequence. */
+export function resultOf(
+  { id, request }: WrittenItem,
+  sequence = 0,
+  outcome: ValidationOutcome = ValidationOutcome.VALID,
+): ItemResult {
+  const sessionId = sessionIdOf(request?.token ?? "") ?? "";
+  const partition = Number.parseInt(sessionId.slice(0, 2), 16);
+  const value = ValidateSessionResponse.create({
+    outcome,
+    session: { sessionId, tenantId: "acme", state: SessionState.ACTIVE },
+    asOf: toRevision(rev(sequence, 1, partition)),
+    issued: toRevision(rev(0, 1, partition)),
+    validFor: toDuration(3_600_000),
+    maxStaleness: toDuration(L_MS),
+    cacheable: true,
+  });
+  return { id, result: { $case: "response", value } };
+}
+
+/** The result for an item that failed. */
+export function failureOf({ id }: WrittenItem, code: number): ItemResult {
+  return { id, result: { $case: "status", value: { code, message: "failed", details: [] } } };
+}

@@ -1,0 +1,148 @@
+import { SessionAuthorityError } from "#client/base/errors.js";
+import { createSessionClient } from "#client/session-client.js";
+import { FailureReport } from "#client/sync/failure-tracker.js";
+import { describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../kit/time/manual-clock.js";
+import {
+  allPartitionsAt,
+  authorityError,
+  emptySync,
+  FakeTransport,
+} from "../support/fake-transport.js";
+
+const FAILING =
+  "cannot receive revocations from the authority; retrying. Cached sessions are " +
+  "revalidated if no Sync succeeds within the staleness bound";
+
+function createReport() {
+  const clock = new ManualClock();
+  const lines: string[] = [];
+  function note(message: string, { cause = "" }: { cause?: string } = {}): void {
+    lines.push(`${message} ${cause}`.trim());
+  }
+  const report = new FailureReport(clock, { info: note, warn: note });
+  return { clock, report, lines };
+}
+
+function unconnected(connectionFailure: SessionAuthorityError["connectionFailure"]) {
+  const message = "nothing listens";
+  return new SessionAuthorityError({
+    reason: "unreachable",
+    applied: "no",
+    message,
+    connectionFailure,
+  });
+}
+
+describe("the SDK's report of Sync and stream failures", () => {
+  it("logs a cause once, however often Sync or the stream fails with it", () => {
+    const { report, lines } = createReport();
+    for (let times = 0; times < 100; times += 1) {
+      report.failed("stream", unconnected("connection-refused"));
+      report.failed("sync", unconnected("connection-refused"));
+    }
+    report.answered("sync");
+    expect(lines).toEqual([`${FAILING} connection-refused`]);
+
+    report.answered("stream");
+    report.answered("stream");
+    expect(lines.slice(1)).toEqual(["receiving revocations from the authority again"]);
+  });
+
+  it("logs each new cause, and prefers the cause of Sync if the stream fails too", () => {
+    const { report, lines } = createReport();
+    report.failed("sync", authorityError("store-unavailable"));
+    report.failed("stream", authorityError("too-many-watchers"));
+    report.failed("sync", authorityError("overloaded"));
+    report.answered("sync");
+
+    expect(lines).toEqual([
+      `${FAILING} store-unavailable`,
+      `${FAILING} overloaded`,
+      expect.stringMatching(/^the authority refused the revocation stream.* too-many-watchers$/),
+    ]);
+  });
+
+  it("logs at most five changes a minute, and the current state afterwards", () => {
+    const { clock, report, lines } = createReport();
+    for (let seconds = 0; seconds < 59; seconds += 1) {
+      report.failed("sync", authorityError(seconds % 2 === 0 ? "timeout" : "overloaded"));
+      clock.advance(1_000);
+    }
+    report.answered("sync");
+    expect(lines).toHaveLength(5);
+
+    clock.advance(60_000);
+    report.answered("sync");
+    expect(lines.slice(5)).toEqual(["receiving revocations from the authority again"]);
+  });
+
+  it("treats a failure as lasting after three consecutive Syncs have failed with it", () => {
+    const { report } = createReport();
+    const unknown = authorityError("caller-unknown");
+    report.failed("stream", unknown);
+    report.failed("sync", unknown);
+    report.failed("sync", unknown);
+    report.failed("sync", authorityError("unreachable"));
+    report.failed("sync", unknown);
+    report.failed("sync", unknown);
+    expect(report.lasting).toBeUndefined();
+
+    report.failed("sync", unknown);
+    expect(report.lasting).toBe(unknown);
+    report.answered("sync");
+    expect(report.lasting).toBeUndefined();
+  });
+});
+
+describe("a client that waits until it is ready", () => {
+  function createWaiting() {
+    const transport = new FakeTransport();
+    transport.syncAt = undefined;
+    const clock = new ManualClock();
+    const names = { target: "", tenantId: "acme", clientName: "test" };
+    const client = createSessionClient({ ...names, clock, transport });
+    return {
+      client,
+      refuse: async (times: number): Promise<void> => {
+        for (let refused = 0; refused < times; refused += 1) {
+          await clock.advanceAsync(1_000);
+          transport.lastSync.reply.reject(authorityError("caller-unknown"));
+          await clock.advanceAsync(0);
+        }
+      },
+      accept: async (): Promise<void> => {
+        await clock.advanceAsync(1_000);
+        transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0)));
+        await clock.advanceAsync(0);
+      },
+    };
+  }
+
+  it("keeps waiting after two rejected Syncs, and becomes ready when the next succeeds", async () => {
+    const { client, refuse, accept } = createWaiting();
+    const ready = client.ready();
+    await refuse(2);
+    await accept();
+    await ready;
+
+    expect(client.status()).toMatchObject({
+      state: "fresh",
+      lastFailure: { call: "sync", cause: "caller-unknown", ageMs: 1_000 },
+    });
+    await client.close();
+  });
+
+  it("gets an error after three rejected Syncs, and can wait again once the cause is fixed", async () => {
+    const { client, refuse, accept } = createWaiting();
+    const vain = client.ready().catch((error: unknown) => error);
+    await refuse(3);
+    expect(await vain).toMatchObject({ reason: "caller-unknown", applied: "no" });
+
+    const ready = client.ready();
+    await accept();
+    await expect(ready).resolves.toBeUndefined();
+    await client.close();
+  });
+});

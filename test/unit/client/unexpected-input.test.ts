@@ -1,0 +1,607 @@
+import { inspect } from "node:util";
+
+import { InvalidArgumentError } from "#client/base/invalid-argument.js";
+import { Token } from "#client/base/token.js";
+import {
+  CREATE,
+  EXCHANGE,
+  FOREIGN,
+  GET,
+  IMPORT,
+  LIST,
+  LOOKUP,
+  RECOVER,
+  REVOKE,
+  REVOKE_PROVIDER,
+  REVOKE_SUBJECT,
+  REVOKE_TENANT,
+  ROTATE,
+  TARGET,
+  UPDATE,
+} from "#client/mutations/mutation-schemas.js";
+import { CLIENT } from "#client/options/client-options.js";
+import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import { VALIDATE } from "#client/validation/validate-options.js";
+import { ON_REVOKED, WATCH } from "#client/watch/watchers.js";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import {
+  batch,
+  createBench,
+  ended,
+  RECOVERY_TOKEN,
+  SESSION_ID,
+  TOKEN,
+  yes,
+} from "./support/client-harness.js";
+import { fakeToken } from "./support/fake-token.js";
+import { authorityError, FakeTransport } from "./support/fake-transport.js";
+import { session } from "./support/fixtures.js";
+
+/*
+ * Calls every public SDK function with many kinds of unexpected values in each argument and option.
+ * The options come from the tables that the SDK validates against at run time, so a new option is
+ * covered automatically. The functions come from the client's type, so a new function does not
+ * compile until it has a row here.
+ *
+ * Each call must return a result or throw one of the SDK's own error classes. A secret that was
+ * passed in must not appear in the result, the error, the log or the client's status.
+ */
+
+/**
+ * A well-formed token to pass where no token belongs. It differs from the token that the client has
+ * cached.
+ */
+const { token: SECRET } = fakeToken(7);
+
+/** The values to try. Most are invalid for every option, and a few are valid for some. */
+const ODD: Readonly<Record<string, () => unknown>> = {
+  undefined: () => undefined,
+  null: () => null,
+  "an empty text": () => "",
+  "a text": () => "insecure",
+  "a live token": () => SECRET,
+  "a Token": () => new Token(SECRET),
+  "a list with a token": () => [SECRET, SECRET],
+  "an object with a token": () => ({ [SECRET]: SECRET, sessionId: SECRET }),
+  "a function": () => () => SECRET,
+  zero: () => 0,
+  "a fraction": () => 1.5,
+  "a negative number": () => -1,
+  "not a number": () => Number.NaN,
+  infinity: () => Number.POSITIVE_INFINITY,
+  "a huge number": () => 1e300,
+  true: () => true,
+  false: () => false,
+  "a big integer": () => 10n ** 30n,
+  "a symbol": () => Symbol(SECRET),
+  "an empty list": () => [],
+  "a list without end": () => new Array<unknown>(2 ** 32 - 1),
+  "an empty object": () => ({}),
+  "an object without a prototype": () =>
+    Object.assign(Object.create(null) as object, { a: SECRET }),
+  "a map": () => new Map([["role", SECRET]]),
+  "a set": () => new Set([SECRET]),
+  "a date": () => new Date(0),
+  "an invalid date": () => new Date(Number.NaN),
+  "a promise": () => Promise.resolve(SECRET),
+  "an error": () => new Error(SECRET),
+  "boxed text": () => Object(SECRET) as unknown,
+  "bytes of a token": () => Buffer.from(SECRET),
+  "an object that cannot be text": () => ({
+    toString: (): never => {
+      throw new Error(SECRET);
+    },
+    toJSON: (): never => {
+      throw new Error(SECRET);
+    },
+    [Symbol.toPrimitive]: (): never => {
+      throw new Error(SECRET);
+    },
+  }),
+  "an object that cannot be read": () => ({
+    get subject(): never {
+      throw new Error(SECRET);
+    },
+    get token(): never {
+      throw new Error(SECRET);
+    },
+  }),
+  "a proxy that throws": () => hostile({}),
+  "a list that throws": () => hostile([]),
+  "a function that throws": () => hostile(() => undefined),
+  "a token that throws": () => hostile(new Token(SECRET)),
+  "a very long text": () => "x".repeat(1_000_000),
+  "a text that is half a character": () => "\ud800",
+};
+
+/** Wraps a value in a proxy that throws on every access. */
+function hostile(value: object): unknown {
+  const traps = Object.fromEntries(
+    Object.getOwnPropertyNames(Reflect).map((trap) => [
+      trap,
+      () => {
+        throw new Error(SECRET);
+      },
+    ]),
+  );
+  return new Proxy(value, traps);
+}
+
+type Call = (client: SessionClient, value: unknown) => unknown;
+
+/**
+ * Builds one call that passes a value as the whole options object, and one call for each option in
+ * `shape`.
+ */
+function places(
+  shape: object,
+  call: (client: SessionClient, options: unknown) => unknown,
+  required: object = {},
+): Record<string, Call> {
+  const calls: Record<string, Call> = { options: call };
+  for (const option of Object.keys(shape)) {
+    calls[option] = (client, value) => call(client, { ...required, [option]: value });
+  }
+  return calls;
+}
+
+// Casts a value so that it can be passed regardless of the declared type, as in plain JavaScript.
+function like(value: unknown): never {
+  return value as never;
+}
+
+const LOGOUT = { issuer: "https://id.example", clientId: "shop", subject: "a", issuedAtMs: 1 };
+
+/** For each function of the client, one call per argument or option that can receive a value. */
+const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
+  validate: {
+    token: (client, value) => client.validate(like(value)),
+    ...places(VALIDATE, (client, options) => client.validate(TOKEN, like(options))),
+    "binding.userAgent": (client, value) =>
+      client.validate(TOKEN, like({ binding: { userAgent: value } })),
+    "requirements.minAal": (client, value) =>
+      client.validate(TOKEN, like({ requirements: { minAal: value } })),
+  },
+  peek: {
+    token: (client, value) => client.peek(like(value)),
+    ...places(VALIDATE, (client, options) => client.peek(TOKEN, like(options))),
+  },
+  create: {
+    ...places(CREATE, (client, options) => client.create(like(options)), { subject: "alice" }),
+    "device.id": (client, value) => client.create(like({ subject: "a", device: { id: value } })),
+    "device.name": (client, value) =>
+      client.create(like({ subject: "a", device: { name: value } })),
+    "attributes.role": (client, value) =>
+      client.create(like({ subject: "a", attributes: { role: value } })),
+  },
+  get: {
+    sessionId: (client, value) => client.get(like(value)),
+    ...places(GET, (client, options) => client.get(SESSION_ID, like(options))),
+  },
+  getPrivate: {
+    sessionId: (client, value) => client.getPrivate(like(value)),
+    ...places(GET, (client, options) => client.getPrivate(SESSION_ID, like(options))),
+  },
+  importSession: {
+    foreignId: (client, value) => client.importSession(like(value)),
+    ...places(IMPORT, (client, options) => client.importSession("old", like(options))),
+  },
+  revokeProviderSessions: {
+    ...places(REVOKE_PROVIDER, (client, options) =>
+      client.revokeProviderSessions(LOGOUT, like(options)),
+    ),
+    logout: (client, value) => client.revokeProviderSessions(like(value)),
+    "logout.subject": (client, value) =>
+      client.revokeProviderSessions(like({ ...LOGOUT, subject: value })),
+  },
+  history: {
+    sessionId: (client, value) => client.history(like(value)),
+    ...places(GET, (client, options) => client.history(SESSION_ID, like(options))),
+  },
+  list: {
+    subject: (client, value) => client.list(like(value)),
+    ...places(LIST, (client, options) => client.list("alice", like(options))),
+  },
+  lookup: {
+    label: (client, value) => client.lookup(like(value)),
+    ...places(LOOKUP, (client, options) => client.lookup("label", like(options))),
+  },
+  update: {
+    sessionId: (client, value) => client.update(like(value), {}),
+    ...places(UPDATE, (client, options) => client.update(SESSION_ID, like(options))),
+  },
+  rotate: {
+    token: (client, value) => client.rotate(like(value), { trigger: "login" }),
+    ...places(ROTATE, (client, options) => client.rotate(TOKEN, like(options)), {
+      trigger: "login",
+    }),
+  },
+  exchange: {
+    foreignId: (client, value) => client.exchange(like(value)),
+    ...places(EXCHANGE, (client, options) => client.exchange("old", like(options))),
+  },
+  revokeImported: {
+    foreignId: (client, value) => client.revokeImported(like(value)),
+    ...places(FOREIGN, (client, options) => client.revokeImported("old", like(options))),
+  },
+  recover: {
+    token: (client, value) => client.recover(like(value)),
+    ...places(RECOVER, (client, options) => client.recover(RECOVERY_TOKEN, like(options))),
+  },
+  revoke: {
+    ...places(TARGET, (client, target) => client.revoke(like(target))),
+    target: (client, value) => client.revoke(like(value)),
+    ...places(REVOKE, (client, options) => client.revoke({ token: TOKEN }, like(options))),
+  },
+  revokeSubject: {
+    subject: (client, value) => client.revokeSubject(like(value)),
+    ...places(REVOKE_SUBJECT, (client, options) => client.revokeSubject("alice", like(options))),
+  },
+  revokeTenant: places(REVOKE_TENANT, (client, options) => client.revokeTenant(like(options))),
+  follow: {
+    token: (client, value) => {
+      const follow = client.follow(like(value));
+      follow.close();
+      return follow.signal.reason as unknown;
+    },
+  },
+  ready: places({ signal: true }, (client, options) => client.ready(like(options))),
+  watch: places(WATCH, (client, options) => client.watch(like(options))),
+  onRevoked: {
+    listener: (client, value) => client.onRevoked(like(value)),
+    ...places(ON_REVOKED, (client, options) => client.onRevoked(() => undefined, like(options))),
+  },
+  onEnded: { listener: (client, value) => client.onEnded(like(value)) },
+  tenant: { tenantId: (client, value) => client.tenant(like(value)) },
+  validateAnyTenant: { token: (client, value) => client.validateAnyTenant(like(value)) },
+  status: { nothing: (client) => client.status() },
+  close: { nothing: (client) => client.close() },
+  [Symbol.asyncDispose]: { nothing: (client) => client[Symbol.asyncDispose]() },
+};
+
+const ROWS = Object.entries(FUNCTIONS).flatMap(([name, calls]) =>
+  Object.entries(calls).map(([place, call]) => ({ name, place, call })),
+);
+
+/** Renders a value in every form in which a log line or an error report could show it. */
+function shown(value: unknown): string {
+  const parts = [inspect(value, { depth: 8, showHidden: true, maxStringLength: null })];
+  try {
+    parts.push(String(value), JSON.stringify(value));
+  } catch {
+    // Ignore a value that cannot be converted to a string, because it reveals nothing that way.
+  }
+  if (value instanceof Error) parts.push(value.message, value.stack ?? "", shown(value.cause));
+  return parts.join("\n");
+}
+
+/** True if the string contains the secret's random part or a prefix of it, as text or in hex. */
+function holdsSecret(text: string): boolean {
+  const random = SECRET.slice(28, 71);
+  return [random, random.slice(0, 16), Buffer.from(random).toString("hex").slice(0, 32)].some(
+    (part) => text.includes(part),
+  );
+}
+
+describe("unexpected input to the SDK", () => {
+  let bench: Awaited<ReturnType<typeof createBench>>;
+  let logged: unknown[] = [];
+
+  beforeEach(async () => {
+    logged = [];
+    function note(...said: unknown[]): void {
+      logged.push(said);
+    }
+    bench = await createBench({ logger: { info: note, warn: note } });
+    const { transport } = bench;
+    const stored = session({ sessionId: SESSION_ID });
+    await bench.warm();
+    transport.storedSession = stored;
+    transport.updateReply = authorityError("unreachable");
+  });
+
+  afterEach(async () => {
+    await bench.client.close();
+  });
+
+  it.each(ROWS)(
+    "passed to $name as $place gives a result or an SDK error, and leaks no secret",
+    async (row) => {
+      for (const [kind, value] of Object.entries(ODD)) {
+        const came = await outcomeOf(row.call, value());
+        const place = `${kind}: ${shown(came).slice(0, 300)}`;
+
+        if (came instanceof Error) {
+          expect(["InvalidArgumentError", "SessionAuthorityError"], place).toContain(came.name);
+          expect(came.stack, place).not.toContain("Error: Cannot read properties");
+        }
+        expect(holdsSecret(shown(came)), place).toBe(false);
+        expect(holdsSecret(shown(logged)), place).toBe(false);
+        expect(holdsSecret(shown(bench.client.status())), place).toBe(false);
+      }
+    },
+  );
+
+  /**
+   * Returns a call's result or error. Responds to pending validations so that the call can finish.
+   */
+  async function outcomeOf(call: Call, value: unknown): Promise<unknown> {
+    try {
+      const running = Promise.resolve(call(bench.client, value));
+      const answered = running.catch((thrown: unknown) => thrown);
+      // The SDK retries a response that is about another session, up to three attempts in total.
+      for (let turns = 0; turns < 4; turns += 1) {
+        for (const { reply } of bench.transport.validations) reply.resolve(yes());
+        await bench.clock.advanceAsync(0);
+      }
+      return await answered;
+    } catch (thrown) {
+      return thrown;
+    }
+  }
+
+  it.each([undefined, null, ""])(
+    "gives the outcome no-token if the token is %j",
+    async (nothing) => {
+      const none = { kind: "invalid", outcome: "no-token" };
+
+      expect(await bench.client.validate(nothing)).toEqual(none);
+      expect(bench.client.peek(nothing)).toEqual(none);
+      expect(bench.client.follow(nothing).signal.reason).toEqual(none);
+    },
+  );
+
+  const notMalformed = ["undefined", "null", "an empty text", "a live token", "a Token"];
+
+  it.each(Object.keys(ODD).filter((kind) => !notMalformed.includes(kind)))(
+    "in place of a token never throws, and is malformed: %s",
+    async (kind) => {
+      const value = ODD[kind]?.() as never;
+      const malformed = { kind: "invalid", outcome: "malformed" };
+      const before = bench.transport.validations.length;
+
+      expect(await bench.client.validate(value)).toEqual(malformed);
+      expect(bench.client.peek(value)).toEqual(malformed);
+      expect(bench.client.follow(value).signal.reason).toEqual(malformed);
+      expect(bench.transport.validations.length).toBe(before);
+    },
+  );
+
+  it("is rejected with the option's name before anything is sent", async () => {
+    const { client, transport } = bench;
+    const refused: [string, () => Promise<unknown>][] = [
+      ["target", () => client.revoke(like(SECRET))],
+      ["target", () => client.revoke(like({}))],
+      ["target", () => client.revoke(like({ token: TOKEN, sessionId: SESSION_ID }))],
+      ["target.token", () => client.revoke(like({ token: null }))],
+      ["options", () => client.create(like(null))],
+      ["options", () => client.rotate(TOKEN, like(undefined))],
+      ["trigger", () => client.rotate(TOKEN, like({}))],
+      ["audienceClientIds", () => client.validate(TOKEN, like({ audienceClientIds: "web" }))],
+      ["reason", () => client.revoke({ token: TOKEN }, like({ reason: "logout" }))],
+      ["reason", () => client.revoke({ token: TOKEN }, like({ reason: "toString" }))],
+      ["aal", () => client.create(like({ subject: "a", aal: 1.5 }))],
+      ["authenticatedAtMs", () => client.create(like({ subject: "a", authenticatedAtMs: NaN }))],
+      ["attributes", () => client.create(like({ subject: "a", attributes: new Map([[1, "a"]]) }))],
+      ["subject", () => client.revokeSubject(like({}))],
+      ["subject", () => client.revokeSubject("")],
+      ["subject", () => client.list(like(undefined))],
+      ["clientID", () => client.create(like({ subject: "a", clientID: "web" }))],
+      ["toString", () => client.create(like({ subject: "a", toString: "x" }))],
+      ["remove", () => client.update(SESSION_ID, { remove: new Array<string>(257).fill("a") })],
+      [
+        "device.userAgents",
+        () => client.create(like({ subject: "a", device: { userAgents: "" } })),
+      ],
+      ["an unknown option of …", () => client.create(like({ subject: "a", [SECRET]: 1 }))],
+    ];
+    for (const [option, call] of refused) {
+      const thrown: unknown = await call().catch((error: unknown) => error);
+      expect(thrown, option).toBeInstanceOf(InvalidArgumentError);
+      expect(thrown, option).toBeInstanceOf(TypeError);
+      expect(thrown).toMatchObject({ option, code: "COATCHECK_INVALID_ARGUMENT" });
+      expect((thrown as Error).message).toMatch(
+        /^(Invalid [\w.]+: expected .+|Unknown option ".+\. Valid options: .+)$/,
+      );
+    }
+    expect([transport.creates, transport.revokes, transport.validations.length]).toEqual([
+      [],
+      [],
+      1,
+    ]);
+  });
+
+  it.each([
+    [{ aal: 4 }, "Invalid aal: expected an integer from 0 to 3; received 4"],
+    [
+      { aal: SECRET },
+      "Invalid aal: expected an integer from 0 to 3; received a string of 77 bytes",
+    ],
+    [{ policy: 123_456 }, "Invalid policy: expected a string; received a number"],
+    [{ subject: "" }, "Invalid subject: expected a non-empty string; received an empty string"],
+    [
+      { notAfterMs: -1 },
+      "Invalid notAfterMs: expected a time in milliseconds since the Unix epoch; received -1",
+    ],
+    [
+      { amr: new Array<string>(17).fill("pwd") },
+      "Invalid amr: expected an array of 0 to 16 strings; received an array of 17 items",
+    ],
+    [
+      { amr: ["pwd", null] },
+      "Invalid amr: expected an array of 0 to 16 strings; the item at index 1 is null",
+    ],
+    [
+      { attributes: { pin: 1234 } },
+      "Invalid attributes: expected a plain object or a Map whose values are strings; one value is a number",
+    ],
+    [
+      { attributes: new Map([[1, "a"]]) },
+      "Invalid attributes: expected a plain object or a Map whose values are strings; one key is a number",
+    ],
+    [
+      { subject: "a", anonymous: true },
+      "Cannot combine subject and `anonymous: true`. Pass only one of them",
+    ],
+    [
+      { device: { ip: "" } },
+      'Unknown option "device.ip". Valid options: id, name, ipAddress, userAgent',
+    ],
+    [
+      { device: { [SECRET]: "" } },
+      'Unknown option "device.…" (its name has 77 characters and is hidden because it may be a secret). ' +
+        "Valid options: id, name, ipAddress, userAgent",
+    ],
+  ])(
+    "is described by its type, size or number in the message and the stack: %#",
+    async (options, message) => {
+      const thrown: unknown = await bench.client
+        .create(like(options))
+        .catch((error: unknown) => error);
+
+      expect(thrown).toMatchObject({ message, stack: expect.stringContaining(message) as string });
+    },
+  );
+
+  it("is rejected if ignoring an undefined or empty option would drop a restriction", async () => {
+    const { client, transport } = bench;
+    const missing: [string, () => Promise<unknown>][] = [
+      ["deviceId", () => client.revokeSubject("ada", like({ deviceId: undefined }))],
+      ["deviceId", () => client.revokeSubject("ada", { deviceId: "" })],
+      [
+        "bindSubject",
+        () => client.rotate(TOKEN, like({ trigger: "login", bindSubject: undefined })),
+      ],
+      ["bindSubject", () => client.rotate(TOKEN, { trigger: "login", bindSubject: "" })],
+      ["notAfterMs", () => client.create(like({ subject: "ada", notAfterMs: undefined }))],
+      ["notAfterMs", () => client.create({ subject: "ada", notAfterMs: NaN })],
+      [
+        "idleTimeoutMs",
+        () => client.rotate(TOKEN, like({ trigger: "login", idleTimeoutMs: undefined })),
+      ],
+      ["anonymous", () => client.revoke({ token: TOKEN }, like({ anonymous: undefined }))],
+      ["subject", () => client.get(SESSION_ID, like({ subject: undefined }))],
+      ["audienceClientIds", () => client.validate(TOKEN, like({ audienceClientIds: undefined }))],
+      ["audienceClientIds", () => client.validate(TOKEN, { audienceClientIds: [] })],
+      [
+        "requirements.minAal",
+        () => client.validate(TOKEN, like({ requirements: { minAal: undefined } })),
+      ],
+    ];
+    const asked = transport.validations.length;
+    for (const [option, call] of missing) {
+      const thrown: unknown = await call().catch((error: unknown) => error);
+      expect(thrown, option).toBeInstanceOf(InvalidArgumentError);
+      expect(thrown).toMatchObject({ option });
+    }
+
+    expect(transport.validations.length).toBe(asked);
+    expect([transport.creates, transport.revokes, transport.reads]).toEqual([[], [], []]);
+  });
+
+  it("as the device id of a binding gives binding-mismatch, and is not coerced to a string", async () => {
+    const device = { id: "7", name: "", ipAddress: "", userAgent: "" };
+    const bindingPolicy = { ipAddress: "off", userAgent: "off", deviceId: "enforce" } as const;
+    const bound = session({ sessionId: SESSION_ID, device, bindingPolicy });
+    await using own = await createBench();
+    const first = own.ask({ binding: { deviceId: "7" } });
+    own.transport.lastValidation.reply.resolve(yes({ session: bound }));
+    expect(await first).toMatchObject({ kind: "valid" });
+
+    for (const deviceId of [["7"], ["7", "7"], 7, { 0: "7" }, "8", "", null]) {
+      const answer = await own.client.validate(TOKEN, like({ binding: { deviceId } }));
+      expect(answer).toMatchObject({ kind: "invalid", outcome: "binding-mismatch" });
+    }
+  });
+
+  it("gives the outcome no-token in validate and follow if it is an empty Token", async () => {
+    const none = { kind: "invalid", outcome: "no-token" };
+
+    expect(await bench.client.validate(new Token(""))).toEqual(none);
+    expect(bench.client.follow(new Token("")).signal.reason).toEqual(none);
+  });
+
+  it("in the form of an error from a listener is logged by its class, without its message", async () => {
+    bench.client.onRevoked(() => {
+      throw new RangeError(`Cannot end ${SECRET}`);
+    });
+    bench.transport.emit(batch(0, 1, ended(1)));
+    await bench.clock.advanceAsync(0);
+
+    expect(logged).toContainEqual([
+      "an onRevoked listener threw or rejected; the error is ignored and other listeners still run",
+      { error: "RangeError" },
+    ]);
+    expect(holdsSecret(shown(logged))).toBe(false);
+  });
+
+  it("in place of a session id fails with invalid-field, and no revocation is sent", async () => {
+    const { client, transport } = bench;
+    const invalid = { reason: "invalid-field", applied: "no" };
+
+    for (const odd of [SECRET, "", "x", `${SESSION_ID} `]) {
+      await expect(client.get(odd)).rejects.toMatchObject(invalid);
+      await expect(client.update(odd, {})).rejects.toMatchObject(invalid);
+      await expect(client.revoke({ sessionId: odd })).rejects.toMatchObject(invalid);
+      await expect(client.revokeSubject("alice", { exceptSessionId: odd })).rejects.toMatchObject(
+        invalid,
+      );
+    }
+    expect(transport.revokes).toEqual([]);
+  });
+});
+
+describe("the options of a client", () => {
+  const GIVEN = { target: "127.0.0.1:1", tenantId: "acme", clientName: "test" };
+
+  it.each(["options", ...Object.keys(CLIENT)])(
+    "accept an unexpected value or throw InvalidArgumentError, and leak no secret: %s",
+    async (option) => {
+      for (const [kind, value] of Object.entries(ODD)) {
+        const options = option === "options" ? value() : { ...GIVEN, [option]: value() };
+        let came: unknown;
+        try {
+          const client = createSessionClient(like(options));
+          came = client.status();
+          await client.close();
+        } catch (thrown) {
+          came = thrown;
+        }
+        if (came instanceof Error) expect(came.name, kind).toBe("InvalidArgumentError");
+        expect(holdsSecret(shown(came)), kind).toBe(false);
+      }
+    },
+  );
+
+  it.each([
+    ["credentials", { ...GIVEN, credentials: "insecure" }],
+    ["credentials", { ...GIVEN, credentials: { privateKey: Buffer.alloc(1) } }],
+    ["credentials.rootCertificates", { ...GIVEN, credentials: { rootCertificates: "PEM" } }],
+    ["serviceKey", { ...GIVEN, serviceKey: "short" }],
+    ["serviceKey", { ...GIVEN, serviceKey: async () => await Promise.resolve("k".repeat(43)) }],
+    ["tenantID", { ...GIVEN, tenantID: "acme" }],
+    ["tenantId", { target: "x", clientName: "test" }],
+    ["cacheEntriesMax", { ...GIVEN, cacheEntriesMax: 1.5 }],
+    ["target", { tenantId: "acme", clientName: "test" }],
+    ["clock", { ...GIVEN, clock: {} }],
+    ["options", undefined],
+  ])("are rejected with an error that names the invalid option: %s", (option, options) => {
+    let thrown: unknown;
+    try {
+      createSessionClient(like(options));
+    } catch (error) {
+      thrown = error;
+    }
+    expect(thrown).toBeInstanceOf(InvalidArgumentError);
+    expect(thrown).toMatchObject({ option });
+  });
+
+  it("accept an instance of a subclass as the transport", async () => {
+    class OwnTransport extends FakeTransport {}
+    const client = createSessionClient({ ...GIVEN, target: "", transport: new OwnTransport() });
+
+    expect(client.status().state).toBe("cold");
+    await client.close();
+  });
+});

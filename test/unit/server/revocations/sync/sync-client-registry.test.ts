@@ -1,0 +1,117 @@
+import { clientKey } from "#server/revocations/stream/watcher-types.js";
+import {
+  SyncClientRegistry,
+  type SyncReport,
+} from "#server/revocations/sync/sync-client-registry.js";
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../../kit/time/manual-clock.js";
+
+let clock: ManualClock;
+let streaming: Set<string>;
+let instances: SyncClientRegistry;
+
+beforeEach(() => {
+  clock = new ManualClock();
+  streaming = new Set();
+  instances = new SyncClientRegistry(clock, (key) => streaming.has(key));
+});
+
+function report(instanceId: string, overrides: Partial<SyncReport> = {}, caller = "a"): SyncReport {
+  return {
+    identity: { caller, clientName: "orders", instanceId, sdkVersion: "1.0.0" },
+    position: [],
+    staleAllowed: false,
+    staleAccepts: 0,
+    ...overrides,
+  };
+}
+
+/** Has a caller sync under as many names. */
+function invent(count: number, caller = "a"): void {
+  for (let index = 0; index < count; index += 1) {
+    instances.record(report(`i${index}`, {}, caller));
+  }
+}
+
+function names(caller = "a"): Set<string> {
+  const own = instances.list().filter(({ identity }) => identity.caller === caller);
+  return new Set(own.map(({ identity }) => identity.instanceId));
+}
+
+describe("the instances that synced lately", () => {
+  it("are one for each process, with the sum of its stale answers and its last Sync", () => {
+    instances.record(report("a", { staleAccepts: 2 }));
+    clock.advance(1_000);
+    instances.record(report("a", { staleAccepts: 3, staleAllowed: true }));
+    clock.advance(500);
+
+    expect(instances.list()).toEqual([
+      { ...report("a", { staleAccepts: 5, staleAllowed: true }), lastSyncAgeMs: 500 },
+    ]);
+  });
+
+  it("have a sum of stale answers that can be told, whatever they say", () => {
+    for (let count = 0; count < 3; count += 1) {
+      instances.record(report("a", { staleAccepts: Number.MAX_SAFE_INTEGER }));
+    }
+
+    expect(instances.list()).toMatchObject([{ staleAccepts: Number.MAX_SAFE_INTEGER }]);
+  });
+
+  it("are forgotten as new ones come, also where nobody lists them", () => {
+    instances.record(report("gone", { staleAccepts: 2 }));
+    clock.advance(60_001);
+
+    instances.record(report("new"));
+    instances.record(report("gone"));
+
+    expect(instances.list().map(({ staleAccepts }) => staleAccepts)).toEqual([0, 0]);
+  });
+
+  it("are forgotten after a minute of silence, and not before", () => {
+    instances.record(report("a"));
+    clock.advance(1);
+    instances.record(report("b"));
+
+    clock.advance(59_999);
+    expect(instances.list()).toHaveLength(2);
+    clock.advance(1);
+    expect(instances.list()).toMatchObject([{ identity: { instanceId: "b" } }]);
+  });
+
+  it("are bounded for each caller: of 2,501 the longest silent is forgotten", () => {
+    invent(2500);
+    instances.record(report("i0"));
+    instances.record(report("one more"));
+
+    const left = names();
+    expect(left.size).toBe(2500);
+    expect([left.has("i0"), left.has("i1"), left.has("one more")]).toEqual([true, false, true]);
+  });
+
+  it("that one caller invents displace none of another's", () => {
+    invent(3, "genuine");
+    for (const caller of ["b", "c", "d", "e", "f"]) invent(2500, caller);
+
+    expect(names("genuine").size).toBe(3);
+    expect(instances.list()).toHaveLength(10_000);
+  });
+
+  it("with a stream are forgotten last", () => {
+    instances.record(report("genuine"));
+    streaming.add(clientKey(report("genuine").identity));
+    invent(6000);
+
+    expect(names().has("genuine")).toBe(true);
+    expect(names().size).toBe(2500);
+  });
+
+  it("are bounded where every one has a stream", () => {
+    instances = new SyncClientRegistry(clock, () => true);
+    invent(2600);
+
+    expect(names().size).toBe(2500);
+    expect(names().has("i0")).toBe(false);
+  });
+});

@@ -1,0 +1,68 @@
+import { createSecretKey } from "node:crypto";
+
+import { decryptSessionData, encryptSessionData } from "#server/session/codec/encrypted-data.js";
+import { encodeSessionData } from "#server/session/codec/session-codec.js";
+import { Session } from "@coatcheck/proto";
+import { describe, expect, it } from "vitest";
+
+const key = createSecretKey(Buffer.alloc(32, 7));
+const keyring = { keys: new Map([["a", key]]), writeKey: { id: "a", key } };
+const bare = Session.create({ sessionId: "one", tenantId: "acme" });
+const plain = {
+  sessionId: "one",
+  facts: encodeSessionData({ ...bare, attributes: new Map([["cart", "7"]]) }),
+};
+const sealed = { sessionId: "one", facts: encryptSessionData(keyring, plain) };
+
+describe("encrypted session data, S-58", () => {
+  it("decodes without the key as a session without attributes, and differs on every encryption", () => {
+    expect(Session.decode(sealed.facts)).toEqual(bare);
+    expect(encryptSessionData(keyring, plain)).not.toEqual(sealed.facts);
+  });
+
+  it("can be decrypted only with its own tenant and session id", () => {
+    expect(decryptSessionData(keyring, sealed)).toEqual(plain.facts);
+    expect(decryptSessionData(keyring, sealed, "globex")).toBeUndefined();
+    expect(decryptSessionData(keyring, { ...sealed, sessionId: "two" })).toBeUndefined();
+  });
+
+  it("cannot be decrypted if any byte of the encrypted part was changed", () => {
+    for (let at = 2; at < sealed.facts.length - encodeSessionData(bare).length; at += 1) {
+      const facts = Buffer.from(sealed.facts);
+      facts.writeUInt8(facts.readUInt8(at) ^ 1, at);
+
+      expect(decryptSessionData(keyring, { ...sealed, data: facts }, "acme")).toBeUndefined();
+    }
+  });
+
+  it("can be decrypted at sizes around 16 KiB, where its length needs a third byte", () => {
+    for (let size = 16_320; size < 16_400; size += 1) {
+      const facts = encodeSessionData({
+        ...bare,
+        attributes: new Map([["cart", "7".repeat(size)]]),
+      });
+      const large = { ...plain, facts: encryptSessionData(keyring, { ...plain, data: facts }) };
+
+      expect(decryptSessionData(keyring, large)?.equals(facts)).toBe(true);
+      expect(Session.decode(large.facts)).toEqual(bare);
+    }
+  });
+
+  it("cannot be decrypted as ordinary attributes if it holds private ones", () => {
+    const facts = encryptSessionData(keyring, { ...plain, isPrivate: true });
+
+    expect(decryptSessionData(keyring, { ...plain, data: facts, isPrivate: true })).toEqual(
+      plain.facts,
+    );
+    expect(decryptSessionData(keyring, { ...plain, data: facts })).toBeUndefined();
+  });
+
+  it("can still be decrypted from a sample that the first version of the format wrote", () => {
+    const facts = Buffer.from(
+      "wj6qAAFhAQEBAQEBAQEBAQEBJd2ghoG/nFKHzHHrpL+S0NiYTCQrAIdH1rCwKgoDb25lEgRhY21l",
+      "base64",
+    );
+
+    expect(decryptSessionData(keyring, { ...sealed, data: facts })).toEqual(plain.facts);
+  });
+});

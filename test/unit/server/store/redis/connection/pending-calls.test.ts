@@ -1,0 +1,100 @@
+import { Outstanding } from "#server/store/redis/connection/pending-calls.js";
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+
+const CALL = { queue: 0, weight: 1 };
+
+/** A reply that comes when the test says so. */
+class Reply {
+  readonly promise: Promise<string>;
+  arrive: (value: string) => void = () => undefined;
+  fail: (error: Error) => void = () => undefined;
+
+  constructor() {
+    this.promise = new Promise((resolve, reject) => {
+      this.arrive = resolve;
+      this.fail = reject;
+    });
+  }
+}
+
+describe("what a connection has outstanding", () => {
+  let clock: ManualClock;
+  let outstanding: Outstanding;
+
+  beforeEach(() => {
+    clock = new ManualClock();
+    outstanding = new Outstanding({ clock, waitMaxMs: 300 });
+  });
+
+  it("is counted by weight until each reply was read", async () => {
+    const [first, second] = [new Reply(), new Reply()];
+    const calls = [
+      outstanding.watch({ queue: 0, weight: 32 }, first.promise),
+      outstanding.watch({ queue: 0, weight: 5 }, second.promise),
+    ];
+    expect(outstanding.weight).toBe(37);
+
+    first.arrive("one");
+    expect(await calls[0]).toBe("one");
+    expect(outstanding.weight).toBe(5);
+    second.fail(new Error("Connection is closed."));
+    await expect(calls[1]).rejects.toThrow("Connection is closed.");
+    expect(outstanding.weight).toBe(0);
+    expect(clock.timerCount).toBe(0);
+  });
+
+  it("stays so when its caller has given up, and until then nothing else may be sent", async () => {
+    const reply = new Reply();
+    const call = expect(outstanding.watch(CALL, reply.promise)).rejects.toThrow("timed out");
+
+    await clock.advanceAsync(299);
+    expect(outstanding.isSilent(0)).toBe(false);
+    await clock.advanceAsync(1);
+    await call;
+    expect(outstanding.weight).toBe(1);
+    expect(outstanding.isSilent(0)).toBe(true);
+    reply.arrive("late");
+    await reply.promise;
+
+    expect(outstanding.weight).toBe(0);
+    expect(outstanding.isSilent(0)).toBe(false);
+  });
+
+  it("is not late where only this process was: what has arrived counts", async () => {
+    const reply = new Reply();
+    const call = outstanding.watch(CALL, reply.promise);
+
+    clock.advance(60_000);
+    reply.arrive("in time");
+
+    expect(await call).toBe("in time");
+    await clock.advanceAsync(0);
+    expect(outstanding.isSilent(0)).toBe(false);
+  });
+
+  it("silences one node of a cluster and not the others", async () => {
+    const call = outstanding.watch({ queue: 3, weight: 1 }, new Reply().promise);
+    await Promise.all([expect(call).rejects.toThrow(), clock.advanceAsync(300)]);
+
+    expect([2, 3, 4].map((queue) => outstanding.isSilent(queue))).toEqual([false, true, false]);
+  });
+
+  it("tells the least wait of those answered since it was asked", async () => {
+    const replies = [new Reply(), new Reply(), new Reply()];
+    const calls = replies.map(({ promise }) => outstanding.watch(CALL, promise));
+    clock.advance(80);
+    replies[0]?.arrive("");
+    await calls[0];
+    clock.advance(20);
+    replies[1]?.arrive("");
+    await calls[1];
+
+    expect(outstanding.takeLeastWaitMs()).toBe(80);
+    expect(outstanding.takeLeastWaitMs()).toBe(0);
+    replies[2]?.arrive("");
+    await calls[2];
+    expect(outstanding.takeLeastWaitMs()).toBe(100);
+  });
+});

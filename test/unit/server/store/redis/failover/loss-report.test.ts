@@ -1,0 +1,49 @@
+import { LossReport } from "#server/store/redis/failover/loss-report.js";
+import { describe, expect, it } from "vitest";
+
+import { CollectedLog } from "../../../../../kit/telemetry/collected-log.js";
+import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+
+describe("what an operator is told of the log's history", () => {
+  it("is one line for all partitions that found the same", () => {
+    const clock = new ManualClock();
+    const log = new CollectedLog();
+    const report = new LossReport(clock, log);
+
+    for (const partition of [3, 4, 3]) report.note(partition, "elsewhere");
+    report.note(5, "restored");
+    report.note(6, "unfollowed");
+    clock.advance(1_000);
+
+    expect(log.entries.map(({ level, fields }) => [level, fields])).toEqual([
+      ["warn", { history: "elsewhere", partitions: "3 4" }],
+      ["warn", { history: "restored", partitions: "5" }],
+      ["info", { history: "unfollowed", partitions: "6" }],
+    ]);
+  });
+
+  it("counts lost and replayed events under the keys that log queries use", () => {
+    const clock = new ManualClock();
+    const log = new CollectedLog();
+    const report = new LossReport(clock, log);
+
+    report.noteReassertion({ lost: 2, replayed: 1 });
+    report.noteReassertion({ lost: 3, replayed: 2 });
+    clock.advance(1_000);
+
+    expect(log.entries.map(({ fields }) => fields)).toEqual([{ lost: 5, said: 3 }]);
+  });
+
+  it("is nothing where a log goes on, or begins", () => {
+    const clock = new ManualClock();
+    const log = new CollectedLog();
+    const report = new LossReport(clock, log);
+
+    report.note(3, "");
+    report.note(3, "begun");
+    clock.advance(1_000);
+
+    expect(log.entries).toEqual([]);
+    expect(clock.timerCount).toBe(0);
+  });
+});

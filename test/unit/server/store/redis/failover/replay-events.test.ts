@@ -1,0 +1,51 @@
+import { reassertEvents } from "#server/store/redis/failover/replay-events.js";
+import { PartitionState } from "#server/store/redis/failover/state/partition-state.js";
+import { RecentEvents } from "#server/store/redis/failover/state/recent-events.js";
+import { createKeySpace } from "#server/store/redis/scripts/keys.js";
+import { describe, expect, it } from "vitest";
+
+import { ManualClock } from "../../../../../kit/time/manual-clock.js";
+
+const PARTITION = 3;
+const START_MS = 1_800_000_000_000;
+
+describe("events that are said again", () => {
+  it("are not taken for said where the other line found another history meanwhile", async () => {
+    const clock = new ManualClock();
+    const events = new RecentEvents({ clock, keptMs: 300_000, keptMax: 100 });
+    const knowledge = new PartitionState(clock, events);
+    events.remember({
+      revision: { partition: PARTITION, generation: 1, sequence: 1 },
+      eventId: "a-revocation",
+      kind: "revoked",
+      trigger: undefined,
+      target: { kind: "all" },
+      cutoff: undefined,
+      tenantId: "",
+      reason: "admin",
+      initiatingEntity: "admin",
+      atMs: START_MS,
+    });
+    knowledge.open(PARTITION, [START_MS, 2, 0, null]);
+
+    await reassertEvents(
+      {
+        knowledge,
+        keys: createKeySpace("cc:"),
+        logArguments: [],
+        auditArgument: () => ({}),
+        send: async () => {
+          knowledge.open(PARTITION, [START_MS, 3, 0, null]);
+          return await Promise.resolve(
+            ["REASSERTED", "1", "1", "1"].map((text) => Buffer.from(text)),
+          );
+        },
+      },
+      PARTITION,
+    );
+
+    const [remembered] = events.latestFirst(PARTITION);
+    expect(remembered?.place.generation).toBe(1);
+    expect(events.isHeldBy({ partition: PARTITION, generation: 3, sequence: 0 })).toBe(false);
+  });
+});
