@@ -3,6 +3,7 @@
 //
 //   node scripts/launch.mjs [option] server/src/main.ts [args]    a TypeScript entry
 //   node scripts/launch.mjs [option] --bin vitest [args]          a tool from node_modules
+//   node scripts/launch.mjs --suite slow [args]                   a suite of scripts/launch/suites.mjs
 //   node scripts/launch.mjs --prepare                             npm's `prepare` script
 //
 //   --only=tsx,ora   installs only these development dependencies, instead of all
@@ -14,23 +15,40 @@ import { existsSync, realpathSync } from "node:fs";
 import { hasStamp, installDependencies, writeStamp } from "./launch/dependencies.mjs";
 import { provideRedis } from "./launch/redis.mjs";
 import { messageOf, ROOT, say } from "./launch/staging.mjs";
+import { SUITE_USAGE, suiteArguments } from "./launch/suites.mjs";
 
 const FORWARDED = /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]);
 
 try {
-  main(process.argv.slice(2));
+  const args = process.argv.slice(2);
+  const script = process.env["npm_lifecycle_script"];
+  if (args[0] === "--suite") runSuite(args.slice(1));
+  else main(args, script !== undefined && !script.endsWith(args.join(" ")));
 } catch (error) {
   fail(`Cannot install the locked dependencies: ${messageOf(error)}`);
 }
 
 /** @param {string[]} args */
-function main(args) {
+function runSuite([name = "--help", ...args]) {
+  if (name === "--help") {
+    process.stdout.write(`${SUITE_USAGE}\n`);
+    return;
+  }
+  const suite = suiteArguments(name) ?? fail(`Unknown suite "${name}".\n${SUITE_USAGE}`);
+  main([...suite, ...args], args.length > 0);
+}
+
+/**
+ * @param {string[]} args
+ * @param {boolean} hasSelection True if the user added arguments to an npm script.
+ */
+function main(args, hasSelection) {
   const [option, only] = /^--(?:redis|only=(.+))$/.exec(args[0] ?? "") ?? [];
   const [first, ...rest] = args.slice(option === undefined ? 0 : 1);
   if (first === undefined) {
     fail(
       "Usage: node scripts/launch.mjs [--only=<packages> | --redis] " +
-        "(<entry.ts> | --bin <tool> | --prepare) [args]",
+        "(<entry.ts> | --bin <tool> | --suite <name> | --prepare) [args]",
     );
   }
   refuseUnsupportedNode();
@@ -39,7 +57,7 @@ function main(args) {
     return;
   }
   // Redis comes first, so that a machine that cannot get it fails before the long install.
-  if (option === "--redis") requireRedis(args);
+  if (option === "--redis") requireRedis(hasSelection);
   installDependencies(only?.split(","));
   runChild([
     "--conditions=@coatcheck/source",
@@ -47,14 +65,13 @@ function main(args) {
   ]);
 }
 
-/** @param {string[]} args */
-function requireRedis(args) {
+/** @param {boolean} hasSelection */
+function requireRedis(hasSelection) {
   try {
     provideRedis();
   } catch (error) {
     // Arguments after `npm test --` may select tests that need no Redis, or only a container.
-    const script = process.env["npm_lifecycle_script"];
-    if (script === undefined || script.endsWith(args.join(" "))) fail(messageOf(error));
+    if (!hasSelection) fail(messageOf(error));
     say(
       `${messageOf(error)}\nContinuing with your selection. Anything that starts Redis will fail.`,
     );

@@ -1,4 +1,4 @@
-// `npm run test:long [-- <part>…]`: the tests that are too long for CI, or whose result can change
+// `npm run suite -- long [part…]`: the tests that are too long for CI, or whose result can change
 // without a commit. All parts but the mutants use one fresh seed, unless COATCHECK_TEST_SEED is set.
 
 import { spawnSync } from "node:child_process";
@@ -8,24 +8,24 @@ import { ROOT } from "./run-tool.js";
 
 /** The shell command of each part, in the order of a full run. */
 const PARTS: ReadonlyMap<string, string> = new Map([
-  ["seeds", "npm test && npm run test:slow"],
+  ["seeds", "npm test && npm run suite -- slow"],
   ["node22", onNode("22.23.3")],
   ["node24", onNode("24.21.0")],
-  ["servers", "npm run test:servers"],
-  ["topologies", "npm run test:topologies"],
-  ["packages", "npm run test:packages"],
-  ["bare", "npm run test:bare"],
+  ["servers", "npm run suite -- servers"],
+  ["topologies", "npm run suite -- topologies"],
+  ["packages", "npm run suite -- packages"],
+  ["bare", "npm run suite -- bare"],
   ["members", "npx knip --config scripts/knip.jsonc --include classMembers"],
-  ["leaks", "npm run test:leaks"],
+  ["leaks", "npm run suite -- leaks"],
   ["bench", "npm run bench -- --quick"],
   ["restores", "npm run bench:journal -- restores && npm run bench:failover"],
-  ["faults", "npm run faults -- --seconds 600"],
-  ["crowd", "npm run test:crowd"],
-  ["stores", "npm run test:stores"],
+  ["faults", "npm run suite -- faults --seconds 600"],
+  ["crowd", "npm run suite -- crowd"],
+  ["stores", "npm run suite -- stores"],
   ["generated", "COATCHECK_TEST_STEPS=100000 npm test -- express-session/generated"],
-  ["model", "npm run test:model"],
-  ["schedules", "npm run test:schedules"],
-  ["mutants", "npm run test:mutants"],
+  ["model", "npm run suite -- model"],
+  ["schedules", "npm run suite -- schedules"],
+  ["mutants", "npm run suite -- mutants"],
 ]);
 
 process.exitCode = main(process.argv.slice(2));
@@ -34,7 +34,7 @@ function main(names: readonly string[]): number {
   const unknown = names.find((name) => !PARTS.has(name));
   if (unknown !== undefined) {
     if (unknown !== "--help") console.error(`Unknown part "${unknown}".`);
-    console.error(`Usage: npm run test:long -- [part…]\nParts: ${[...PARTS.keys()].join(", ")}`);
+    console.error(`Usage: npm run suite -- long [part…]\nParts: ${[...PARTS.keys()].join(", ")}`);
     console.error("docs/internals/testing.md describes them.");
     return unknown === "--help" ? 0 : 2;
   }
@@ -49,7 +49,9 @@ function main(names: readonly string[]): number {
   }
   console.log(`\n${parts.length - failed.length} passed, ${failed.length} failed`);
   if (failed.length === 0) return 0;
-  console.log(`To reproduce: COATCHECK_TEST_SEED=${seed} npm run test:long -- ${failed.join(" ")}`);
+  console.log(
+    `To reproduce: COATCHECK_TEST_SEED=${seed} npm run suite -- long ${failed.join(" ")}`,
+  );
   return 1;
 }
 

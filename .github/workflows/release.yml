@@ -44,7 +44,7 @@ jobs:
       - run: gh run download "$GITHUB_RUN_ID" --name release --dir release
         env: { GH_TOKEN: "${{ github.token }}" }
       - run: sudo apt-get update && sudo apt-get install -y redis-server
-      - run: npm run test:packages -- --tarballs release
+      - run: npm run suite -- packages --tarballs release
 
   # The image is an artifact of the run, and is not pushed to a registry.
   image:

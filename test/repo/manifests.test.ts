@@ -1,4 +1,4 @@
-// The quick checks of the three packages. `npm run test:packages` installs and uses them.
+// The quick checks of the three packages. `npm run suite -- packages` installs and uses them.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

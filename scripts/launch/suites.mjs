@@ -1,0 +1,42 @@
+// The test suites of `npm run suite -- <name>`. docs/internals/testing.md describes them.
+
+const VITEST = "--bin vitest run --config test/vitest.config.ts";
+
+/** The launcher's arguments for each suite. */
+const SUITES = new Map([
+  ["quick", `${VITEST} --mode=quick`],
+  ["slow", `--redis ${VITEST} --mode=slow`],
+  ["coverage", `--redis ${VITEST} --coverage`],
+  ["long", "--redis scripts/long-runs.ts"],
+  ["stores", `--redis ${VITEST} --mode=stores`],
+  ["topologies", `--redis ${VITEST} --mode=topologies`],
+  ["model", `${VITEST} --mode=model`],
+  ["schedules", "test/guarantee/schedules/run.ts"],
+  ["faults", "--redis test/guarantee/harness/run.ts"],
+  ["crowd", "--redis test/guarantee/crowd/run.ts"],
+  ["leaks", "--redis test/guarantee/leaks/run.ts"],
+  ["mutants", "--redis test/guarantee/mutants/run.ts"],
+  ["versions", `--redis ${VITEST} --mode=versions`],
+  ["bare", `${VITEST} --mode=bare`],
+  ["deploy", `--redis ${VITEST} --mode=deploy`],
+  ["example", `--redis ${VITEST} --mode=example`],
+  ["foreign", `--redis ${VITEST} --mode=foreign`],
+  ["observability", "--redis test/external/observability/run.ts"],
+  ["packages", "--redis test/external/packages/run.ts"],
+  ["proxies", `--redis ${VITEST} --mode=proxies`],
+  ["servers", "test/external/servers/run.ts"],
+]);
+
+export const SUITE_USAGE = `Usage: npm run suite -- <name> [arguments]
+Suites: ${[...SUITES.keys()].join(", ")}
+docs/internals/testing.md describes them.`;
+
+/**
+ * Returns the launcher's arguments for a suite, or undefined if there is no such suite.
+ *
+ * @param {string} name
+ * @returns {string[] | undefined}
+ */
+export function suiteArguments(name) {
+  return SUITES.get(name)?.split(" ");
+}
