@@ -68,7 +68,7 @@ const FORBIDDEN_PACKAGES = {
     [REDIS, "Only server/src/store/redis talks to Redis"],
     [TIMERS, "Take a Clock"],
   ],
-  "server/src/rpc/**/*.ts": [
+  "server/src/{overload,rpc}/**/*.ts": [
     [CLIENT, "The server never imports the client"],
     [REDIS, "Only server/src/store/redis talks to Redis"],
     [TIMERS, "Take a Clock"],
@@ -87,7 +87,7 @@ const FORBIDDEN_PACKAGES = {
   "server/src/console/page/*.{ts,tsx}": [
     ["^(?!preact(/hooks)?$|\\./)", "The page's import map has only Preact"],
   ],
-  "server/src/cli/operator/watch-*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
+  "server/src/cli/watch/*.ts": [[REDIS, "Only server/src/store/redis talks to Redis"]],
 };
 
 /** @param {readonly (readonly string[])[]} rules */
