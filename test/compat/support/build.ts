@@ -49,7 +49,7 @@ export class Build {
   async serve(env: Environment = {}): Promise<AuthorityProcess> {
     const port = await freePort();
     const address = `127.0.0.1:${port}`;
-    const patient = this.name === "12c9e9ef" ? "test/compat/support" : "test/kit";
+    const patient = this.name === "12c9e9ef" ? "test/compat/support" : "test/kit/deployment";
     const child = this.start(["serve"], {
       COATCHECK_LISTEN: address,
       COATCHECK_CONFIG: `${ROOT}${patient}/patient.yaml`,

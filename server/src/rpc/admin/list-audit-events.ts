@@ -76,14 +76,14 @@ export async function listAuditEvents(
   const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const start = parsePageToken(request.pageToken);
   let readings = readingsOf(request);
-  const look = isFiltered(request)
+  const scanLimit = isFiltered(request)
     ? Math.min(AUDIT_SCAN_MAX, Math.floor(SCAN_MAX / readings.length))
     : Math.min(STRETCH_MAX, pageSize + 1);
   const query = {
     filter: request,
     sinceMs: request.since === undefined ? 0 : floorMillis(request.since),
-    limit: Math.min(look, pageSize + 1),
-    look,
+    limit: Math.min(scanLimit, pageSize + 1),
+    scanLimit,
   };
 
   const listed: Listed[] = [];
@@ -91,7 +91,7 @@ export async function listAuditEvents(
   for (;;) {
     const [next, ...others] = readings.toSorted(leastReadFirst);
     const ready = listed.filter((one) => next === undefined || isAbove(one, next.end));
-    if (next === undefined || ready.length > pageSize || lookedAt + look > SCAN_MAX) {
+    if (next === undefined || ready.length > pageSize || lookedAt + scanLimit > SCAN_MAX) {
       return toPage(ready.sort(newestFirst), pageSize, next?.end);
     }
     context.check();

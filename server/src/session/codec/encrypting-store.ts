@@ -62,10 +62,10 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
       return result.kind === "updated" ? shown(result) : result;
     },
     rotate: async (command) => {
-      const { sessionId, dataUpdate: raised } = command;
+      const { sessionId, dataUpdate } = command;
       const rotate = bindTraces(inner.rotate.bind(inner));
       if (keyring().keys.size > 0) await refuseUnreadable(inner, keyring(), command);
-      const sealed = raised && { ...raised, facts: seal(sessionId, raised.data) };
+      const sealed = dataUpdate && { ...dataUpdate, data: seal(sessionId, dataUpdate.data) };
       const result = await rotate({ ...command, dataUpdate: sealed });
       return result.kind === "rotated" ? shown(result) : result;
     },

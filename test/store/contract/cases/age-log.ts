@@ -83,7 +83,7 @@ function describeEmptyLog(test: ContractCase): void {
 
     expect([await sizeOf(world), await world.head()]).toEqual([0, head]);
     expect([await verdictAt(world, 0), await verdictAt(world, 1)]).toEqual(["too-old", "continue"]);
-    expect(world.store.health()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
+    expect(world.store.health()).toMatchObject({ eventsLost: 0, eventsReplayed: 0 });
 
     await world.revokeSubject();
     await world.reapAt(2 * DUE_MS - 1);
@@ -102,7 +102,7 @@ function describeEmptyLog(test: ContractCase): void {
 
     expect(await sizeOf(world)).toBe(0);
     expect([await verdictAt(world, 0), await verdictAt(world, 1)]).toEqual(["too-old", "continue"]);
-    expect(world.store.health()).toMatchObject({ eventsLost: 0, eventsReasserted: 0 });
+    expect(world.store.health()).toMatchObject({ eventsLost: 0, eventsReplayed: 0 });
   });
 
   test("sessions stay revoked, and retries succeed, after their events have aged", async (world) => {

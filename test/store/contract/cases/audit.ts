@@ -36,7 +36,7 @@ function describeChanges(test: ContractCase): void {
     expect(await readTrail(world)).toEqual([
       {
         ...AUDIT,
-        place: { atMs: START_MS, order: 0 },
+        offset: { atMs: START_MS, order: 0 },
         eventId: "e1",
         tenantId: TENANT,
         subject: SUBJECT,
@@ -211,7 +211,7 @@ function describeReading(test: ContractCase): void {
     expect(await world.store.audit.read(query)).toEqual({
       entries: [],
       through: undefined,
-      looked: 0,
+      scanned: 0,
     });
   });
 
@@ -239,8 +239,8 @@ function describeReading(test: ContractCase): void {
     await appendDenied(world, ["early"]);
 
     expect(await readTrail(world, "denied")).toMatchObject([
-      { eventId: "early", place: { atMs: START_MS + 1_000 } },
-      { eventId: "late", place: { atMs: START_MS + 1_000 } },
+      { eventId: "early", offset: { atMs: START_MS + 1_000 } },
+      { eventId: "late", offset: { atMs: START_MS + 1_000 } },
     ]);
   });
 }
@@ -326,7 +326,7 @@ function describeFilters(test: ContractCase): void {
     const before = first.through;
     const rest = await world.store.audit.read({ ...read, stream: "denied", filter, before });
 
-    expect(first).toEqual({ entries: [], through: { atMs: START_MS, order: 2 }, looked: 2 });
+    expect(first).toEqual({ entries: [], through: { atMs: START_MS, order: 2 }, scanned: 2 });
     expect(rest).toMatchObject({ entries: [{ eventId: "wanted" }], through: undefined });
   });
 

@@ -43,7 +43,7 @@ export function describeArchive(test: ContractCase): void {
       expect((await step(world))?.records).toMatchObject([
         {
           sessionId: revoked.sessionId,
-          facts: Buffer.from("new facts"),
+          data: Buffer.from("new facts"),
           end: { reason: "user-logout" },
         },
         { sessionId: cut.sessionId, state: "revoked" },

@@ -37,14 +37,14 @@ export function describeFind(test: ContractCase): void {
   async function find(
     world: World,
     filter: Partial<SessionFilter> = {},
-    { most = 50, after }: { readonly most?: number; readonly after?: string } = {},
+    { limit = 50, after }: { readonly limit?: number; readonly after?: string } = {},
   ): Promise<Found> {
     const records: SessionRecord[] = [];
     let place: string | undefined = after;
     for (let steps = 1; ; steps += 1) {
-      const query = { partition: PARTITION, filter: { ...ANY, ...filter }, after: place, most };
+      const query = { partition: PARTITION, filter: { ...ANY, ...filter }, after: place, limit };
       const step = await world.store.sessions.find(query);
-      expect(step.records.length).toBeLessThanOrEqual(most + MORE);
+      expect(step.records.length).toBeLessThanOrEqual(limit + MORE);
       records.push(...step.records);
       place = step.next;
       if (place === undefined) {
@@ -101,9 +101,9 @@ export function describeFind(test: ContractCase): void {
       await world.create({ data: Buffer.from([1, 0, 255]) });
       await world.create({ data: Buffer.from([255, 7]) });
 
-      const factsWith = [Buffer.from([255, 7]), Buffer.from([0, 255])];
+      const dataContains = [Buffer.from([255, 7]), Buffer.from([0, 255])];
 
-      expect((await find(world, { dataContains: factsWith })).ids).toEqual([session.sessionId]);
+      expect((await find(world, { dataContains })).ids).toEqual([session.sessionId]);
     });
 
     test("a search by creation time excludes sessions created exactly at that time", async (world) => {
@@ -136,7 +136,7 @@ export function describeFind(test: ContractCase): void {
 
     test("a search finds every session that stays active while others are created and revoked", async (world) => {
       const sessions = await createMany(world);
-      const query = { partition: PARTITION, filter: ANY, after: undefined, most: 20 };
+      const query = { partition: PARTITION, filter: ANY, after: undefined, limit: 20 };
       const { records, next } = await world.store.sessions.find(query);
       const gone = sessions.slice(0, 50);
       for (const session of gone) await world.revoke(session);
@@ -150,7 +150,7 @@ export function describeFind(test: ContractCase): void {
 
     test("a search restarts from the beginning after a failover starts a new log generation", async (world) => {
       const sessions = await createMany(world);
-      const query = { partition: PARTITION, filter: ANY, after: undefined, most: 20 };
+      const query = { partition: PARTITION, filter: ANY, after: undefined, limit: 20 };
       const { next = "" } = await world.store.sessions.find(query);
       await world.openGeneration();
 
@@ -160,15 +160,15 @@ export function describeFind(test: ContractCase): void {
     test("a count-only search returns the number of matches and the tenant's total, but no records", async (world) => {
       await createMany(world, { clientId: "web" }, 5);
       await createMany(world, { data: Buffer.from("tv") }, 3);
-      const filter = { ...ANY, tenantId: TENANT, factsWith: [Buffer.from("tv")] };
-      const query = { partition: PARTITION, filter, after: undefined, most: undefined };
+      const filter = { ...ANY, tenantId: TENANT, dataContains: [Buffer.from("tv")] };
+      const query = { partition: PARTITION, filter, after: undefined, limit: undefined };
 
       expect(await world.store.sessions.find(query)).toEqual({
-        ...{ records: [], read: 8, matched: 3, ofTenant: 8 },
+        ...{ records: [], read: 8, matched: 3, tenantSessions: 8 },
         next: undefined,
       });
       await world.revokeTenant();
-      expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 0 });
+      expect(await world.store.sessions.find(query)).toMatchObject({ tenantSessions: 0 });
     });
 
     test("after a tenant revocation, the tenant's total counts a new session until it is revoked", async (world) => {
@@ -176,12 +176,12 @@ export function describeFind(test: ContractCase): void {
       await world.revokeTenant();
       const since = await world.create({ subject: "newcomer" });
       const filter = { ...ANY, tenantId: TENANT };
-      const query = { partition: PARTITION, filter, after: undefined, most: undefined };
-      expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 1 });
+      const query = { partition: PARTITION, filter, after: undefined, limit: undefined };
+      expect(await world.store.sessions.find(query)).toMatchObject({ tenantSessions: 1 });
 
       await world.revoke(since);
 
-      expect(await world.store.sessions.find(query)).toMatchObject({ ofTenant: 0 });
+      expect(await world.store.sessions.find(query)).toMatchObject({ tenantSessions: 0 });
     });
   });
 }

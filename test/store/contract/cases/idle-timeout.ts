@@ -38,7 +38,7 @@ function describeChange(test: ContractCase): void {
       lastSeenAtMs: START_MS + 1_000,
       absoluteDeadlineMs: session.record.absoluteDeadlineMs,
       version: 1,
-      facts: session.record.data,
+      data: session.record.data,
     });
 
     expect(await world.events()).toEqual([]);
@@ -91,13 +91,13 @@ function describeChange(test: ContractCase): void {
     expect(record).toMatchObject({
       idleTimeoutMs: 5_000,
       version: 2,
-      facts: Buffer.from("new facts"),
+      data: Buffer.from("new facts"),
     });
   });
 
   test("a retry does not undo a later change of the timeout", async (world) => {
     const session = await world.create({ policy: MINUTE });
-    const first = { facts: undefined, idleTimeoutMs: 120_000, request: request("first") };
+    const first = { data: undefined, idleTimeoutMs: 120_000, request: request("first") };
     await world.update(session, first);
     await setIdle(world, session, 5_000);
 

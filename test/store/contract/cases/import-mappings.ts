@@ -2,7 +2,7 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, PARTITION } from "../world.js";
 
-const PLACE = { partition: PARTITION, ticket: "ticket" };
+const PLACE = { partition: PARTITION, mappingKey: "ticket" };
 const HOUR_MS = 3_600_000;
 
 /** Tests import mappings (`ticket` in the code), which map an imported id to its session. */
@@ -26,7 +26,7 @@ export function describeTickets(test: ContractCase): void {
     });
 
     test("an import mapping blocks a second import even after the first session's record is deleted", async (world) => {
-      const imported = { ticket: PLACE.ticket, keepMs: 48 * HOUR_MS, unusedMs: 0 };
+      const imported = { mappingKey: PLACE.mappingKey, keepMs: 48 * HOUR_MS, unusedMs: 0 };
       const { sessionId } = await world.create({ imported });
       await world.setTime(24 * HOUR_MS);
       await world.store.sessions.reap(PARTITION, 10);
@@ -36,7 +36,7 @@ export function describeTickets(test: ContractCase): void {
     });
 
     test("an imported session's idle timeout includes the time it was idle in the source store", async (world) => {
-      const imported = { ticket: PLACE.ticket, keepMs: HOUR_MS, unusedMs: 40_000 };
+      const imported = { mappingKey: PLACE.mappingKey, keepMs: HOUR_MS, unusedMs: 40_000 };
       const created = await world.create({ imported, policy: { idleTimeoutMs: 60_000 } });
 
       await world.setTime(19_999);

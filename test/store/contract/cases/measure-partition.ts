@@ -14,18 +14,13 @@ export function describeMeasure(test: ContractCase): void {
   async function size(
     world: World,
   ): Promise<
-    Pick<PartitionSize, "liveSessions" | "keptSessions" | "expiredSessions" | "logEvents">
+    Pick<PartitionSize, "liveSessions" | "storedSessions" | "expiredSessions" | "logEvents">
   > {
-    const {
-      liveSessions,
-      storedSessions: keptSessions,
-      expiredSessions,
-      logEvents,
-    } = await measured(world);
-    return { liveSessions, storedSessions: keptSessions, expiredSessions, logEvents };
+    const { liveSessions, storedSessions, expiredSessions, logEvents } = await measured(world);
+    return { liveSessions, storedSessions, expiredSessions, logEvents };
   }
 
-  const nothing = { liveSessions: 0, keptSessions: 0, expiredSessions: 0, logEvents: 0 };
+  const nothing = { liveSessions: 0, storedSessions: 0, expiredSessions: 0, logEvents: 0 };
 
   describe("measuring partitions for metrics", () => {
     test("measure() reports all 16 partitions, including empty ones", async (world) => {
@@ -46,7 +41,7 @@ export function describeMeasure(test: ContractCase): void {
     test(
       "measure() reports each audit stream's length, oldest entry age and evictions",
       async (world) => {
-        const empty = { entries: 0, oldestAgeMs: 0, displaced: 0, missed: 0 };
+        const empty = { entries: 0, oldestAgeMs: 0, evicted: 0, missed: 0 };
         expect((await measured(world)).audit).toEqual([
           { stream: "audit", ...empty },
           { stream: "denied", ...empty },
@@ -59,7 +54,7 @@ export function describeMeasure(test: ContractCase): void {
 
         expect((await measured(world)).audit[0]).toEqual({
           ...{ stream: "audit", entries: 3 },
-          ...{ oldestAgeMs: 2_000, displaced: 1, missed: 0 },
+          ...{ oldestAgeMs: 2_000, evicted: 1, missed: 0 },
         });
       },
       { auditLength: 3 },
@@ -67,11 +62,11 @@ export function describeMeasure(test: ContractCase): void {
 
     test("a revoked session leaves the active count but stays in the stored count", async (world) => {
       const session = await world.create();
-      expect(await size(world)).toEqual({ ...nothing, liveSessions: 1, keptSessions: 1 });
+      expect(await size(world)).toEqual({ ...nothing, liveSessions: 1, storedSessions: 1 });
 
       await world.revoke(session);
 
-      expect(await size(world)).toEqual({ ...nothing, keptSessions: 1, logEvents: 1 });
+      expect(await size(world)).toEqual({ ...nothing, storedSessions: 1, logEvents: 1 });
     });
 
     test("revoking a session twice does not change the active or expired counts again", async (world) => {

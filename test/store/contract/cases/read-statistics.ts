@@ -88,7 +88,7 @@ export function describeStatistics(test: ContractCase): void {
       expect((await read(world)).days[0]).toEqual({
         counts: new Map(),
         subjects: 0,
-        isCrowded: true,
+        hasTooManyTenants: true,
       });
       expect(await firstDay(world, "")).toMatchObject({ created: STATISTICS_TENANTS_MAX + 1 });
     });

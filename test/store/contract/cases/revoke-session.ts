@@ -132,7 +132,7 @@ export function describeRevoke(test: ContractCase): void {
 
       const { revision } = mustBe(
         await world.revoke({ sessionId }, { notifiesCaches: true }),
-        "told",
+        "caches-notified",
       );
 
       expect(await world.events()).toMatchObject([
@@ -145,7 +145,10 @@ export function describeRevoke(test: ContractCase): void {
       const precondition = { tenantIds: ["globex", "initech"] };
 
       for (const session of [foreign, world.createCommand()]) {
-        mustBe(await world.revoke(session, { precondition, notifiesCaches: true }), "caches-notified");
+        mustBe(
+          await world.revoke(session, { precondition, notifiesCaches: true }),
+          "caches-notified",
+        );
       }
 
       const told = (await world.events()).map(({ tenantId }) => tenantId);

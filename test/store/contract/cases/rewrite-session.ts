@@ -4,8 +4,8 @@ import { type ContractCase, START_MS } from "../world.js";
 
 const BYTES = {
   // The first two bytes are the prefix of encrypted session data.
-  facts: Buffer.from([0xc2, 0x3e, 0, 255]),
-  history: [{ version: 1, updatedAtMs: START_MS, facts: Buffer.from([0, 10, 255]) }],
+  data: Buffer.from([0xc2, 0x3e, 0, 255]),
+  history: [{ version: 1, updatedAtMs: START_MS, data: Buffer.from([0, 10, 255]) }],
 };
 
 /** Tests rewriting a session's stored bytes, which re-encryption uses. */

@@ -219,9 +219,9 @@ function describeFixationDefence(test: ContractCase): void {
     test("a reauthentication rotation also updates the session's data, version and assurance level", async (world) => {
       const session = await world.create();
       const raised = {
-        facts: Buffer.from("raised"),
+        data: Buffer.from("raised"),
         expectedVersion: 1,
-        checked: { aal: 2, amr: ["otp"], authenticationAgeMs: 0 },
+        authentication: { aal: 2, amr: ["otp"], authenticationAgeMs: 0 },
       };
 
       const next = await world.rotate(session, "reauthentication", { dataUpdate: raised });
@@ -240,8 +240,8 @@ function describeFixationDefence(test: ContractCase): void {
         authentication: { aal: 1, amr: [], authenticationAgeMs: 5_000 },
       });
       await world.setTime(60_000);
-      const checked = { aal: 2, amr: [], authenticationAgeMs: undefined };
-      const raised = { facts: Buffer.from("raised"), expectedVersion: 1, checked };
+      const authentication = { aal: 2, amr: [], authenticationAgeMs: undefined };
+      const raised = { data: Buffer.from("raised"), expectedVersion: 1, authentication };
 
       const next = await world.rotate(session, "privilege-change", { dataUpdate: raised });
 
@@ -252,9 +252,9 @@ function describeFixationDefence(test: ContractCase): void {
       const session = await world.create();
       await world.update(session);
       const raised = {
-        facts: Buffer.from("raised"),
+        data: Buffer.from("raised"),
         expectedVersion: 1,
-        checked: { aal: 2, amr: [], authenticationAgeMs: undefined },
+        authentication: { aal: 2, amr: [], authenticationAgeMs: undefined },
       };
 
       expect(await world.tryRotate(session, "login", { dataUpdate: raised })).toEqual({

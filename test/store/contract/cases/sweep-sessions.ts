@@ -16,7 +16,7 @@ export function describeSettle(test: ContractCase): void {
     test("the sweep does nothing if there was no group revocation", async (world) => {
       await world.create();
 
-      expect(await settle(world)).toEqual([{ settled: 0, nextInMs: undefined }]);
+      expect(await settle(world)).toEqual([{ swept: 0, nextInMs: undefined }]);
     });
 
     test("one sweep handles all group revocations made before it started", async (world) => {
@@ -24,7 +24,7 @@ export function describeSettle(test: ContractCase): void {
       await world.revokeTenant();
       await world.revokeTenant({ clientId: "mobile" });
 
-      expect(await settle(world)).toEqual([{ settled: 1, nextInMs: undefined }]);
+      expect(await settle(world)).toEqual([{ swept: 1, nextInMs: undefined }]);
     });
 
     test("the sweep removes revoked sessions from the active count in steps, without changing how they validate", async (world) => {
@@ -94,7 +94,7 @@ export function describeSettle(test: ContractCase): void {
       await world.revokeSubject();
 
       expect(await liveCount(world)).toBe(0);
-      expect(await settle(world)).toEqual([{ settled: 0, nextInMs: undefined }]);
+      expect(await settle(world)).toEqual([{ swept: 0, nextInMs: undefined }]);
       expect(await world.validate(session)).toMatchObject({
         outcome: "revoked",
         end: { reason: "admin" },

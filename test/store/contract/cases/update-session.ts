@@ -81,7 +81,7 @@ export function describeUpdate(test: ContractCase): void {
       expect(kept[2]?.[1]).toEqual({
         version: 2,
         updatedAtMs: START_MS + 1_000,
-        facts: Buffer.alloc(2),
+        data: Buffer.alloc(2),
       });
     });
 

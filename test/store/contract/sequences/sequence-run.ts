@@ -139,7 +139,7 @@ export class SequenceRun {
           expectedVersion: pick([1, 1, 2, 3], step.time),
           data: storedFacts(step),
           history: pick(
-            [[], [{ version: 1, updatedAtMs: START_MS, facts: storedFacts(step) }]],
+            [[], [{ version: 1, updatedAtMs: START_MS, data: storedFacts(step) }]],
             step.token,
           ),
         });
@@ -304,7 +304,7 @@ export class SequenceRun {
   async #measure(): Promise<unknown> {
     const sizes = await this.#harness.store.measure();
     const size = sizes.find(({ partition }) => partition === PARTITION) ?? {};
-    const own = ["aheadMs", "memory", "idleSamplesMs"];
+    const own = ["clockAheadMs", "memory", "idleSamplesMs"];
     const query = { partition: PARTITION, tenantId: TENANT, days: 2 };
     const firstDay = Math.floor((START_MS + this.#nowMs) / DAY_MS) - 1;
     const { days, ...now } = await this.#harness.store.readStatistics({ ...query, firstDay });
@@ -469,7 +469,7 @@ export class SequenceRun {
     let ofTenant = 0;
     let after: string | undefined;
     do {
-      const query = { partition: PARTITION, filter, after, most: 10 };
+      const query = { partition: PARTITION, filter, after, limit: 10 };
       const found = await this.#harness.store.sessions.find(query);
       for (const record of found.records) records.set(record.sessionId, record);
       ({ tenantSessions: ofTenant, next: after } = found);

@@ -21,7 +21,7 @@ import {
 
 // The promise in small steps: a test for each line of the algorithm in docs/protocol that says
 // when memory may answer. `promise-answers.test.ts` has the lines on which answers are kept, and
-// `promise-log.test.ts` those on what the log ends. `test/mutants/client-mutants.json` removes the
+// `promise-log.test.ts` those on what the log ends. `test/guarantee/mutants/staleness-mutants.json` removes the
 // guards one by one; each removal turns a test of one of these files red.
 
 describe("a hit", () => {

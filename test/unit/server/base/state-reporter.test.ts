@@ -86,7 +86,7 @@ describe("StateReport", () => {
     clock.advance(15_000);
 
     expect(told).toHaveLength(6);
-    expect(told.at(-1)).toMatchObject({ trouble: undefined, changesUntold: 0 });
+    expect(told.at(-1)).toMatchObject({ problem: undefined, changesUntold: 0 });
   });
 
   it("later reports suppressed changes that cancelled each other out, with their number", () => {
@@ -96,7 +96,7 @@ describe("StateReport", () => {
     clock.advance(15_000);
 
     expect(told).toHaveLength(6);
-    expect(told.at(-1)).toMatchObject({ trouble: "away", isRepeat: true, changesUntold: 1 });
+    expect(told.at(-1)).toMatchObject({ problem: "away", isRepeat: true, changesUntold: 1 });
   });
 
   it("excludes the rate limit's delay from the reported duration of a problem", () => {

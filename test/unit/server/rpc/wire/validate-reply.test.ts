@@ -35,7 +35,7 @@ const facts = fc
 
 const record = fc
   .record({
-    facts: facts.map(encodeSessionData),
+    data: facts.map(encodeSessionData),
     createdAtMs: instant,
     lastSeenAtMs: instant,
     idleTimeoutMs: fc.integer({ min: 0, max: 1_000_000_000 }),

@@ -10,25 +10,25 @@ const keyring = { keys: new Map([["a", key]]), writeKey: { id: "a", key } };
 const bare = Session.create({ sessionId: "one", tenantId: "acme" });
 const plain = {
   sessionId: "one",
-  facts: encodeSessionData({ ...bare, attributes: new Map([["cart", "7"]]) }),
+  data: encodeSessionData({ ...bare, attributes: new Map([["cart", "7"]]) }),
 };
-const sealed = { sessionId: "one", facts: encryptSessionData(keyring, plain) };
+const sealed = { sessionId: "one", data: encryptSessionData(keyring, plain) };
 
 describe("encrypted session data, S-58", () => {
   it("decodes without the key as a session without attributes, and differs on every encryption", () => {
-    expect(Session.decode(sealed.facts)).toEqual(bare);
-    expect(encryptSessionData(keyring, plain)).not.toEqual(sealed.facts);
+    expect(Session.decode(sealed.data)).toEqual(bare);
+    expect(encryptSessionData(keyring, plain)).not.toEqual(sealed.data);
   });
 
   it("can be decrypted only with its own tenant and session id", () => {
-    expect(decryptSessionData(keyring, sealed)).toEqual(plain.facts);
+    expect(decryptSessionData(keyring, sealed)).toEqual(plain.data);
     expect(decryptSessionData(keyring, sealed, "globex")).toBeUndefined();
     expect(decryptSessionData(keyring, { ...sealed, sessionId: "two" })).toBeUndefined();
   });
 
   it("cannot be decrypted if any byte of the encrypted part was changed", () => {
-    for (let at = 2; at < sealed.facts.length - encodeSessionData(bare).length; at += 1) {
-      const facts = Buffer.from(sealed.facts);
+    for (let at = 2; at < sealed.data.length - encodeSessionData(bare).length; at += 1) {
+      const facts = Buffer.from(sealed.data);
       facts.writeUInt8(facts.readUInt8(at) ^ 1, at);
 
       expect(decryptSessionData(keyring, { ...sealed, data: facts }, "acme")).toBeUndefined();
@@ -41,10 +41,10 @@ describe("encrypted session data, S-58", () => {
         ...bare,
         attributes: new Map([["cart", "7".repeat(size)]]),
       });
-      const large = { ...plain, facts: encryptSessionData(keyring, { ...plain, data: facts }) };
+      const large = { ...plain, data: encryptSessionData(keyring, { ...plain, data: facts }) };
 
       expect(decryptSessionData(keyring, large)?.equals(facts)).toBe(true);
-      expect(Session.decode(large.facts)).toEqual(bare);
+      expect(Session.decode(large.data)).toEqual(bare);
     }
   });
 
@@ -52,7 +52,7 @@ describe("encrypted session data, S-58", () => {
     const facts = encryptSessionData(keyring, { ...plain, isPrivate: true });
 
     expect(decryptSessionData(keyring, { ...plain, data: facts, isPrivate: true })).toEqual(
-      plain.facts,
+      plain.data,
     );
     expect(decryptSessionData(keyring, { ...plain, data: facts })).toBeUndefined();
   });
@@ -63,6 +63,6 @@ describe("encrypted session data, S-58", () => {
       "base64",
     );
 
-    expect(decryptSessionData(keyring, { ...sealed, data: facts })).toEqual(plain.facts);
+    expect(decryptSessionData(keyring, { ...sealed, data: facts })).toEqual(plain.data);
   });
 });
