@@ -14,7 +14,7 @@ export function createTestClient(
 ): SessionClient {
   return createSessionClient({
     target,
-    tenantId: "acme",
+    ...(options.tenantIds === undefined && { tenantId: "acme" }),
     clientName: "test",
     credentials: "plaintext",
     ...options,

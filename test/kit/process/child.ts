@@ -8,7 +8,7 @@ import { compiledEntry, compileTree } from "./compile.js";
 export const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 
 /** The options of a child besides its entry. */
-interface ChildOptions {
+export interface ChildOptions {
   readonly args?: readonly string[];
   /** Added to this process's environment; `undefined` removes a variable. */
   readonly env?: Readonly<Record<string, string | undefined>>;

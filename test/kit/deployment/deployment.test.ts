@@ -1,0 +1,63 @@
+import { existsSync } from "node:fs";
+
+import { ValidationOutcome } from "@coatcheck/proto";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { failure } from "../clients/session-api.js";
+import { callersSection, newServiceKey } from "./callers.js";
+import { Deployment } from "./deployment.js";
+import { deployment } from "./vitest.js";
+
+describe("a deployment", () => {
+  it("stops in reverse order, continues after a failed step, and throws its error", async () => {
+    const own = new Deployment();
+    const stopped: string[] = [];
+    own.defer(() => stopped.push("first"));
+    own.defer(() => Promise.reject(new Error("failed")));
+    own.use({ close: () => stopped.push("last") });
+
+    await expect(own.stop()).rejects.toThrow("failed");
+    await own.stop();
+
+    expect(stopped).toEqual(["last", "first"]);
+  });
+
+  it("shares one namespace among its instances, and leaves nothing behind", async () => {
+    const redis = await deployment.startRedis();
+    const inProcess = await deployment.startAuthority({ redis: { url: redis.url } });
+    const { child, api } = await deployment.startAuthorityProcess({ redisUrl: redis.url });
+    const sdk = deployment.sdk(await deployment.startProxy(inProcess), { deadlineMs: 30_000 });
+    const [folder, namespace] = [deployment.folder(), deployment.namespace];
+    const { token } = await sdk.create({ subject: "ada" });
+    expect((await api.validate(token.reveal())).outcome).toBe(ValidationOutcome.VALID);
+
+    await deployment.stop();
+
+    expect([child.hasEnded, redis.hasEnded, existsSync(folder)]).toEqual([true, true, false]);
+    expect(await failure(deployment.api(inProcess).create())).toMatchObject({
+      code: "UNAVAILABLE",
+    });
+    expect(deployment.namespace).not.toBe(namespace);
+  });
+
+  it("reloads the configuration of an instance", async () => {
+    const { api, reconfigure } = await deployment.startAuthority({ configuration: {} });
+    await api.create();
+
+    reconfigure(
+      callersSection([{ name: "a", roles: ["admin"], tenants: "*", key: newServiceKey() }]),
+    );
+
+    expect(await failure(api.create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
+  });
+
+  it("of a test stops in reverse order with the test's own hooks", () => {
+    const stopped: number[] = [];
+    onTestFinished(() => {
+      expect(stopped).toEqual([3, 2, 1]);
+    });
+    deployment.defer(() => stopped.push(1));
+    onTestFinished(() => void stopped.push(2));
+    deployment.defer(() => stopped.push(3));
+  });
+});
