@@ -1,8 +1,15 @@
+import { accessSync } from "node:fs";
+
 import ts from "typescript";
 import type { Plugin } from "vitest/config";
 
 /** The sources whose objects the model compares. */
-const OPENED = /\/(?:client\/src\/(?:cache|base)|server\/src\/(?:watch|store\/memory))\//;
+const OPENED = [
+  "client/src/cache/",
+  "client/src/base/",
+  "server/src/revocations/",
+  "server/src/store/memory/",
+];
 
 /** The shipped limits of messages. A small world would never reach them. */
 const LIMITS = /(?<=\b(?:FRAME_EVENTS_MAX|SYNC_EVENTS_MAX) = )\d+/g;
@@ -16,11 +23,15 @@ const LIMITS = /(?<=\b(?:FRAME_EVENTS_MAX|SYNC_EVENTS_MAX) = )\d+/g;
  * - A message, and an answer to a Sync, has room for one event, so that two need parts.
  */
 export function exposeInternals(): Plugin {
+  // Fail if a directory has moved, because the model would silently lose sight of its state.
+  for (const directory of OPENED) accessSync(new URL(`../../../${directory}`, import.meta.url));
+
   return {
     name: "open-shipped",
     enforce: "pre",
     transform(code, id) {
-      return OPENED.test(id) ? { code: open(code).replace(LIMITS, "1"), map: null } : undefined;
+      const isExposed = OPENED.some((directory) => id.includes(`/${directory}`));
+      return isExposed ? { code: open(code).replace(LIMITS, "1"), map: null } : undefined;
     },
   };
 }
