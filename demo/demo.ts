@@ -5,11 +5,9 @@ import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { startTcpProxy, type TcpProxy } from "../test/kit/network/tcp-proxy.js";
 import { freePort } from "../test/kit/process/free-port.js";
 import {
-  type Actor,
-  DEMO_NAMESPACE,
-  type DemoAuthority,
+  type ForkedProcess,
+  forkEntry,
   type ServiceProcess,
-  startAuthority,
   startServiceProcess,
 } from "../test/kit/services/service-process.js";
 import { createNarrator, type Narrator } from "./narrator.js";
@@ -24,14 +22,16 @@ const CROWD = 300;
 const CROWD_AT_ONCE = 20;
 const HIT_ROUNDS = 50;
 const START_MS = 15_000;
+/** The demo's key prefix, which keeps it apart from other sessions in a shared Redis. */
+const NAMESPACE = "coatcheck-demo:";
 const SIGNALS = [
   ["SIGHUP", 1],
   ["SIGINT", 2],
   ["SIGTERM", 15],
 ] as const;
 
-interface Stage {
-  readonly tell: Narrator;
+interface Demo {
+  readonly narrator: Narrator;
   readonly services: readonly ServiceProcess[];
   /** The login service's client. It creates and revokes sessions, and bypasses the proxies. */
   readonly issuer: SessionClient;
@@ -48,11 +48,11 @@ interface Login {
 }
 
 async function main(): Promise<void> {
-  const tell = createNarrator(process.stdout);
-  const actors: Actor[] = [];
+  const narrator = createNarrator(process.stdout);
+  const children: ForkedProcess[] = [];
   process.once("exit", () => {
-    for (const actor of actors) {
-      actor.kill();
+    for (const child of children) {
+      child.kill();
     }
   });
   for (const [signal, number] of SIGNALS) {
@@ -61,52 +61,55 @@ async function main(): Promise<void> {
     process.once(signal, () => process.exit(128 + number));
   }
   const startedMs = machineNowMs();
-  const stage = await raiseTheCurtain(tell, actors);
-  const { phone, laptop, tablet } = await logInOnThreeDevices(stage);
-  await validateInBothServices(stage, [phone, laptop, tablet]);
-  await revokeOne(stage, phone);
-  await logOutEverywhereButHere(stage, { here: laptop, there: tablet });
-  await cutTheStream(stage);
-  await cutSyncToo(stage, laptop);
-  await stage.issuer.close();
-  tell.chapter(`All checks passed in ${seconds(machineNowMs() - startedMs)}.`);
+  const demo = await startDemo(narrator, children);
+  const { phone, laptop, tablet } = await logInOnThreeDevices(demo);
+  await validateInBothServices(demo, [phone, laptop, tablet]);
+  await revokeOne(demo, phone);
+  await logOutEverywhereButHere(demo, { here: laptop, there: tablet });
+  await cutTheStream(demo);
+  await cutSyncToo(demo, laptop);
+  await demo.issuer.close();
+  narrator.chapter(`All checks passed in ${seconds(machineNowMs() - startedMs)}.`);
 }
 
-async function raiseTheCurtain(tell: Narrator, actors: Actor[]): Promise<Stage> {
+async function startDemo(narrator: Narrator, children: ForkedProcess[]): Promise<Demo> {
   const { redisUrl } = readEnvironment();
-  tell.chapter("Start a session authority and two services as separate processes");
+  narrator.chapter("Start a session authority and two services as separate processes");
   const port = await freePort();
-  const authority = startAuthority(port);
-  actors.push(authority);
   const target = `127.0.0.1:${String(port)}`;
+  // The authority takes its store from the environment, as `npm start` does.
+  const authority = forkEntry("authority", new URL("authority.ts", import.meta.url), {
+    env: { COATCHECK_LISTEN: target, COATCHECK_NAMESPACE: NAMESPACE, COATCHECK_LOG_LEVEL: "warn" },
+  });
+  children.push(authority);
   const issuer = createSessionClient({
     target,
     tenantId: "acme",
     clientName: "identity",
     credentials: "plaintext",
   });
-  await tell.wait(
+  await narrator.wait(
     "starting the authority",
     untilReady(issuer, authority),
     () =>
       `authority, pid ${String(authority.pid)}, ` +
       (redisUrl !== undefined
-        ? `stores sessions in Redis under the key prefix ${DEMO_NAMESPACE}`
+        ? `stores sessions in Redis under the key prefix ${NAMESPACE}`
         : "stores sessions in memory until it exits"),
   );
   const calls = await startTcpProxy({ targetPort: port });
   const streams = await startTcpProxy({ targetPort: port });
   const targets = { target: calls.address, watchTarget: streams.address };
-  const services = await tell.wait(
+  const services = await narrator.wait(
     "starting two services",
     Promise.all(["orders", "billing"].map((name) => startServiceProcess(name, targets))),
     (started) => started.map(({ name, pid }) => `${name}, pid ${String(pid)}`).join(" · "),
   );
-  actors.push(...services);
-  return { tell, services, issuer, calls, streams };
+  children.push(...services);
+  return { narrator, services, issuer, calls, streams };
 }
 
-async function untilReady(issuer: SessionClient, authority: DemoAuthority): Promise<void> {
+async function untilReady(issuer: SessionClient, authority: ForkedProcess): Promise<void> {
   const signal = AbortSignal.timeout(START_MS);
   try {
     await Promise.race([issuer.ready({ signal }), authority.ended]);
@@ -124,37 +127,37 @@ async function untilReady(issuer: SessionClient, authority: DemoAuthority): Prom
 }
 
 async function logInOnThreeDevices(
-  stage: Stage,
+  demo: Demo,
 ): Promise<Record<"phone" | "laptop" | "tablet", Login>> {
-  stage.tell.chapter("Ada logs in on three devices");
-  const phone = await logIn(stage, "ada", "phone");
-  const laptop = await logIn(stage, "ada", "laptop");
-  const tablet = await logIn(stage, "ada", "tablet");
+  demo.narrator.chapter("Ada logs in on three devices");
+  const phone = await logIn(demo, "ada", "phone");
+  const laptop = await logIn(demo, "ada", "laptop");
+  const tablet = await logIn(demo, "ada", "tablet");
   return { phone, laptop, tablet };
 }
 
-async function logIn(stage: Stage, subject: string, device: string): Promise<Login> {
-  const created = await stage.issuer.create({ subject, clientId: "web", device: { id: device } });
+async function logIn(demo: Demo, subject: string, device: string): Promise<Login> {
+  const created = await demo.issuer.create({ subject, clientId: "web", device: { id: device } });
   const login = {
     device,
     sessionId: created.session.sessionId,
     token: created.token.reveal(),
   };
-  stage.tell.fact(`${device}: session ${login.sessionId}`);
+  demo.narrator.fact(`${device}: session ${login.sessionId}`);
   return login;
 }
 
-async function validateInBothServices(stage: Stage, logins: readonly Login[]): Promise<void> {
-  stage.tell.chapter(
+async function validateInBothServices(demo: Demo, logins: readonly Login[]): Promise<void> {
+  demo.narrator.chapter(
     "Both services validate every token, first by calling the authority and then from their caches",
   );
-  const crowd = await stage.tell.wait(
+  const crowd = await demo.narrator.wait(
     `logging in ${String(CROWD)} more users`,
-    logInCrowd(stage),
+    logInCrowd(demo),
     (tokens) => `${String(tokens.length)} more users logged in`,
   );
   const tokens = [...logins.map(({ token }) => token), ...crowd];
-  for (const service of stage.services) {
+  for (const service of demo.services) {
     const first = await service.call("validateAll", { tokens, rounds: 1 });
     const again = await service.call("validateAll", { tokens, rounds: HIT_ROUNDS });
     expect(
@@ -167,68 +170,68 @@ async function validateInBothServices(stage: Stage, logins: readonly Login[]): P
     );
     const rates = [first, again].map((run) => run.validations / run.seconds);
     const [byRpc = 0, fromCache = 0] = rates;
-    stage.tell.fact(
+    demo.narrator.fact(
       `${service.name}: ${perSecond(byRpc)} by RPC, ${perSecond(fromCache)} from cache ` +
         `(${(fromCache / byRpc).toFixed(0)} times as fast)`,
     );
   }
 }
 
-async function logInCrowd(stage: Stage): Promise<string[]> {
+async function logInCrowd(demo: Demo): Promise<string[]> {
   const tokens: string[] = [];
   while (tokens.length < CROWD) {
     const some = Array.from({ length: CROWD_AT_ONCE }, async (_none, index) => {
-      return await stage.issuer.create({ subject: `user-${String(tokens.length + index)}` });
+      return await demo.issuer.create({ subject: `user-${String(tokens.length + index)}` });
     });
     tokens.push(...(await Promise.all(some)).map(({ token }) => token.reveal()));
   }
   return tokens;
 }
 
-async function revokeOne(stage: Stage, phone: Login): Promise<void> {
-  stage.tell.chapter("Ada's phone is stolen, so she revokes its session");
-  const tookMs = await revokeAndMeasure(stage, phone, () =>
-    stage.issuer.revoke({ sessionId: phone.sessionId }, { reason: "user-logout" }),
+async function revokeOne(demo: Demo, phone: Login): Promise<void> {
+  demo.narrator.chapter("Ada's phone is stolen, so she revokes its session");
+  const tookMs = await revokeAndMeasure(demo, phone, () =>
+    demo.issuer.revoke({ sessionId: phone.sessionId }, { reason: "user-logout" }),
   );
-  stage.tell.fact(
+  demo.narrator.fact(
     `both caches stopped accepting the session ${tookMs.toFixed(1)} ms after the revoke call`,
   );
-  await expectEverywhere(stage, phone, "revoked");
+  await expectEverywhere(demo, phone, "revoked");
 }
 
 async function logOutEverywhereButHere(
-  stage: Stage,
+  demo: Demo,
   { here, there }: { here: Login; there: Login },
 ): Promise<void> {
-  stage.tell.chapter("Ada logs out on every device except the laptop");
-  const tookMs = await revokeAndMeasure(stage, there, () =>
-    stage.issuer.revokeSubject("ada", {
+  demo.narrator.chapter("Ada logs out on every device except the laptop");
+  const tookMs = await revokeAndMeasure(demo, there, () =>
+    demo.issuer.revokeSubject("ada", {
       exceptSessionId: here.sessionId,
       reason: "user-logout",
     }),
   );
-  stage.tell.fact(
+  demo.narrator.fact(
     `both caches stopped accepting the tablet's session ${tookMs.toFixed(1)} ms after the revoke call`,
   );
-  await expectEverywhere(stage, there, "revoked");
-  await expectEverywhere(stage, here, "valid");
+  await expectEverywhere(demo, there, "revoked");
+  await expectEverywhere(demo, here, "valid");
 }
 
-async function cutTheStream(stage: Stage): Promise<void> {
-  stage.tell.chapter(
+async function cutTheStream(demo: Demo): Promise<void> {
+  demo.narrator.chapter(
     "The revocation stream fails, but periodic Sync requests still deliver revocations in time",
   );
-  const tablet = await logIn(stage, "ada", "tablet");
-  stage.streams.cut();
-  await everyService(stage, (service) =>
+  const tablet = await logIn(demo, "ada", "tablet");
+  demo.streams.cut();
+  await everyService(demo, (service) =>
     service.call("awaitState", { state: "fresh", streaming: false }),
   );
-  await expectEverywhere(stage, tablet, "valid");
-  const boundMs = stage.issuer.status().maxStalenessMs;
-  const tookMs = await stage.tell.wait(
+  await expectEverywhere(demo, tablet, "valid");
+  const boundMs = demo.issuer.status().maxStalenessMs;
+  const tookMs = await demo.narrator.wait(
     "revoking the tablet's session and waiting for the next Sync",
-    revokeAndMeasure(stage, tablet, () =>
-      stage.issuer.revoke({ sessionId: tablet.sessionId }, { reason: "user-logout" }),
+    revokeAndMeasure(demo, tablet, () =>
+      demo.issuer.revoke({ sessionId: tablet.sessionId }, { reason: "user-logout" }),
     ),
     (ms) =>
       `both caches stopped accepting the session ${ms.toFixed(0)} ms after the revoke call ` +
@@ -238,61 +241,61 @@ async function cutTheStream(stage: Stage): Promise<void> {
     tookMs <= boundMs,
     `the revocation took ${tookMs.toFixed(0)} ms, which exceeds the staleness bound of ${String(boundMs)} ms`,
   );
-  await expectEverywhere(stage, tablet, "revoked");
+  await expectEverywhere(demo, tablet, "revoked");
 }
 
-async function cutSyncToo(stage: Stage, laptop: Login): Promise<void> {
-  stage.tell.chapter(
+async function cutSyncToo(demo: Demo, laptop: Login): Promise<void> {
+  demo.narrator.chapter(
     "The services lose all contact with the authority, so they stop trusting their caches",
   );
-  await expectEverywhere(stage, laptop, "valid");
+  await expectEverywhere(demo, laptop, "valid");
   const cutAtMs = machineNowMs();
-  stage.calls.cut();
-  await stage.tell.wait(
+  demo.calls.cut();
+  await demo.narrator.wait(
     "waiting for the cache leases to expire",
-    everyService(stage, (service) => service.call("awaitState", { state: "jeopardy" })),
+    everyService(demo, (service) => service.call("awaitState", { state: "jeopardy" })),
     () => `both cache leases expired ${seconds(machineNowMs() - cutAtMs)} after the network failed`,
   );
-  await expectEverywhere(stage, laptop, "unavailable");
+  await expectEverywhere(demo, laptop, "unavailable");
   const healedAtMs = machineNowMs();
-  stage.calls.heal();
-  stage.streams.heal();
-  await stage.tell.wait(
+  demo.calls.heal();
+  demo.streams.heal();
+  await demo.narrator.wait(
     "the network is restored; waiting for the services to reconnect",
-    everyService(stage, (service) =>
+    everyService(demo, (service) =>
       service.call("awaitState", { state: "fresh", streaming: true }),
     ),
     () =>
       `both services renewed their leases and streams ${seconds(machineNowMs() - healedAtMs)} after the network was restored`,
   );
-  await expectEverywhere(stage, laptop, "valid");
+  await expectEverywhere(demo, laptop, "valid");
 }
 
 /** Returns the time in ms from the revoke call until the last cache stops accepting the session. */
 async function revokeAndMeasure(
-  stage: Stage,
+  demo: Demo,
   login: Login,
   revoke: () => Promise<unknown>,
 ): Promise<number> {
-  const drops = everyService(stage, (service) => service.call("reportDrop", login));
+  const drops = everyService(demo, (service) => service.call("reportDrop", login));
   const sentAtMs = machineNowMs();
   const [instants] = await Promise.all([drops, revoke()]);
   return Math.max(...instants.map(({ atMs }) => atMs - sentAtMs));
 }
 
-async function expectEverywhere(stage: Stage, login: Login, expected: string): Promise<void> {
-  const answers = await everyService(stage, (service) => service.call("validate", login));
-  const said = answers.map(({ kind, outcome }) => (kind === "invalid" ? outcome : kind));
-  const names = stage.services.map(({ name }) => name).join(" and ");
+async function expectEverywhere(demo: Demo, login: Login, expected: string): Promise<void> {
+  const answers = await everyService(demo, (service) => service.call("validate", login));
+  const outcomes = answers.map(({ kind, outcome }) => (kind === "invalid" ? outcome : kind));
+  const names = demo.services.map(({ name }) => name).join(" and ");
   expect(
-    said.every((word) => word === expected),
-    `expected ${names} to report "${expected}" for the ${login.device}'s token, but got ${said.join(", ")}`,
+    outcomes.every((outcome) => outcome === expected),
+    `expected ${names} to report "${expected}" for the ${login.device}'s token, but got ${outcomes.join(", ")}`,
   );
-  stage.tell.fact(`${names} validate the ${login.device}'s token; the result is "${expected}"`);
+  demo.narrator.fact(`${names} validate the ${login.device}'s token; the result is "${expected}"`);
 }
 
-function everyService<T>(stage: Stage, ask: (service: ServiceProcess) => Promise<T>): Promise<T[]> {
-  return Promise.all(stage.services.map(ask));
+function everyService<T>(demo: Demo, ask: (service: ServiceProcess) => Promise<T>): Promise<T[]> {
+  return Promise.all(demo.services.map(ask));
 }
 
 function expect(holds: boolean, otherwise: string): void {

@@ -1,17 +1,19 @@
 import { fork, type ChildProcess } from "node:child_process";
-import { extname } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import type { AnswerMessage, CallMessage, CallName, ServiceCalls } from "./messages.js";
 
-/** A process of the demo. Killing it twice does nothing. */
-export interface Actor {
+/** A child process with an IPC channel. */
+export interface ForkedProcess {
   readonly pid: number;
+  /** Rejects when the process exits, and never resolves. */
+  readonly ended: Promise<never>;
+  readonly child: ChildProcess;
+  /** Sends SIGKILL. Idempotent. */
   kill(): void;
 }
 
-/** A service process and the questions it answers. */
-export interface ServiceProcess extends Actor {
+/** A process that runs the SDK and takes calls from its parent. */
+export interface ServiceProcess extends ForkedProcess {
   readonly name: string;
   call<Name extends CallName>(
     name: Name,
@@ -19,42 +21,31 @@ export interface ServiceProcess extends Actor {
   ): Promise<ServiceCalls[Name]["answer"]>;
 }
 
-/** The addresses of the authority for a service: one for calls and Sync, one for the stream. */
+/** The authority's address for unary calls, and for the revocation stream. */
 interface ServiceTargets {
   readonly target: string;
   readonly watchTarget: string;
 }
 
-// The demo runs from the sources and from the build; its processes run from the same one.
-const EXTENSION = extname(fileURLToPath(import.meta.url));
-const EXEC_ARGV =
-  EXTENSION === ".ts" ? ["--conditions=@coatcheck/source", "--import=tsx"] : process.execArgv;
-
-/** The beginning of the demo's keys, so that in a shared Redis it meets nobody's sessions. */
-export const DEMO_NAMESPACE = "coatcheck-demo:";
-
-/** The authority's process. `ended` rejects when it ends, and settles in no other way. */
-export interface DemoAuthority extends Actor {
-  readonly ended: Promise<never>;
-}
-
-/**
- * Starts the authority on `port`. It takes its store from the environment, as `npm start` does;
- * in a Redis it keeps to keys of its own.
- */
-export function startAuthority(port: number): DemoAuthority {
-  const entry = new URL(`authority${EXTENSION}`, import.meta.url);
-  const child = fork(fileURLToPath(entry), [], {
-    env: {
-      ...process.env,
-      COATCHECK_LISTEN: `127.0.0.1:${String(port)}`,
-      COATCHECK_NAMESPACE: DEMO_NAMESPACE,
-      COATCHECK_LOG_LEVEL: "warn",
-    },
-    execArgv: EXEC_ARGV,
+/** Runs a TypeScript entry through tsx. `title` names the process in the error of `ended`. */
+export function forkEntry(
+  title: string,
+  entry: URL,
+  { args = [], env }: { readonly args?: readonly string[]; readonly env?: NodeJS.ProcessEnv },
+): ForkedProcess {
+  const child = fork(entry, args, {
+    env: { ...process.env, ...env },
+    execArgv: ["--conditions=@coatcheck/source", "--import=tsx"],
     stdio: ["ignore", "ignore", "inherit", "ipc"],
   });
-  return { ...actor(child), ended: endOf(child, "authority") };
+  const ended = new Promise<never>((_resolve, reject) => {
+    child.once("exit", (code, signal) => {
+      reject(new Error(`the ${title} ended with ${signal ?? `exit code ${String(code)}`}`));
+    });
+  });
+  // An exit is an error only for code that awaits `ended`.
+  ended.catch(() => undefined);
+  return { pid: child.pid ?? 0, ended, child, kill: () => void child.kill("SIGKILL") };
 }
 
 /** Starts a service and resolves once its SDK is ready. */
@@ -62,13 +53,11 @@ export async function startServiceProcess(
   name: string,
   targets: ServiceTargets,
 ): Promise<ServiceProcess> {
-  const entry = new URL(`service${EXTENSION}`, import.meta.url);
-  const child = fork(fileURLToPath(entry), [name, targets.target, targets.watchTarget], {
-    execArgv: EXEC_ARGV,
-    stdio: ["ignore", "ignore", "inherit", "ipc"],
+  const forked = forkEntry(`service "${name}"`, new URL("service-main.ts", import.meta.url), {
+    args: [name, targets.target, targets.watchTarget],
   });
+  const { child, ended } = forked;
   const waiting = new Map<number, (message: AnswerMessage) => void>();
-  const ended = endOf(child, `service "${name}"`);
   child.on("message", (message: AnswerMessage) => waiting.get(message.id)?.(message));
   let lastId = 0;
   function reply(id: number): Promise<AnswerMessage> {
@@ -82,7 +71,7 @@ export async function startServiceProcess(
 
   await reply(0);
   return {
-    ...actor(child),
+    ...forked,
     name,
     call: async (callName, ask) => {
       lastId += 1;
@@ -90,29 +79,9 @@ export async function startServiceProcess(
       child.send({ id: lastId, name: callName, ask } satisfies CallMessage);
       const { answer, problem } = await answered;
       if (problem !== undefined) {
-        throw new Error(`the service "${name}" says: ${problem}`);
+        throw new Error(`the service "${name}" failed: ${problem}`);
       }
       return answer as ServiceCalls[typeof callName]["answer"];
-    },
-  };
-}
-
-function endOf(child: ChildProcess, title: string): Promise<never> {
-  const ended = new Promise<never>((_resolve, reject) => {
-    child.once("exit", (code, signal) => {
-      reject(new Error(`the ${title} ended with ${signal ?? `exit code ${String(code)}`}`));
-    });
-  });
-  // A waiter gets the error; without one it is none.
-  ended.catch(() => undefined);
-  return ended;
-}
-
-function actor(child: ChildProcess): Actor {
-  return {
-    pid: child.pid ?? 0,
-    kill: () => {
-      child.kill("SIGKILL");
     },
   };
 }
