@@ -43,7 +43,7 @@ const TABLE = {
     "rpc/validation": "session store session/codec rpc/wire",
     "overload/shedding": "base rpc/wire overload/queues rpc/auth rpc/validation",
     overload: "base transport/internals overload/limits overload/queues overload/shedding",
-    telemetry: "base session store transport",
+    telemetry: "base session store transport/internals transport",
     configuration: "base session store/redis/connection configuration/callers transport telemetry",
     "configuration/environment": "base session transport telemetry configuration",
     "rpc/pipeline": `base store/commands telemetry/tracing store revocations/stream
@@ -80,7 +80,7 @@ const TABLE = {
     "cli/watch": "base cli/common",
     "console/page": "",
     console: "base session/codec transport authority console/page",
-    edge: "base transport/internals transport telemetry configuration",
+    edge: "base transport telemetry configuration",
     "cli/commands": `base session store session/codec store/redis/connection store/redis/doctor
       store/redis transport telemetry configuration configuration/environment audit . cli/common
       cli/import cli/init cli/probe cli/watch console edge`,

@@ -5,9 +5,10 @@ import { createAuditFile } from "../audit/audit-file.js";
 import type { FileSink } from "../audit/file-sink.js";
 import { type Clock, systemClock } from "../base/clock.js";
 import { type Log, silentLog } from "../base/log.js";
+import type { Reloadable } from "../base/reloadable.js";
 import type { Limits } from "../configuration/limits.js";
-import { type LiveSettings, openSettings } from "../configuration/live-settings.js";
-import { limitsOf } from "../configuration/settings.js";
+import { openSettings } from "../configuration/live-settings.js";
+import { limitsOf, type Settings } from "../configuration/settings.js";
 import { OverloadControl } from "../overload/overload-control.js";
 import { IncidentTracker } from "../revocations/log/incident-tracker.js";
 import { RevocationHub } from "../revocations/log/revocation-hub.js";
@@ -59,7 +60,7 @@ export interface AuthorityContext {
   readonly startedAtMs: number;
   /** The staleness bound L, in ms. */
   readonly maxStalenessMs: number;
-  readonly settings: LiveSettings;
+  readonly settings: Reloadable<Settings>;
   readonly limits: Limits;
   /** The TLS certificates, or undefined if the authority serves plaintext. */
   readonly certificates: CertificateFiles | undefined;

@@ -75,7 +75,7 @@ function readCounters(
     archiveMissed: context.archiveFile?.missed ?? 0,
     archiveExportFails: context.archiveFile?.isFailing ?? false,
     propagationWaits: new Map(Object.entries(context.waits.results)),
-    certificateExpiries: context.certificates?.expiries ?? new Map(),
+    certificateExpiries: context.certificates?.current.expiries ?? new Map(),
     tracedCalls: context.calls.tracer?.traced ?? 0,
     eventsAppended: counters.eventsAppended,
     syncs: revocationCounters.syncs,

@@ -1,15 +1,14 @@
-import { type Server, ServerCredentials } from "@grpc/grpc-js";
+import type { Server } from "@grpc/grpc-js";
 
 import type { ListenAddress } from "../base/address.js";
 import { sleep, systemClock, waitWithDeadline } from "../base/clock.js";
 import { installListenerGuards } from "../overload/listener-guards.js";
 import type { AuthorityStats } from "../rpc/admin/admin-service.js";
-import type { MetricsServer } from "../telemetry/metrics-server.js";
 import type { OtlpExport } from "../telemetry/otlp-export.js";
-import { bind } from "../transport/bind.js";
+import { bind, serverCredentials } from "../transport/bind.js";
 import { refuseExposure } from "../transport/exposure.js";
 import { startHealthListener } from "../transport/health-listener.js";
-import type { HttpListener } from "../transport/http-listener.js";
+import type { Listener } from "../transport/http-listener.js";
 import type { Authority, AuthorityOptions } from "./authority.js";
 import { type AuthorityContext, createAuthorityContext } from "./context.js";
 import {
@@ -51,8 +50,8 @@ export class RunningAuthority implements Authority {
   readonly #options: AuthorityOptions;
   readonly #context: AuthorityContext;
   readonly #server: Server;
-  #metrics: MetricsServer | undefined;
-  #healthListener: HttpListener | undefined;
+  #metrics: Listener | undefined;
+  #healthListener: Listener | undefined;
   #hasStarted = false;
   #export: OtlpExport | undefined;
   #drained: Promise<void> | undefined;
@@ -166,8 +165,7 @@ export class RunningAuthority implements Authority {
   }
 
   async #listen(address: ListenAddress): Promise<void> {
-    const { certificates } = this.#context;
-    const credentials = certificates?.credentials ?? ServerCredentials.createInsecure();
+    const credentials = serverCredentials(this.#context.certificates);
     ({ address: this.address, port: this.port } = await bind(this.#server, address, credentials));
     installListenerGuards(this.#server, listenerContext(this.#context));
   }

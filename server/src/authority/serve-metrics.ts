@@ -1,8 +1,8 @@
-import { type MetricsServer, startMetricsServer } from "../telemetry/metrics-server.js";
+import { startMetricsServer } from "../telemetry/metrics-server.js";
 import { createMetrics } from "../telemetry/metrics.js";
 import type { OtlpExport } from "../telemetry/otlp-export.js";
 import { isMetricsTls } from "../transport/exposure.js";
-import { followCertificates } from "../transport/internals/grpc-tls.js";
+import type { Listener } from "../transport/http-listener.js";
 import type { AuthorityOptions } from "./authority.js";
 import type { AuthorityContext } from "./context.js";
 import { createMetricsSource } from "./read-metrics.js";
@@ -14,23 +14,19 @@ import { createMetricsSource } from "./read-metrics.js";
 export async function serveMetrics(
   context: AuthorityContext,
   options: AuthorityOptions,
-): Promise<MetricsServer | undefined> {
+): Promise<Listener | undefined> {
   const { metricsListen: listen, tls, dangerousPlaintext = false } = options;
   if (listen === undefined) {
     return undefined;
   }
   const hasClientCertificates = tls?.clientCaPath !== undefined;
-  const { certificates } = context;
   const isTls = isMetricsTls({ listen, hasClientCertificates, dangerousPlaintext });
   return await startMetricsServer({
     metrics: createMetrics(createMetricsSource(context)),
     listen,
     setting: "COATCHECK_METRICS_LISTEN",
     log: context.log,
-    followCertificates:
-      certificates !== undefined && isTls
-        ? (apply) => followCertificates(certificates, apply)
-        : undefined,
+    certificates: isTls ? context.certificates : undefined,
   });
 }
 

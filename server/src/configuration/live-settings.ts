@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
 
 import type { Log } from "../base/log.js";
-import { LiveFile } from "./live-file.js";
+import { Reloadable } from "../base/reloadable.js";
+import { openLiveFile } from "./live-file.js";
 import type { PolicyOverrides } from "./policies.js";
 import { parseConfigurationFile } from "./read-file.js";
 import { buildSettings, defaultSettings, type Settings } from "./settings.js";
@@ -11,16 +12,6 @@ import { noticesOf, warningsOf } from "./warnings.js";
  * The maximum number of warnings that one load of the file logs. `config check` lists all of them.
  */
 const WARNINGS_LOGGED_MAX = 10;
-
-/** The current settings, from the configuration file or from the defaults. */
-export interface LiveSettings {
-  readonly current: Settings;
-  /** Starts watching the configuration file, if there is one. */
-  start(): void;
-  stop(): void;
-  /** Reloads the file. Never throws; an invalid file leaves the settings unchanged. */
-  reload(): void;
-}
 
 /** The source of the settings. */
 interface SettingsSource {
@@ -36,10 +27,10 @@ interface SettingsSource {
 }
 
 /** Reads the settings. Throws if the file is unreadable or invalid. */
-export function openSettings(source: SettingsSource): LiveSettings {
+export function openSettings(source: SettingsSource): Reloadable<Settings> {
   const { path, policies, log, onChange } = source;
   if (path !== undefined) {
-    return new LiveFile<Settings>({
+    return openLiveFile<Settings>({
       path,
       build: (text, before) => {
         const file = parseConfigurationFile(text);
@@ -54,26 +45,18 @@ export function openSettings(source: SettingsSource): LiveSettings {
       onChange,
     });
   }
-  return {
-    current:
-      source.text === undefined
-        ? defaultSettings(policies)
-        : buildSettings(parseConfigurationFile(source.text), undefined),
-    start: ignore,
-    stop: ignore,
-    reload: ignore,
-  };
+  const fixed =
+    source.text === undefined
+      ? defaultSettings(policies)
+      : buildSettings(parseConfigurationFile(source.text), undefined);
+  return new Reloadable(fixed, { read: () => undefined });
 }
 
-function logWarnings(doubts: readonly string[], { log, path }: SettingsSource): void {
-  for (const doubt of doubts.slice(0, WARNINGS_LOGGED_MAX)) {
+function logWarnings(warnings: readonly string[], { log, path }: SettingsSource): void {
+  for (const warning of warnings.slice(0, WARNINGS_LOGGED_MAX)) {
     log.warn(
-      { path, doubt },
+      { path, doubt: warning },
       "the configuration file is valid but may contain a mistake; run `coatcheck config check` to list all warnings",
     );
   }
-}
-
-function ignore(): void {
-  // There is no file to watch.
 }

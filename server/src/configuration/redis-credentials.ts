@@ -1,6 +1,6 @@
 import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.js";
 import type { Log } from "../base/log.js";
-import { stateOf } from "../base/reloadable.js";
+import { Reloadable, stateOf } from "../base/reloadable.js";
 import { decodeText } from "../base/text.js";
 import type { RedisCredentials } from "../store/redis/connection/login.js";
 import {
@@ -73,24 +73,20 @@ export function redisCredentials(files: RedisCredentialFiles, log: Log): () => R
 
 /** Calls `read` now and on every use. After a failure, it logs once and returns the last result. */
 function lastValid<Value>(read: () => Value, log: Log): () => Value {
-  let current = read();
-  let logged: string | undefined;
-  return () => {
-    try {
-      current = read();
-      logged = undefined;
-    } catch (error) {
+  const files = new Reloadable(read(), {
+    read,
+    onError: (error, isRepeat) => {
+      if (isRepeat) return;
       const isOurs = error instanceof PasswordFileError || error instanceof CertificateError;
-      const why = isOurs ? error.message : "an unexpected error occurred while reading the files";
-      if (why !== logged) {
-        log.error(
-          { why },
-          "a Redis password or certificate file was rejected, so its previous content stays in use; fix the file",
-        );
-      }
-      logged = why;
-    }
-    return current;
+      log.error(
+        { why: isOurs ? error.message : "an unexpected error occurred while reading the files" },
+        "a Redis password or certificate file was rejected, so its previous content stays in use; fix the file",
+      );
+    },
+  });
+  return () => {
+    files.reload();
+    return files.current;
   };
 }
 

@@ -1,23 +1,25 @@
-import { type FileWatch, watchFiles } from "../base/reloadable.js";
+import { Reloadable } from "../base/reloadable.js";
 import { printable } from "../base/sanitize.js";
 import { stderr } from "../telemetry/output.js";
 
-const POLL_MS = 1000;
-
 /**
- * Calls `reload` after the files have changed, for a command that runs long enough to see a
- * renewal. If it throws, the cause is printed once, and the command continues.
+ * Reloads credentials after their files have changed, for a command that runs long enough to see a
+ * renewal. If `read` throws, the cause is printed once, and the command continues.
  */
-export function onRenewal(paths: readonly (string | undefined)[], reload: () => void): FileWatch {
-  const named = paths.filter((path) => path !== undefined);
-  if (named.length === 0) return { stop: () => undefined };
-  return watchFiles(named, POLL_MS, () => {
-    try {
-      reload();
-    } catch (error) {
+export function followRenewals<Value>(
+  initial: Value,
+  paths: readonly (string | undefined)[],
+  read: (previous: Value) => Value,
+): Reloadable<Value> {
+  const files = new Reloadable(initial, {
+    paths: () => paths,
+    read,
+    onError: (error) => {
       warnOfRenewal((error as Error).message);
-    }
+    },
   });
+  files.watch();
+  return files;
 }
 
 /** A logger for the SDK that prints only why it did not load changed credentials. */

@@ -1,11 +1,8 @@
-import { once } from "node:events";
-import type { AddressInfo } from "node:net";
-
 import { Access } from "./access.js";
 import { loadAssets } from "./assets.js";
 import { SessionCounts } from "./counts.js";
 import { type FeedSource, RevocationFeed } from "./feed.js";
-import { createBoundedServer, serve } from "./http-server.js";
+import { createListener, serve } from "./http-server.js";
 import { Instances } from "./instances.js";
 import { operate } from "./operations.js";
 
@@ -28,9 +25,8 @@ export interface ConsoleOptions {
 export async function startConsole(options: ConsoleOptions): Promise<{ close(): Promise<void> }> {
   const { authorities, tenant } = options;
   const assets = await loadAssets();
-  const server = createBoundedServer();
-  await once(server.listen(options.port, HOST), "listening");
-  const { port } = server.address() as AddressInfo;
+  const listener = createListener();
+  await listener.listen({ host: HOST, port: options.port });
   const instances = new Instances(authorities.map(({ instance }) => instance));
   const sources = {
     info: { targets: instances.targets, tenant, sampleUsers: [...options.sampleUsers] },
@@ -40,14 +36,16 @@ export async function startConsole(options: ConsoleOptions): Promise<{ close(): 
   };
   // The secret is in the fragment, which a browser sends neither in a request nor as a referrer.
   const access = new Access((secret) => {
-    options.onLink(`http://${HOST}:${port}/#secret=${secret}`);
+    options.onLink(`http://${listener.address}/#secret=${secret}`);
   });
-  server.on("request", serve({ assets, access, operate: operate.bind(undefined, sources) }));
+  listener.server.on(
+    "request",
+    serve({ assets, access, operate: operate.bind(undefined, sources) }),
+  );
   return {
     close: async () => {
-      server.close().closeAllConnections();
       sources.counts.close();
-      await sources.feed.close();
+      await Promise.all([listener.close(), sources.feed.close()]);
     },
   };
 }

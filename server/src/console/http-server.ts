@@ -1,6 +1,7 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 
 import { endWithoutReading, isChunked, readBody } from "../transport/http-body.js";
+import { HttpListener } from "../transport/http-listener.js";
 import { type Access, hasLoopbackHost, isSameOrigin } from "./access.js";
 import { type Asset, CONTENT_SECURITY_POLICY } from "./assets.js";
 import { ConsoleError } from "./failure.js";
@@ -42,21 +43,21 @@ interface ConsoleContext {
   readonly operate: (name: string, body: unknown) => Promise<unknown>;
 }
 
-/** Creates an HTTP server that bounds its connections and the time to send a request. */
-export function createBoundedServer(): Server {
-  const server = createServer({
-    headersTimeout: REQUEST_TIMEOUT_MS,
-    requestTimeout: REQUEST_TIMEOUT_MS,
-    connectionsCheckingInterval: 1000,
+/** Creates a listener that bounds its connections and the time to send a request. */
+export function createListener(): HttpListener {
+  const listener = new HttpListener({
+    limits: {
+      headersTimeout: REQUEST_TIMEOUT_MS,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+      connectionsCheckingInterval: 1000,
+    },
   });
-  server.maxConnections = CONNECTIONS_MAX;
-  return server.setTimeout(IDLE_TIMEOUT_MS);
+  listener.server.setTimeout(IDLE_TIMEOUT_MS).maxConnections = CONNECTIONS_MAX;
+  return listener;
 }
 
-/** Returns the request listener for a site. */
-export function serve(
-  context: ConsoleContext,
-): (request: IncomingMessage, response: ServerResponse) => void {
+/** Returns the console's request handler. */
+export function serve(context: ConsoleContext): RequestListener {
   let running = 0;
 
   async function dispatch(request: IncomingMessage): Promise<Asset> {

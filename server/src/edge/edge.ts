@@ -13,7 +13,8 @@ import { SessionGate } from "@coatcheck/client/http";
 import { isLoopback, type ListenAddress } from "../base/address.js";
 import { type Clock, systemClock } from "../base/clock.js";
 import type { Log } from "../base/log.js";
-import { LiveFile } from "../configuration/live-file.js";
+import type { Reloadable } from "../base/reloadable.js";
+import { openLiveFile } from "../configuration/live-file.js";
 import { ConfigurationFileError } from "../configuration/read-file.js";
 import { createExposition } from "../telemetry/exposition.js";
 import { DROPPED_LOG_LINES } from "../telemetry/instruments.js";
@@ -21,12 +22,12 @@ import { startMetricsServer } from "../telemetry/metrics-server.js";
 import { stderr } from "../telemetry/output.js";
 import { CertificateFiles, type TlsFiles } from "../transport/certificate-files.js";
 import { startHealthListener } from "../transport/health-listener.js";
-import { followCertificates } from "../transport/internals/grpc-tls.js";
+import type { Listener } from "../transport/http-listener.js";
 import { Decider, type GatedSettings } from "./decider.js";
 import { createExtAuthzServer } from "./ext-authz.js";
 import { authorityProblem, withHealth } from "./health.js";
 import { createHttpApi } from "./http-api.js";
-import { type Listener, listenGrpc, listenHttp } from "./listeners.js";
+import { listenGrpc, listenHttp } from "./listeners.js";
 import { readSettings } from "./settings.js";
 
 const PROTOCOLS = ["http", "grpc", "metrics", "health"] as const;
@@ -93,7 +94,7 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
 
   function readiness(): string | undefined {
     if (closing !== undefined) return "shutting down";
-    const expiresAtMs = 1000 * (certificates?.expiries.get("server") ?? Infinity);
+    const expiresAtMs = 1000 * (certificates?.current.expiries.get("server") ?? Infinity);
     if (expiresAtMs <= clock.wallMs()) return "the certificate in --tls-cert has expired";
     return authorityProblem(sessions.status());
   }
@@ -112,8 +113,11 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
     await listenAll(options, listeners, {
       http: (listen) => listenHttp(withHealth(readiness, api), listen, certificates),
       grpc: (listen) => listenGrpc(createExtAuthzServer(decider), listen, certificates),
-      metrics: (listen) =>
-        startMetricsServer({ metrics, listen, log, ...metricsTls(options, listen, certificates) }),
+      metrics: (listen) => {
+        // Metrics use mutual TLS only if plaintext is not allowed on their address.
+        const isPlaintext = isLoopback(listen.host) || options.dangerousPlaintext === true;
+        return startMetricsServer({ metrics, listen, log, ...(!isPlaintext && { certificates }) });
+      },
       health: (listen) => startHealthListener(listen, readiness),
     });
   } catch (error) {
@@ -151,16 +155,6 @@ function refuseExposure({ listen, tls, dangerousPlaintext }: EdgeOptions): void 
   }
 }
 
-/** Metrics use mutual TLS only if plaintext is not allowed on their address. */
-function metricsTls(
-  { dangerousPlaintext }: EdgeOptions,
-  { host }: ListenAddress,
-  certificates: CertificateFiles | undefined,
-): Pick<Parameters<typeof startMetricsServer>[0], "followCertificates"> {
-  if (certificates === undefined || isLoopback(host) || dangerousPlaintext === true) return {};
-  return { followCertificates: (apply) => followCertificates(certificates, apply) };
-}
-
 /** Starts a listener for each protocol that has an address, and adds it to `listeners`. */
 async function listenAll(
   { listen }: EdgeOptions,
@@ -184,11 +178,11 @@ function cannotListen(protocol: Protocol, { host, port }: ListenAddress): string
 }
 
 /** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */
-function followFile(options: EdgeOptions): LiveFile<GatedSettings & { sessions: SessionClient }> {
+function followFile(options: EdgeOptions): Reloadable<GatedSettings & { sessions: SessionClient }> {
   const { configurationPath: path, authority, log, clock } = options;
   // Not `systemClock`: its timers would let the process exit while the SDK retries a last report.
   const shared = { ...(clock && { clock }), logger: loggerOf(log) };
-  return new LiveFile({
+  return openLiveFile({
     path,
     log,
     build(text, before, follow) {

@@ -2,7 +2,7 @@ import type { RequestListener } from "node:http";
 
 import type { ClientStatus } from "@coatcheck/client";
 
-import { handleHealthRequest, type Readiness } from "../transport/health-endpoints.js";
+import { handleHealthRequest, type Readiness } from "../transport/health-listener.js";
 import { isChunked, isDeclaredTooLarge } from "../transport/http-body.js";
 
 /** The shortest outage that makes the edge unready, so that a small bound does not cause flapping. */

@@ -2,11 +2,11 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { safeStackTrace } from "../base/error-trace.js";
 import type { Log } from "../base/log.js";
+import type { Listener } from "../transport/http-listener.js";
 import {
-  type HttpListener,
-  type HttpListenerOptions,
-  startHttpListener,
-} from "../transport/http-listener.js";
+  type MonitoringListenerOptions,
+  startMonitoringListener,
+} from "../transport/monitoring-listener.js";
 import type { Metrics } from "./exposition.js";
 
 /*
@@ -28,24 +28,21 @@ const CONNECTIONS_MAX = 16;
 
 /** The options of a listener. */
 interface MetricsServerOptions extends Pick<
-  HttpListenerOptions,
-  "listen" | "setting" | "followCertificates"
+  MonitoringListenerOptions,
+  "listen" | "setting" | "certificates"
 > {
   readonly metrics: Metrics;
   readonly log: Log;
 }
 
-/** A running listener. */
-export type MetricsServer = HttpListener;
-
 /** Starts the metrics listener. Rejects if it cannot bind the address. */
-export async function startMetricsServer(options: MetricsServerOptions): Promise<MetricsServer> {
-  const { metrics, listen, setting, log, followCertificates } = options;
+export async function startMetricsServer(options: MetricsServerOptions): Promise<Listener> {
+  const { metrics, listen, setting, log, certificates } = options;
   const scrape = sharedScrape(metrics, log);
-  const listener = await startHttpListener(
-    { listen, setting, followCertificates, purpose: "metrics", connectionsMax: CONNECTIONS_MAX },
+  const listener = await startMonitoringListener(
+    { listen, setting, certificates, purpose: "metrics", connectionsMax: CONNECTIONS_MAX },
     (request, response) => {
-      answer(request, response, scrape);
+      respond(request, response, scrape);
     },
   );
   return {
@@ -63,9 +60,9 @@ type Scrape = () => Promise<string | undefined>;
  * Returns a function whose concurrent calls share one scrape. It resolves to undefined on failure.
  */
 function sharedScrape(metrics: Metrics, log: Log): Scrape {
-  let underway: Promise<string | undefined> | undefined;
+  let inFlight: Promise<string | undefined> | undefined;
   return async () => {
-    underway ??= metrics
+    inFlight ??= metrics
       .scrape()
       .catch((error: unknown) => {
         log.error(
@@ -75,13 +72,13 @@ function sharedScrape(metrics: Metrics, log: Log): Scrape {
         return undefined;
       })
       .finally(() => {
-        underway = undefined;
+        inFlight = undefined;
       });
-    return await underway;
+    return await inFlight;
   };
 }
 
-function answer(request: IncomingMessage, response: ServerResponse, scrape: Scrape): void {
+function respond(request: IncomingMessage, response: ServerResponse, scrape: Scrape): void {
   if (request.url?.split("?", 1)[0] !== PATH) {
     response.writeHead(404).end();
     return;

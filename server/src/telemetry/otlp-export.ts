@@ -1,7 +1,3 @@
-import { createSecureContext } from "node:tls";
-
-import { omitIpServerName } from "@coatcheck/proto";
-import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { setGlobalErrorHandler } from "@opentelemetry/core";
 import { OTLPMetricExporter as GrpcExporter } from "@opentelemetry/exporter-metrics-otlp-grpc";
 import { OTLPMetricExporter as JsonExporter } from "@opentelemetry/exporter-metrics-otlp-http";
@@ -21,6 +17,7 @@ import { StackContextManager } from "@opentelemetry/sdk-trace";
 import { systemClock } from "../base/clock.js";
 import type { Log } from "../base/log.js";
 import { SERVER_VERSION } from "../base/version.js";
+import { omitIpServerNameGlobally } from "../transport/internals/grpc-tls.js";
 import type { MetricsSource } from "./metrics-snapshot.js";
 import { createProducer } from "./metrics.js";
 
@@ -71,13 +68,8 @@ const DETECTORS = [hostDetector, osDetector, serviceInstanceIdDetector, envDetec
 /** The minimum time between two warnings about failed exports, in ms. */
 const WARN_INTERVAL_MS = 60_000;
 
-// The gRPC exporters build their own TLS credentials from the OTEL_ variables, so the change has to
-// go on the prototype that all such credentials share.
-omitIpServerName(
-  Object.getPrototypeOf(
-    credentials.createFromSecureContext(createSecureContext()),
-  ) as ChannelCredentials,
-);
+// The gRPC exporters build their own TLS credentials from the OTEL_ variables.
+omitIpServerNameGlobally();
 
 /** Starts the SDK, and makes it the provider of the process's tracers. */
 export function startOtlpExport(

@@ -1,14 +1,21 @@
-import type { Server, ServerCredentials } from "@grpc/grpc-js";
+import { type Server, ServerCredentials } from "@grpc/grpc-js";
 
-import type { ListenAddress } from "../base/address.js";
+import { formatAddress, type ListenAddress } from "../base/address.js";
 import { CANCELLATION_OPTIONS, limitCancellations } from "../overload/limits/cancellations.js";
+import type { CertificateFiles } from "./certificate-files.js";
 import { listenersOf, setHttp2Options } from "./internals/grpc-server.js";
+import { reloadingCredentials } from "./internals/grpc-tls.js";
 
 /** The address that a server listens on. */
 interface BoundAddress {
   /** The address as a gRPC target, `host:port`. */
   readonly address: string;
   readonly port: number;
+}
+
+/** Returns TLS credentials that follow the certificates, or plaintext ones if there are none. */
+export function serverCredentials(certificates: CertificateFiles | undefined): ServerCredentials {
+  return certificates ? reloadingCredentials(certificates) : ServerCredentials.createInsecure();
 }
 
 /** Explains a bind failure and what to do about it. */
@@ -28,12 +35,12 @@ export async function bind(
   { host, port }: ListenAddress,
   credentials: ServerCredentials,
 ): Promise<BoundAddress> {
-  const name = host.includes(":") ? `[${host}]` : host;
+  const target = formatAddress({ host, port });
   setHttp2Options(server, CANCELLATION_OPTIONS);
   const result = await new Promise<BoundAddress>((resolve, reject) => {
-    server.bindAsync(`${name}:${port}`, credentials, (error, bound) => {
-      if (error === null) resolve({ address: `${name}:${bound}`, port: bound });
-      else reject(new Error(`Cannot listen on ${name}:${port}: ${reasonOf(error)}`));
+    server.bindAsync(target, credentials, (error, bound) => {
+      if (error === null) resolve({ address: formatAddress({ host, port: bound }), port: bound });
+      else reject(new Error(`Cannot listen on ${target}: ${reasonOf(error)}`));
     });
   });
   for (const listener of listenersOf(server)) listener.on("session", limitCancellations);

@@ -1,21 +1,19 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import tls from "node:tls";
-
-import { experimental, type ServerCredentials } from "@grpc/grpc-js";
+import { isDeepStrictEqual } from "node:util";
 
 import { systemClock } from "../base/clock.js";
 import { nameOfSecretFile, readSmallFile, UnreadableFileError } from "../base/files.js";
 import type { Log } from "../base/log.js";
 import { PemError, readPem } from "../base/pem.js";
-import { type FileWatch, stateOf, watchFiles } from "../base/reloadable.js";
+import { Reloadable } from "../base/reloadable.js";
 
 /*
  * Loads a server's TLS certificates from files, and reloads them when they change.
  *
  * The file provider of grpc-js passes on whatever it finds, so a certificate whose key has not been
- * written yet, or a briefly missing file, takes the listener down. This provider switches only to a
- * complete and consistent set, and keeps using the old one until then. Open connections keep their
- * certificates.
+ * written yet, or a briefly missing file, takes the listener down. This module switches only to a
+ * complete and consistent set. Open connections keep their certificates.
  */
 
 /** The paths of the TLS files, all in PEM format. */
@@ -32,6 +30,7 @@ interface CertificateSet {
   readonly cert: Buffer;
   readonly key: Buffer;
   readonly ca: Buffer | undefined;
+  /** The expiry times of the `server` and `client-ca` certificates, in Unix seconds. */
   readonly expiries: ReadonlyMap<string, number>;
 }
 
@@ -40,132 +39,47 @@ export class CertificateError extends Error {
   override readonly name = "CertificateError";
 }
 
-type CaListener = experimental.CaCertificateUpdateListener;
-type IdentityListener = experimental.IdentityCertificateUpdateListener;
-
-/** The interval at which the files are checked for changes, in ms. */
-const POLL_MS = 1000;
-
 /** The maximum file size, which is four times the size of a bundle of all public CAs. */
 const PEM_BYTES_MAX = 1024 * 1024;
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 
-/** Provides the current certificates to grpc-js. */
-export class CertificateFiles implements experimental.CertificateProvider {
-  readonly #files: TlsFiles;
-  readonly #log: Log;
-  readonly #caListeners = new Set<CaListener>();
-  readonly #identityListeners = new Set<IdentityListener>();
-  #current: CertificateSet;
-  #watch: FileWatch | undefined;
-  /** The last reload error and file state, so that a signal and a poll do not both log it. */
-  #refused = "";
+/** The current certificates of a server's listeners. */
+export class CertificateFiles extends Reloadable<CertificateSet> {
+  /** True if every client must present a certificate. */
+  readonly isMutual: boolean;
+  /** Called after each change. */
+  readonly listeners: Set<() => void>;
 
   /** Reads the files. Throws a `CertificateError` if they cannot be used. */
   constructor(files: TlsFiles, log: Log) {
-    this.#files = files;
-    this.#log = log;
-    this.#current = readSet(files);
+    const listeners = new Set<() => void>();
+    super(readSet(files), {
+      paths: () => [files.certPath, files.keyPath, files.clientCaPath],
+      read: (previous) => {
+        const next = readSet(files);
+        return isDeepStrictEqual(next, previous) ? undefined : next;
+      },
+      onChange: () => {
+        for (const listener of listeners) listener();
+        log.info({ path: files.certPath }, "the TLS certificates were reloaded");
+      },
+      onError: (error, isRepeat) => {
+        // A signal and a poll may both find the same fault.
+        if (isRepeat) return;
+        const isOurs = error instanceof CertificateError;
+        log.error(
+          { why: isOurs ? error.message : "an unexpected error occurred while loading the files" },
+          "could not reload the TLS certificates; the previous ones stay in use until the files are fixed",
+        );
+      },
+    });
+    this.isMutual = files.clientCaPath !== undefined;
+    this.listeners = listeners;
     // Set the TLS versions explicitly, because NODE_OPTIONS can change the defaults (S-25).
     tls.DEFAULT_MIN_VERSION = "TLSv1.2";
     tls.DEFAULT_MAX_VERSION = "TLSv1.3";
   }
-
-  /** True if every client must present a certificate. */
-  get isMutual(): boolean {
-    return this.#files.clientCaPath !== undefined;
-  }
-
-  /** Server credentials that always use the most recently loaded certificates. */
-  get credentials(): ServerCredentials {
-    const { isMutual } = this;
-    // The types of grpc-js 1.14 swap the names of the two providers: the first one actually
-    // supplies the identity. This object serves as both.
-    return experimental.createCertificateProviderServerCredentials(
-      this,
-      isMutual ? this : null,
-      isMutual,
-    );
-  }
-
-  /** The expiry times of the `server` and `client-ca` certificates, in Unix seconds. */
-  get expiries(): ReadonlyMap<string, number> {
-    return this.#current.expiries;
-  }
-
-  /** Starts watching the files for changes. */
-  start(): void {
-    this.#watch ??= watchFiles(pathsOf(this.#files), POLL_MS, () => {
-      this.reload();
-    });
-    // The files may have changed since the constructor read them.
-    this.reload();
-  }
-
-  /** Stops watching the files. */
-  stop(): void {
-    this.#watch?.stop();
-  }
-
-  /** Reloads the files. If they are unusable, it logs an error and keeps the old certificates. */
-  reload(): void {
-    try {
-      const next = readSet(this.#files);
-      if (isSame(next, this.#current)) return;
-      this.#current = next;
-      for (const listener of this.#identityListeners) listener(identityOf(next));
-      for (const listener of this.#caListeners) listener(caOf(next));
-      this.#log.info({ path: this.#files.certPath }, "the TLS certificates were reloaded");
-    } catch (error) {
-      const why =
-        error instanceof CertificateError
-          ? error.message
-          : "an unexpected error occurred while loading the files";
-      const refused = `${why}\n${stateOf(pathsOf(this.#files))}`;
-      if (refused === this.#refused) return;
-      this.#refused = refused;
-      this.#log.error(
-        { why },
-        "could not reload the TLS certificates; the previous ones stay in use until the files are fixed",
-      );
-    }
-  }
-
-  addCaCertificateListener(listener: CaListener): void {
-    this.#caListeners.add(listener);
-    // Defer the call, because grpc-js has not yet registered the watcher that it would notify.
-    process.nextTick(() => {
-      listener(caOf(this.#current));
-    });
-  }
-
-  removeCaCertificateListener(listener: CaListener): void {
-    this.#caListeners.delete(listener);
-  }
-
-  addIdentityCertificateListener(listener: IdentityListener): void {
-    this.#identityListeners.add(listener);
-    process.nextTick(() => {
-      listener(identityOf(this.#current));
-    });
-  }
-
-  removeIdentityCertificateListener(listener: IdentityListener): void {
-    this.#identityListeners.delete(listener);
-  }
-}
-
-function pathsOf({ certPath, keyPath, clientCaPath }: TlsFiles): readonly string[] {
-  return [certPath, keyPath, ...(clientCaPath === undefined ? [] : [clientCaPath])];
-}
-
-function identityOf({ cert, key }: CertificateSet): experimental.IdentityCertificateUpdate {
-  return { certificate: cert, privateKey: key };
-}
-
-function caOf({ ca }: CertificateSet): experimental.CaCertificateUpdate | null {
-  return ca === undefined ? null : { caCertificate: ca };
 }
 
 function readSet({ certPath, keyPath, clientCaPath }: TlsFiles): CertificateSet {
@@ -253,12 +167,4 @@ export function readPemFile(path: string, label: "CERTIFICATE" | "PRIVATE KEY"):
     const name = label === "CERTIFICATE" ? path : nameOfSecretFile(path, "the TLS key file");
     throw new CertificateError(`Cannot use ${name}: it ${error.why}`);
   }
-}
-
-function isSame(a: CertificateSet, b: CertificateSet): boolean {
-  return a.cert.equals(b.cert) && a.key.equals(b.key) && isSameCa(a.ca, b.ca);
-}
-
-function isSameCa(a: Buffer | undefined, b: Buffer | undefined): boolean {
-  return a === undefined || b === undefined ? a === b : a.equals(b);
 }

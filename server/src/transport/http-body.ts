@@ -1,4 +1,4 @@
-import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { systemClock } from "../base/clock.js";
 
@@ -39,12 +39,4 @@ export function endWithoutReading(response: ServerResponse, text: string): void 
   response.flushHeaders();
   response.write(text);
   systemClock.setTimer(LINGER_MS, () => response.end());
-}
-
-/** Keeps Node from answering `Expect: 100-continue` with an invitation to send too large a body. */
-export function continueSmallBodies(server: Server): void {
-  server.on("checkContinue", (request, response) => {
-    if (!isDeclaredTooLarge(request)) response.writeContinue();
-    server.emit("request", request, response);
-  });
 }

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 
 import { silentLog } from "../../base/log.js";
-import { LiveFile } from "../../configuration/live-file.js";
+import { openLiveFile } from "../../configuration/live-file.js";
 import { ConfigurationFileError, parseConfigurationFile } from "../../configuration/read-file.js";
 import type { ConfigurationFile } from "../../configuration/schema.js";
 import { buildSettings, limitsOf } from "../../configuration/settings.js";
@@ -58,7 +58,7 @@ function readWithText(path: string): ReadFile {
     return { file, text };
   }
   try {
-    return new LiveFile({ path, build, log: silentLog }).current;
+    return openLiveFile({ path, build, log: silentLog }).current;
   } catch (error) {
     if (!(error instanceof ConfigurationFileError)) throw error;
     throw new CommandError(EXIT.failed, error.message);

@@ -63,7 +63,7 @@ const CHANNEL = {
  */
 export function connect(options: ConnectionOptions, serviceKey = readServiceKey()): Connection {
   const tls = followTls(options);
-  const { metadata, ...key } = followServiceKey(options, serviceKey);
+  const key = followServiceKey(options, serviceKey);
   const channel = {
     ...CHANNEL,
     interceptors: [explainExpiredCertificate(tls.certificate, systemClock)],
@@ -76,7 +76,7 @@ export function connect(options: ConnectionOptions, serviceKey = readServiceKey(
     admin,
     target,
     isPlaintext: !usesTls(options),
-    metadata,
+    metadata: key.current,
     close: () => {
       for (const client of [sessions, admin]) client.close();
       for (const watch of [tls, key]) watch.stop();

@@ -4,9 +4,9 @@ import { omitIpServerName, renewableCredentials } from "@coatcheck/proto";
 import { type ChannelCredentials, credentials, Metadata } from "@grpc/grpc-js";
 
 import { isLoopback } from "../../base/address.js";
-import type { FileWatch } from "../../base/reloadable.js";
+import type { Reloadable } from "../../base/reloadable.js";
 import { readServiceKeySource } from "../../configuration/environment/read-environment.js";
-import { onRenewal } from "../../configuration/renewal.js";
+import { followRenewals } from "../../configuration/renewal.js";
 import {
   CertificateError,
   readCertificates,
@@ -115,26 +115,29 @@ function readTls({ ca, cert, key }: ConnectionOptions): Pems {
 }
 
 /** The credentials of a channel, and the client certificate that they currently present. */
-interface LiveTls extends FileWatch {
+interface LiveTls {
   readonly credentials: ChannelCredentials;
   readonly certificate: () => Buffer | undefined;
+  readonly stop: () => void;
 }
 
 /** Creates channel credentials that follow renewals of the TLS files. */
 export function followTls(options: ConnectionOptions): LiveTls {
   const { ca, cert, key } = options;
   const security = readTransportSecurity(options);
-  let pems = security === "plaintext" ? {} : security;
-  let current = security === "plaintext" ? credentials.createInsecure() : sslCredentials(pems);
-  const watch = onRenewal([ca, cert, key], () => {
-    const next = readTls(options);
-    if (next.certificateChain && cert !== undefined) refuseExpired(next.certificateChain, cert);
-    [pems, current] = [next, sslCredentials(next)];
+  const isPlaintext = security === "plaintext";
+  const initial = isPlaintext
+    ? { pems: {}, channel: credentials.createInsecure() }
+    : { pems: security, channel: sslCredentials(security) };
+  const files = followRenewals(initial, [ca, cert, key], () => {
+    const pems = readTls(options);
+    if (pems.certificateChain && cert !== undefined) refuseExpired(pems.certificateChain, cert);
+    return { pems, channel: sslCredentials(pems) };
   });
   return {
-    ...watch,
-    credentials: security === "plaintext" ? current : renewableCredentials(() => current),
-    certificate: () => pems.certificateChain,
+    credentials: isPlaintext ? initial.channel : renewableCredentials(() => files.current.channel),
+    certificate: () => files.current.pems.certificateChain,
+    stop: files.stop.bind(files),
   };
 }
 
@@ -182,10 +185,10 @@ function fileOfKey(options: ConnectionOptions, key: string | undefined): string 
 export function followServiceKey(
   options: ConnectionOptions,
   first: string | undefined,
-): FileWatch & { readonly metadata: Metadata } {
+): Reloadable<Metadata> {
   const metadata = new Metadata();
   if (first !== undefined) metadata.set("authorization", `Bearer ${first}`);
-  const watch = onRenewal([fileOfKey(options, first)], () => {
+  return followRenewals(metadata, [fileOfKey(options, first)], () => {
     const key = renewableKeyFile() === undefined ? undefined : readServiceKey();
     if (key === undefined || !/^\S{43,128}$/.test(key)) {
       throw new CommandError(
@@ -194,6 +197,6 @@ export function followServiceKey(
       );
     }
     metadata.set("authorization", `Bearer ${key}`);
+    return metadata;
   });
-  return { ...watch, metadata };
 }

@@ -1,42 +1,62 @@
-import type { SecureContextOptions } from "node:tls";
+import { createSecureContext } from "node:tls";
 
-import type { experimental } from "@grpc/grpc-js";
+import { omitIpServerName } from "@coatcheck/proto";
+import {
+  type ChannelCredentials,
+  credentials,
+  experimental,
+  type ServerCredentials,
+} from "@grpc/grpc-js";
 
-type CaUpdate = experimental.CaCertificateUpdate | null;
-type IdentityUpdate = experimental.IdentityCertificateUpdate | null;
-
-/**
- * Supplies certificates to a listener outside grpc-js, initially and after every change. Returns a
- * function that unsubscribes.
- */
-export function followCertificates(
-  provider: experimental.CertificateProvider,
-  apply: (certificates: SecureContextOptions) => void,
-): () => void {
-  let identity: IdentityUpdate = null;
-  // Undefined until the provider has reported, and null if it has no client CA.
-  let authority: CaUpdate | undefined;
-  function onIdentity(update: IdentityUpdate): void {
-    identity = update;
-    applyWhole();
-  }
-  function onAuthority(update: CaUpdate): void {
-    authority = update;
-    applyWhole();
-  }
-  function applyWhole(): void {
-    if (identity !== null && authority !== undefined) {
-      apply({
-        cert: identity.certificate,
-        key: identity.privateKey,
-        ca: authority?.caCertificate,
-      });
-    }
-  }
-  provider.addIdentityCertificateListener(onIdentity);
-  provider.addCaCertificateListener(onAuthority);
-  return () => {
-    provider.removeIdentityCertificateListener(onIdentity);
-    provider.removeCaCertificateListener(onAuthority);
+/** A server's certificates, with the listeners to call after each change. */
+interface CertificateSource {
+  readonly current: {
+    readonly cert: Buffer;
+    readonly key: Buffer;
+    readonly ca: Buffer | undefined;
   };
+  readonly isMutual: boolean;
+  readonly listeners: Set<() => void>;
+}
+
+/** Returns server credentials that always use the current certificates. */
+export function reloadingCredentials(source: CertificateSource): ServerCredentials {
+  const { isMutual } = source;
+  const updates = new Map<unknown, () => void>();
+  source.listeners.add(() => {
+    for (const update of updates.values()) update();
+  });
+  function add(listener: unknown, update: () => void): void {
+    updates.set(listener, update);
+    // Defer the call, because grpc-js has not yet registered the watcher that it would notify.
+    process.nextTick(update);
+  }
+  const provider: experimental.CertificateProvider = {
+    addIdentityCertificateListener: (listener) => {
+      add(listener, () => {
+        listener({ certificate: source.current.cert, privateKey: source.current.key });
+      });
+    },
+    addCaCertificateListener: (listener) => {
+      add(listener, () => {
+        const { ca } = source.current;
+        listener(ca === undefined ? null : { caCertificate: ca });
+      });
+    },
+    removeIdentityCertificateListener: (listener) => updates.delete(listener),
+    removeCaCertificateListener: (listener) => updates.delete(listener),
+  };
+  // The types of grpc-js 1.14 swap the names of the two providers: the first one actually supplies
+  // the identity. One object serves as both.
+  return experimental.createCertificateProviderServerCredentials(
+    provider,
+    isMutual ? provider : null,
+    isMutual,
+  );
+}
+
+/** Applies `omitIpServerName` to the prototype that all TLS channel credentials share. */
+export function omitIpServerNameGlobally(): void {
+  const sample = credentials.createFromSecureContext(createSecureContext());
+  omitIpServerName(Object.getPrototypeOf(sample) as ChannelCredentials);
 }

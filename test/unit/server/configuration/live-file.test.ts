@@ -14,7 +14,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { LiveFile } from "#server/configuration/live-file.js";
+import type { Reloadable } from "#server/base/reloadable.js";
+import { openLiveFile } from "#server/configuration/live-file.js";
 import { FILE_BYTES_MAX, parseConfigurationFile } from "#server/configuration/read-file.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
@@ -25,7 +26,7 @@ const NEXT = "tenants: [{ id: second }]\n";
 
 let folder: string;
 let path: string;
-let files: LiveFile<string>[];
+let files: Reloadable<string>[];
 let lines: string[];
 let changes: string[];
 
@@ -43,8 +44,8 @@ afterEach(() => {
 });
 
 /** Watches the file, and uses the id of its tenant as the settings. */
-function open(): LiveFile<string> {
-  const file: LiveFile<string> = new LiveFile<string>({
+function open(): Reloadable<string> {
+  const file: Reloadable<string> = openLiveFile<string>({
     path,
     build: (text) =>
       parseConfigurationFile(text)
@@ -62,12 +63,12 @@ function open(): LiveFile<string> {
   return file;
 }
 
-function written(text = GOOD): LiveFile<string> {
+function written(text = GOOD): Reloadable<string> {
   writeFileSync(path, text);
   return open();
 }
 
-describe("LiveFile", () => {
+describe("openLiveFile", () => {
   it("replaces the settings atomically and then calls onChange", () => {
     const file = written();
     writeFileSync(path, NEXT);
