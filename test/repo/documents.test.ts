@@ -9,15 +9,12 @@ import { DOCUMENTS, renderDocument } from "../../scripts/documents.js";
 import { filesUnder } from "../kit/docs/files.js";
 import { ROOT } from "../kit/process/child.js";
 
-describe("the tables of the documents", () => {
-  it.each(DOCUMENTS)(
-    "%s has those that the code gives (npm run generate writes them)",
-    async (path) => {
-      expect(readFileSync(join(ROOT, path), "utf8")).toBe(await renderDocument(path));
-    },
-  );
+describe("the generated documentation tables", () => {
+  it.each(DOCUMENTS)("are up to date in %s (npm run generate writes them)", async (path) => {
+    expect(readFileSync(join(ROOT, path), "utf8")).toBe(await renderDocument(path));
+  });
 
-  it("each stand in one document", () => {
+  it("each appear in exactly one document", () => {
     const shown = DOCUMENTS.flatMap((path) =>
       [...readFileSync(join(ROOT, path), "utf8").matchAll(/^<!-- generated: ([a-z]+) -->$/gm)].map(
         ([, name]) => name,

@@ -12,7 +12,7 @@ import { ROOT } from "../kit/process/child.js";
 describe.each(WORKSPACES)("the package of the %s", (workspace) => {
   const { version, exports = {}, typesVersions, dependencies = {} } = readManifest(ROOT, workspace);
 
-  it("has the version of all others", () => {
+  it("has the same version as the other packages", () => {
     expect(version).toBe(readVersion(ROOT));
   });
 
@@ -27,7 +27,7 @@ describe.each(WORKSPACES)("the package of the %s", (workspace) => {
     );
   });
 
-  it("leads node10 resolution to the types of each subpath, by typesVersions", () => {
+  it("maps each subpath to its types for node10 resolution, through typesVersions", () => {
     const paths = typesVersions?.["*"] ?? {};
 
     for (const [subpath, target] of Object.entries(exports)) {

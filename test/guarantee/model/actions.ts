@@ -2,45 +2,45 @@ import type { Budget, Scope } from "./budget.js";
 import type { AuthorityInput, AuthorityView } from "./components/authority.js";
 import type { ModelSession } from "./components/sessions.js";
 import type { Configuration } from "./configurations.js";
-import type { Exchange, Validate } from "./exchanges.js";
-import type { WorldState } from "./system.js";
+import type { Exchange, ValidateRequest } from "./exchanges.js";
+import type { SystemState } from "./system.js";
 
-/** One thing that can happen next. */
-export type Move =
-  | { readonly kind: "pass" }
-  /** Something changes the authority. */
+/** A transition that the model checker can take. */
+export type Action =
+  | { readonly kind: "tick" }
   | { readonly kind: "change"; readonly cost: keyof Scope; readonly input: AuthorityInput }
-  /** The store answers the pulls that are on their way. */
+  /** The pending pulls complete. */
   | { readonly kind: "pulled" }
-  | { readonly kind: "ask"; readonly session: ModelSession }
+  | { readonly kind: "send-validation"; readonly session: ModelSession }
   | { readonly kind: "cut" }
-  /** A request of a broken validation stream is written to the next one. */
-  | { readonly kind: "resend"; readonly request: Validate }
-  | { readonly kind: "ask-sync" }
+  /** A request from a broken validation stream is written to its replacement. */
+  | { readonly kind: "resend"; readonly request: ValidateRequest }
+  | { readonly kind: "send-sync" }
   | { readonly kind: "open" }
-  /** A question gets one of the answers that it may get. */
-  | { readonly kind: "answer"; readonly exchange: Exchange; readonly answer: number }
-  /** The next message of the stream arrives. */
-  | { readonly kind: "hear" };
+  /** A request gets one of its possible responses, by index. */
+  | { readonly kind: "response"; readonly exchange: Exchange; readonly response: number }
+  | { readonly kind: "deliver-message" };
 
-/** The bounds that are granted in place of L, in ms: none, and one that ends within a step. */
-const OTHER_BOUNDS_MS = [0, 1_000];
+/** The staleness bounds that an incident can set, in ms: no caching, and less than one tick. */
+const INCIDENT_BOUNDS_MS = [0, 1_000];
 
-/** The changes that were listed before: each is one object, so that it is known again. */
-const LISTED = new WeakMap<AuthorityView, Map<keyof Scope, readonly AuthorityInput[]>>();
+/** Memoizes the inputs, so that the interner can recognize each by identity. */
+const INPUTS = new WeakMap<AuthorityView, Map<keyof Scope, readonly AuthorityInput[]>>();
 
-/** Lists everything that can happen next, in an order of its own: a run is told by places in it. */
-export function movesOf(
-  state: WorldState,
+/** The order is deterministic, because a trace refers to actions by their index in this list. */
+export function enabledActions(
+  state: SystemState,
   authority: AuthorityView,
   { configuration, budget }: { readonly configuration: Configuration; readonly budget: Budget },
-): readonly Move[] {
-  const moves: Move[] = [];
+): readonly Action[] {
+  const actions: Action[] = [];
   for (const exchange of state.exchanges) {
-    exchange.answers.forEach((_, answer) => moves.push({ kind: "answer", exchange, answer }));
+    exchange.responses.forEach((_, response) =>
+      actions.push({ kind: "response", exchange, response }),
+    );
   }
-  if (state.messages.length > 0) moves.push({ kind: "hear" });
-  if (authority.heldPulls > 0) moves.push({ kind: "pulled" });
+  if (state.messages.length > 0) actions.push({ kind: "deliver-message" });
+  if (authority.heldPulls > 0) actions.push({ kind: "pulled" });
   const costs: readonly (keyof Scope)[] = [
     "logins",
     "revocations",
@@ -48,24 +48,25 @@ export function movesOf(
     "changes",
     "grants",
     "failovers",
-    "reassertions",
+    "replays",
   ];
   for (const cost of costs) {
     if (budget.left(state.left, cost) === 0) continue;
     for (const input of changesOf(cost, configuration.sessions, authority)) {
-      moves.push({ kind: "change", cost, input });
+      actions.push({ kind: "change", cost, input });
     }
   }
-  if (budget.left(state.left, "questions") > 0) {
-    for (const session of configuration.sessions) moves.push({ kind: "ask", session });
+  if (budget.left(state.left, "validations") > 0) {
+    for (const session of configuration.sessions)
+      actions.push({ kind: "send-validation", session });
   }
-  const isValidating = state.exchanges.some(({ reading }) => reading.kind === "validate");
-  if (isValidating && budget.left(state.left, "cuts") > 0) moves.push({ kind: "cut" });
-  for (const request of state.queued) moves.push({ kind: "resend", request });
-  if (budget.left(state.left, "syncs") > 0) moves.push({ kind: "ask-sync" });
-  if (budget.left(state.left, "streams") > 0) moves.push({ kind: "open" });
-  if (budget.left(state.left, "steps") > 0) moves.push({ kind: "pass" });
-  return moves;
+  const isValidating = state.exchanges.some(({ request }) => request.kind === "validate");
+  if (isValidating && budget.left(state.left, "cuts") > 0) actions.push({ kind: "cut" });
+  for (const request of state.queued) actions.push({ kind: "resend", request });
+  if (budget.left(state.left, "syncs") > 0) actions.push({ kind: "send-sync" });
+  if (budget.left(state.left, "streams") > 0) actions.push({ kind: "open" });
+  if (budget.left(state.left, "ticks") > 0) actions.push({ kind: "tick" });
+  return actions;
 }
 
 function changesOf(
@@ -73,8 +74,8 @@ function changesOf(
   sessions: readonly ModelSession[],
   authority: AuthorityView,
 ): readonly AuthorityInput[] {
-  const listed = LISTED.get(authority) ?? new Map<keyof Scope, readonly AuthorityInput[]>();
-  LISTED.set(authority, listed);
+  const listed = INPUTS.get(authority) ?? new Map<keyof Scope, readonly AuthorityInput[]>();
+  INPUTS.set(authority, listed);
   const inputs = listed.get(cost) ?? listChanges(cost, sessions, authority);
   listed.set(cost, inputs);
   return inputs;
@@ -83,29 +84,29 @@ function changesOf(
 function listChanges(
   cost: keyof Scope,
   sessions: readonly ModelSession[],
-  { standings, writes, lostEnds }: AuthorityView,
+  { statuses, writes, lostRevocations }: AuthorityView,
 ): readonly AuthorityInput[] {
-  const living = sessions.filter((_, index) => standings[index] === "live");
+  const live = sessions.filter((_, index) => statuses[index] === "live");
   switch (cost) {
     case "revocations":
-      return living.map((session) => ({ kind: "write", write: { kind: "revoke", session } }));
+      return live.map((session) => ({ kind: "write", write: { kind: "revoke", session } }));
     case "logins":
       return sessions
-        .filter(({ isLate }, index) => isLate && standings[index] === "absent")
+        .filter(({ isLate }, index) => isLate && statuses[index] === "absent")
         .map((session) => ({ kind: "write", write: { kind: "create", session } }));
     case "changes":
-      return living.map((session) => ({ kind: "write", write: { kind: "change", session } }));
+      return live.map((session) => ({ kind: "write", write: { kind: "change", session } }));
     case "logouts": {
       const subjects = [...new Set(sessions.map(({ subject }) => subject))];
       return subjects.flatMap((subject) =>
-        [undefined, ...living.filter((session) => session.subject === subject)].map((except) => ({
+        [undefined, ...live.filter((session) => session.subject === subject)].map((except) => ({
           kind: "write",
           write: { kind: "logout", subject, except },
         })),
       );
     }
     case "grants":
-      return OTHER_BOUNDS_MS.map((maxStalenessMs) => ({
+      return INCIDENT_BOUNDS_MS.map((maxStalenessMs) => ({
         kind: "write",
         write: { kind: "grant", maxStalenessMs },
       }));
@@ -113,19 +114,19 @@ function listChanges(
       return writes.flatMap((count, partition) =>
         Array.from({ length: count + 1 }, (_, lost) => ({ kind: "fail-over", partition, lost })),
       );
-    case "reassertions":
-      return lostEnds.flatMap((count, partition) =>
+    case "replays":
+      return lostRevocations.flatMap((count, partition) =>
         Array.from({ length: count }, (_, index) => ({
-          kind: "say-again",
+          kind: "replay",
           partition,
           remembered: index + 1,
         })),
       );
-    case "questions":
+    case "validations":
     case "cuts":
     case "syncs":
     case "streams":
-    case "steps":
+    case "ticks":
       return [];
   }
 }

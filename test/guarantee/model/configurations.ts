@@ -1,36 +1,33 @@
 import type { CacheLimits } from "#client/cache/validation-cache.js";
 
 import type { Scope } from "./budget.js";
-import { ROOMY } from "./components/fingerprint.js";
-import { type ModelSession, modelSession } from "./components/sessions.js";
+import { UNLIMITED } from "./components/fingerprint.js";
+import { modelSession, type ModelSession } from "./components/sessions.js";
 
 /** The staleness bound L that the authority grants, in ms. */
 export const L_MS = 3_000;
 
-/** One small world in which everything is tried. */
+/** A small system whose states are explored exhaustively. */
 export interface Configuration {
   readonly name: string;
-  /** Two of one partition are of one subject. */
+  /** Sessions in the same partition have the same subject. */
   readonly sessions: readonly ModelSession[];
   readonly scope: Scope;
-  /** Things that there are more of when there is time: `npm run test:model`. */
-  readonly deeper: Partial<Scope>;
-  /** The time of one step of the clocks, in ms. */
-  readonly stepMs: number;
-  /** The time for which a session lives, in ms: all of a run, or L where nothing fails over. */
-  readonly lifeMs: number;
-  /** True: the client begins without a position and without an entry. */
+  /** The larger limits for `npm run suite -- model`. */
+  readonly deepScope: Partial<Scope>;
+  readonly tickMs: number;
+  /** Longer than any run, or L in a configuration without failovers. */
+  readonly lifetimeMs: number;
   readonly isCold: boolean;
-  /** True: the client begins with a stream open. */
   readonly isStreaming: boolean;
-  /** The records that the client has room for, of the kinds that it may have to forget. */
-  readonly room: Partial<CacheLimits>;
-  /** The events of a partition that are kept in the log, and in the memory of the replica. */
+  /** Overrides the cache's size limits, to force evictions. */
+  readonly cacheLimits: Partial<CacheLimits>;
+  /** The number of events per partition in the log, and in the instance's ring buffer. */
   readonly retention: number;
   readonly ringCapacity: number;
-  /** True: the store takes its time to answer a pull. */
+  /** If true, the completion of a pull is a separate action. */
   readonly arePullsSlow: boolean;
-  /** True: after a failover one replica stays with the replaced primary, and answers Syncs. */
+  /** If true, one instance stays with the old primary after a failover, and serves Syncs. */
   readonly hasStranded: boolean;
 }
 
@@ -39,174 +36,182 @@ const HAT = modelSession("hat", 0);
 const GLOVE = modelSession("glove", 0, { isLate: true });
 const SCARF = modelSession("scarf", 1);
 
-const QUIET: Scope = {
+const BASE_SCOPE: Scope = {
   logins: 0,
   revocations: 0,
   logouts: 0,
   changes: 0,
   grants: 0,
   failovers: 0,
-  reassertions: 0,
-  questions: 1,
+  replays: 0,
+  validations: 1,
   cuts: 0,
   syncs: 1,
   streams: 0,
-  steps: 2,
+  ticks: 2,
 };
 
-const PLAIN: Omit<Configuration, "name" | "sessions" | "scope" | "deeper"> = {
-  stepMs: L_MS,
-  lifeMs: 12 * 3_600_000,
+const DEFAULTS: Omit<Configuration, "name" | "sessions" | "scope" | "deepScope"> = {
+  tickMs: L_MS,
+  lifetimeMs: 12 * 3_600_000,
   isCold: false,
   isStreaming: false,
-  room: {},
-  retention: ROOMY,
-  ringCapacity: ROOMY,
+  cacheLimits: {},
+  retention: UNLIMITED,
+  ringCapacity: UNLIMITED,
   arePullsSlow: false,
   hasStranded: false,
 };
 
-/** Together they have each pair of features in a run, see `features.ts`. The small ones come first. */
+/** Together they cover every pair of the features in `features.ts`. The smallest come first. */
 export const CONFIGURATIONS: readonly Configuration[] = [
   {
-    ...PLAIN,
-    name: "half an L at a time",
+    ...DEFAULTS,
+    name: "ticks of half the staleness bound",
     sessions: [COAT],
-    scope: { ...QUIET, revocations: 1, syncs: 2, steps: 4 },
-    deeper: { questions: 2 },
-    stepMs: L_MS / 2,
-    lifeMs: L_MS,
+    scope: { ...BASE_SCOPE, revocations: 1, syncs: 2, ticks: 4 },
+    deepScope: { validations: 2 },
+    tickMs: L_MS / 2,
+    lifetimeMs: L_MS,
   },
   {
-    ...PLAIN,
-    name: "more changes than the client remembers, and answers that cross",
+    ...DEFAULTS,
+    name: "more changes than the cache holds, and reordered responses",
     sessions: [COAT, HAT],
-    scope: { ...QUIET, changes: 2, questions: 2, syncs: 0, steps: 0 },
-    deeper: { syncs: 1 },
+    scope: { ...BASE_SCOPE, changes: 2, validations: 2, syncs: 0, ticks: 0 },
+    deepScope: { syncs: 1 },
     isStreaming: true,
-    room: { marksMax: 1 },
+    cacheLimits: { marksMax: 1 },
   },
   {
-    ...PLAIN,
+    ...DEFAULTS,
     name: "responses out of order on a validation stream that breaks",
     sessions: [COAT, HAT],
-    scope: { ...QUIET, revocations: 1, questions: 2, cuts: 1, syncs: 0 },
-    deeper: { syncs: 1 },
+    scope: { ...BASE_SCOPE, revocations: 1, validations: 2, cuts: 1, syncs: 0 },
+    deepScope: { syncs: 1 },
   },
   {
-    ...PLAIN,
-    name: "a request that is written again after a change",
+    ...DEFAULTS,
+    name: "a request that is resent after a change",
     sessions: [COAT],
-    scope: { ...QUIET, revocations: 1, changes: 1, questions: 2, cuts: 1, syncs: 0, steps: 1 },
-    deeper: { cuts: 2, syncs: 1 },
+    scope: {
+      ...BASE_SCOPE,
+      revocations: 1,
+      changes: 1,
+      validations: 2,
+      cuts: 1,
+      syncs: 0,
+      ticks: 1,
+    },
+    deepScope: { cuts: 2, syncs: 1 },
     isStreaming: true,
   },
   {
-    ...PLAIN,
-    name: "more cutoffs than the client remembers",
+    ...DEFAULTS,
+    name: "more cutoffs than the cache holds",
     sessions: [COAT, HAT, SCARF],
-    scope: { ...QUIET, logouts: 2, steps: 0 },
-    deeper: { steps: 2 },
+    scope: { ...BASE_SCOPE, logouts: 2, ticks: 0 },
+    deepScope: { ticks: 2 },
     isStreaming: true,
-    room: { cutoffsMax: 1 },
+    cacheLimits: { cutoffsMax: 1 },
   },
   {
-    ...PLAIN,
-    name: "ends that are lost and said again in two partitions",
+    ...DEFAULTS,
+    name: "revocations that are lost and replayed in two partitions",
     sessions: [COAT, SCARF],
-    scope: { ...QUIET, revocations: 2, failovers: 1, reassertions: 1, questions: 0 },
-    deeper: { questions: 1 },
+    scope: { ...BASE_SCOPE, revocations: 2, failovers: 1, replays: 1, validations: 0 },
+    deepScope: { validations: 1 },
   },
   {
-    ...PLAIN,
-    name: "failover, forgetting and a change of L in two partitions",
+    ...DEFAULTS,
+    name: "failover, eviction and a change of L in two partitions",
     sessions: [COAT, SCARF],
     scope: {
-      ...QUIET,
+      ...BASE_SCOPE,
       revocations: 2,
       grants: 1,
       failovers: 1,
-      reassertions: 1,
-      questions: 0,
+      replays: 1,
+      validations: 0,
       syncs: 0,
-      steps: 0,
+      ticks: 0,
     },
-    deeper: { questions: 1, syncs: 1 },
+    deepScope: { validations: 1, syncs: 1 },
     isStreaming: true,
-    room: { tombstonesMax: 1 },
+    cacheLimits: { tombstonesMax: 1 },
   },
   {
-    ...PLAIN,
-    name: "a cutoff that is said again after the next one was lost",
+    ...DEFAULTS,
+    name: "a cutoff that is replayed after the next one was lost",
     sessions: [COAT],
     scope: {
-      ...QUIET,
+      ...BASE_SCOPE,
       logouts: 2,
       failovers: 2,
-      reassertions: 1,
-      questions: 0,
+      replays: 1,
+      validations: 0,
       syncs: 0,
       streams: 1,
-      steps: 0,
+      ticks: 0,
     },
-    deeper: { questions: 1 },
+    deepScope: { validations: 1 },
   },
   {
-    ...PLAIN,
-    name: "a replica that stays with a replaced primary",
+    ...DEFAULTS,
+    name: "an instance that stays with a replaced primary",
     sessions: [COAT],
-    scope: { ...QUIET, revocations: 1, failovers: 1, syncs: 2 },
-    deeper: { questions: 2 },
+    scope: { ...BASE_SCOPE, revocations: 1, failovers: 1, syncs: 2 },
+    deepScope: { validations: 2 },
     hasStranded: true,
   },
   {
-    ...PLAIN,
-    name: "a client that begins",
+    ...DEFAULTS,
+    name: "a cold client",
     sessions: [COAT],
-    scope: { ...QUIET, revocations: 1, syncs: 2, streams: 1 },
-    deeper: { questions: 2 },
+    scope: { ...BASE_SCOPE, revocations: 1, syncs: 2, streams: 1 },
+    deepScope: { validations: 2 },
     isCold: true,
   },
   {
-    ...PLAIN,
-    name: "cutoffs that are lost, and said again or not",
+    ...DEFAULTS,
+    name: "cutoffs that are lost, and replayed or not",
     sessions: [COAT, GLOVE],
-    scope: { ...QUIET, logins: 1, logouts: 2, failovers: 1, reassertions: 1, syncs: 0, steps: 0 },
-    deeper: { syncs: 1 },
+    scope: { ...BASE_SCOPE, logins: 1, logouts: 2, failovers: 1, replays: 1, syncs: 0, ticks: 0 },
+    deepScope: { syncs: 1 },
     isStreaming: true,
   },
   {
-    ...PLAIN,
+    ...DEFAULTS,
     name: "a log that is trimmed",
     sessions: [COAT, HAT],
-    scope: { ...QUIET, revocations: 2, changes: 1, questions: 0, streams: 1 },
-    deeper: { questions: 1 },
+    scope: { ...BASE_SCOPE, revocations: 2, changes: 1, validations: 0, streams: 1 },
+    deepScope: { validations: 1 },
     retention: 1,
     ringCapacity: 1,
   },
   {
-    ...PLAIN,
-    name: "a store that takes its time",
+    ...DEFAULTS,
+    name: "a slow store",
     sessions: [COAT],
-    scope: { ...QUIET, revocations: 1, changes: 1, syncs: 2 },
-    deeper: { questions: 2 },
+    scope: { ...BASE_SCOPE, revocations: 1, changes: 1, syncs: 2 },
+    deepScope: { validations: 2 },
     arePullsSlow: true,
   },
   {
-    ...PLAIN,
+    ...DEFAULTS,
     name: "a cutoff and a change of L",
     sessions: [COAT, HAT],
-    scope: { ...QUIET, logouts: 1, grants: 1 },
-    deeper: { syncs: 2 },
+    scope: { ...BASE_SCOPE, logouts: 1, grants: 1 },
+    deepScope: { syncs: 2 },
     isStreaming: true,
   },
   {
-    ...PLAIN,
-    name: "more ends than the client remembers",
+    ...DEFAULTS,
+    name: "more revocations than the cache holds",
     sessions: [COAT, HAT],
-    scope: { ...QUIET, revocations: 2, streams: 1 },
-    deeper: { syncs: 2 },
+    scope: { ...BASE_SCOPE, revocations: 2, streams: 1 },
+    deepScope: { syncs: 2 },
     isStreaming: true,
-    room: { tombstonesMax: 1 },
+    cacheLimits: { tombstonesMax: 1 },
   },
 ];

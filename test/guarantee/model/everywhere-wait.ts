@@ -3,21 +3,20 @@ import { Propagation } from "@coatcheck/proto";
 
 import { ManualClock } from "../../kit/time/manual-clock.js";
 
-/** The most steps after which a revocation has gone EVERYWHERE. */
-const STEPS_MAX = 100;
+const TICKS_MAX = 100;
 
-/** The time that the waits leave for an answer to travel, in ms: so much before the deadline they end. */
-const ANSWER_MS = 100;
+/** A propagation wait ends this long before its deadline, to leave time for the response. */
+const RESPONSE_MARGIN_MS = 100;
 
 /**
- * Counts the steps of the clocks after which a caller may be told that a revocation has gone
- * EVERYWHERE: the shipped waits are asked with one deadline after the other.
+ * Counts the ticks after which the authority may report that a revocation has propagated
+ * EVERYWHERE, by running the real `PropagationWaiter` with increasing deadlines.
  */
-export async function stepsUntilEverywhere(leaseMaxMs: number, stepMs: number): Promise<number> {
-  for (let steps = 0; steps <= STEPS_MAX; steps += 1) {
-    if (await isEverywhere(leaseMaxMs, steps * stepMs)) return steps;
+export async function ticksUntilEverywhere(leaseMaxMs: number, tickMs: number): Promise<number> {
+  for (let ticks = 0; ticks <= TICKS_MAX; ticks += 1) {
+    if (await isEverywhere(leaseMaxMs, ticks * tickMs)) return ticks;
   }
-  throw new Error("No caller is ever told that a revocation has gone EVERYWHERE");
+  throw new Error("A revocation is never reported as propagated EVERYWHERE");
 }
 
 async function isEverywhere(leaseMaxMs: number, afterMs: number): Promise<boolean> {
@@ -27,9 +26,9 @@ async function isEverywhere(leaseMaxMs: number, afterMs: number): Promise<boolea
     clock,
     waitingMax: 1,
   });
-  const endMs = clock.monotonicMs() + afterMs + ANSWER_MS;
+  const endMs = clock.monotonicMs() + afterMs + RESPONSE_MARGIN_MS;
   const context = { leave: () => undefined, leftMs: () => endMs - clock.monotonicMs() };
-  const answer = waits.waitFor(Propagation.EVERYWHERE, { revisions: [], leaseMaxMs }, context);
-  await clock.advanceAsync(afterMs + ANSWER_MS);
-  return (await answer).achieved === Propagation.EVERYWHERE;
+  const response = waits.waitFor(Propagation.EVERYWHERE, { revisions: [], leaseMaxMs }, context);
+  await clock.advanceAsync(afterMs + RESPONSE_MARGIN_MS);
+  return (await response).achieved === Propagation.EVERYWHERE;
 }

@@ -1,30 +1,28 @@
 import type { AuthorityInput, AuthorityOutput } from "./components/authority.js";
 
-/** A question that only reads: it may be answered at any moment while it is on its way. */
-export type Reading = Extract<AuthorityInput, { kind: "validate" | "sync" }>;
+/** A request that the authority may serve at any moment while it is in flight. */
+export type ReadRequest = Extract<AuthorityInput, { kind: "validate" | "sync" }>;
 
-/** A validation request. */
-export type Validate = Extract<Reading, { kind: "validate" }>;
+export type ValidateRequest = Extract<ReadRequest, { kind: "validate" }>;
 
-/** An answer that the client may get. */
-export type Answer = Extract<AuthorityOutput, { kind: "answer" | "synced" }>;
+export type Response = Extract<AuthorityOutput, { kind: "response" | "synced" }>;
 
-/** A question on its way. Equal ones are one object. */
+/** A request in flight. Instances are interned. */
 export interface Exchange {
   readonly id: number;
-  readonly reading: Reading;
-  /** The answers that it may get: one for each state of the authority that it may have met. */
-  readonly answers: readonly Interned<Answer>[];
+  readonly request: ReadRequest;
+  /** The possible responses: one for each authority state in which it could have been served. */
+  readonly responses: readonly Interned<Response>[];
 }
 
-/** An object with a number of its own, which equal ones share. */
+/** A value with an id that equal values share. */
 interface Interned<T> {
   readonly id: number;
   readonly value: T;
 }
 
-/** Numbers things by what they say. */
-export class Numbering<T> {
+/** Assigns ids to values by their JSON content. */
+export class Interner<T> {
   readonly #byText = new Map<string, Interned<T>>();
   readonly #byObject = new Map<T, Interned<T>>();
   readonly #all: T[] = [];
@@ -47,24 +45,23 @@ export class Numbering<T> {
   }
 }
 
-/** The exchanges that were met. */
 export class Exchanges {
   readonly #known = new Map<string, Exchange>();
 
-  /** A question with the answers that it may get so far; one more that is new, or not. */
+  /** Returns the interned exchange for a request and its possible responses, including `added`. */
   with(
-    reading: Interned<Reading>,
-    answers: readonly Interned<Answer>[],
-    added?: Interned<Answer>,
+    request: Interned<ReadRequest>,
+    responses: readonly Interned<Response>[],
+    added?: Interned<Response>,
   ): Exchange {
     const all =
-      added === undefined || answers.includes(added)
-        ? answers
-        : [...answers, added].sort((one, other) => one.id - other.id);
-    const key = `${reading.id}:${all.map(({ id }) => id).join()}`;
+      added === undefined || responses.includes(added)
+        ? responses
+        : [...responses, added].sort((one, other) => one.id - other.id);
+    const key = `${request.id}:${all.map(({ id }) => id).join()}`;
     const known = this.#known.get(key);
     if (known !== undefined) return known;
-    const exchange = { id: this.#known.size, reading: reading.value, answers: all };
+    const exchange = { id: this.#known.size, request: request.value, responses: all };
     this.#known.set(key, exchange);
     return exchange;
   }

@@ -1,58 +1,54 @@
 import type { Configuration } from "./configurations.js";
-import { World } from "./system.js";
-import { inWords } from "./trace.js";
+import { System } from "./system.js";
+import { formatTrace } from "./trace.js";
 
-/** The result of trying everything. */
 interface Exploration {
   readonly states: number;
   readonly transitions: number;
-  /** The most things that happened one after the other. */
+  /** The length of the longest run. */
   readonly depth: number;
-  /** The states that the client and the authority were found in, each taken by itself. */
-  readonly parts: World["sizes"];
-  /** The features of the runs that were tried, see `featuresOf`. */
+  /** The number of distinct states of each component. */
+  readonly components: System["sizes"];
+  /** The feature bit mask of each explored run. See `featuresOf`. */
   readonly runs: readonly number[];
-  /** The shortest way to a broken promise, and that promise. Undefined: there is none. */
+  /** The shortest trace that violates an invariant, followed by the violation. */
   readonly counterexample: readonly string[] | undefined;
 }
 
-/**
- * Tries everything that can happen in a configuration, the short ways first, until nothing is left
- * that was not tried.
- */
+/** Explores every reachable state of a configuration, breadth first. */
 export async function explore(configuration: Configuration): Promise<Exploration> {
-  const world = await World.create(configuration);
-  const first = await world.begin();
-  const seen = new Set([world.keyOf(first)]);
-  // The way to each state: the number of the state before, and which of its moves led on.
-  const befores = [0];
-  const turns = [0];
+  const system = await System.create(configuration);
+  const first = await system.begin();
+  const seen = new Set([system.keyOf(first)]);
+  // For each state: the number of its parent, and the index of the action that led to it.
+  const parents = [0];
+  const actionIndexes = [0];
   const runs = new Set<number>();
   let frontier = [{ state: first, number: 0, run: 0 }];
   let transitions = 0;
   let depth = 0;
   function result(): Omit<Exploration, "counterexample"> {
-    return { states: seen.size, transitions, depth, parts: world.sizes, runs: [...runs] };
+    return { states: seen.size, transitions, depth, components: system.sizes, runs: [...runs] };
   }
   for (; frontier.length > 0; depth += 1) {
     const next: typeof frontier = [];
     for (const { state, number, run } of frontier) {
-      for (const [turn, move] of world.moves(state).entries()) {
-        const reached = world.take(state, move) ?? (await world.make(state, move));
+      for (const [actionIndex, action] of system.actions(state).entries()) {
+        const reached = system.applyMemoized(state, action) ?? (await system.apply(state, action));
         transitions += 1;
-        if (reached.fault !== undefined) {
-          const way = [...wayTo(number, { befores, turns }), turn];
-          const counterexample = await inWords(world, way);
+        if (reached.violation !== undefined) {
+          const path = [...pathTo(number, { parents, actionIndexes }), actionIndex];
+          const counterexample = await formatTrace(system, path);
           return { ...result(), counterexample };
         }
-        const shown = run | world.featuresOf(state, move, reached);
+        const shown = run | system.featuresOf(state, action, reached);
         runs.add(shown);
-        const key = world.keyOf(reached);
+        const key = system.keyOf(reached);
         if (seen.has(key)) continue;
         next.push({ state: reached, number: seen.size, run: shown });
         seen.add(key);
-        befores.push(number);
-        turns.push(turn);
+        parents.push(number);
+        actionIndexes.push(actionIndex);
       }
     }
     frontier = next;
@@ -61,11 +57,14 @@ export async function explore(configuration: Configuration): Promise<Exploration
   return { ...result(), counterexample: undefined };
 }
 
-function wayTo(
+function pathTo(
   number: number,
-  { befores, turns }: { readonly befores: readonly number[]; readonly turns: readonly number[] },
+  {
+    parents,
+    actionIndexes,
+  }: { readonly parents: readonly number[]; readonly actionIndexes: readonly number[] },
 ): readonly number[] {
-  const way: number[] = [];
-  for (let at = number; at > 0; at = befores[at] ?? 0) way.push(turns[at] ?? 0);
-  return way.reverse();
+  const path: number[] = [];
+  for (let at = number; at > 0; at = parents[at] ?? 0) path.push(actionIndexes[at] ?? 0);
+  return path.reverse();
 }

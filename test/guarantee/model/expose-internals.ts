@@ -3,49 +3,51 @@ import { accessSync } from "node:fs";
 import ts from "typescript";
 import type { Plugin } from "vitest/config";
 
-/** The sources whose objects the model compares. */
-const OPENED = [
+/** The source directories whose objects the model fingerprints. */
+const EXPOSED_SOURCES = [
   "client/src/cache/",
   "client/src/base/",
   "server/src/revocations/",
   "server/src/store/memory/",
 ];
 
-/** The shipped limits of messages. A small world would never reach them. */
+/** Matches the per-message event limits, which a small model would never reach. */
 const LIMITS = /(?<=\b(?:FRAME_EVENTS_MAX|SYNC_EVENTS_MAX) = )\d+/g;
 
 /**
- * Loads the shipped sources for the model. Two things differ:
+ * Transforms the real sources for the model in two ways:
  *
- * - Private fields are plain ones: `#lease` is `$lease`. The model has to know when two states are
- *   the same. A digest written by hand would forget a field some day, and every state beyond it
- *   would go unseen without a word.
- * - A message, and an answer to a Sync, has room for one event, so that two need parts.
+ * - Private fields become public: `#lease` becomes `$lease`. The model must detect equal states,
+ *   and a hand-written fingerprint that missed a field would silently skip states.
+ * - A stream message or Sync response holds only one event, so that two events need two messages.
  */
 export function exposeInternals(): Plugin {
   // Fail if a directory has moved, because the model would silently lose sight of its state.
-  for (const directory of OPENED) accessSync(new URL(`../../../${directory}`, import.meta.url));
+  for (const directory of EXPOSED_SOURCES)
+    accessSync(new URL(`../../../${directory}`, import.meta.url));
 
   return {
     name: "open-shipped",
     enforce: "pre",
     transform(code, id) {
-      const isExposed = OPENED.some((directory) => id.includes(`/${directory}`));
-      return isExposed ? { code: open(code).replace(LIMITS, "1"), map: null } : undefined;
+      const isExposed = EXPOSED_SOURCES.some((directory) => id.includes(`/${directory}`));
+      return isExposed
+        ? { code: exposePrivateFields(code).replace(LIMITS, "1"), map: null }
+        : undefined;
     },
   };
 }
 
-function open(code: string): string {
+function exposePrivateFields(code: string): string {
   const source = ts.createSourceFile("source.ts", code, ts.ScriptTarget.Latest, true);
-  const letters = code.split("");
+  const characters = code.split("");
   function visit(node: ts.Node): void {
-    // `#secret in value` asks for a private field, and has no other way to.
+    // The brand check `#field in value` works only with a private name.
     if (ts.isPrivateIdentifier(node) && !ts.isBinaryExpression(node.parent)) {
-      letters[node.getStart(source)] = "$";
+      characters[node.getStart(source)] = "$";
     }
     ts.forEachChild(node, visit);
   }
   visit(source);
-  return letters.join("");
+  return characters.join("");
 }

@@ -1,54 +1,58 @@
-import type { Move } from "./actions.js";
-import type { Look, WorldState } from "./system.js";
+import type { Action } from "./actions.js";
+import type { StateView, SystemState } from "./system.js";
 
-/** A step of a run, with the states before and after it. */
 interface Step {
-  readonly move: Move;
-  readonly from: WorldState;
-  readonly before: Look;
-  readonly after: Look;
-  /** The steps of the clocks after which an end is EVERYWHERE. */
-  readonly waitOut: number;
+  readonly action: Action;
+  readonly from: SystemState;
+  readonly before: StateView;
+  readonly after: StateView;
+  /** The ticks after which a revocation is reported as propagated EVERYWHERE (I13). */
+  readonly everywhereTicks: number;
 }
 
 /**
- * All that a run can have in it, and the step by which it has: one that made a difference. A failover
- * that lost nothing is none, nor is a logout that ended nobody.
+ * The features of a run, each with a predicate that detects it in a step. Only steps with an effect
+ * count, so a failover that loses nothing and a logout that revokes nothing do not.
  */
-const SHOWN_BY = {
+const DETECTORS = {
   "two partitions": ({ after }) => {
     const { committed } = after.authority;
     return committed.some(({ partition }) => partition !== committed[0]?.partition);
   },
   "a lost suffix": ({ before, after }) =>
-    sum(after.authority.lostEnds) > sum(before.authority.lostEnds),
-  "re-assertion": ({ before, after }) =>
-    sum(after.authority.lostEnds) < sum(before.authority.lostEnds),
-  "a cutoff with an exception": ({ move, before, after }) =>
-    isSparing(move) &&
-    before.authority.standings.some(
-      (standing, index) => standing === "live" && after.authority.standings[index] === "revoked",
+    sum(after.authority.lostRevocations) > sum(before.authority.lostRevocations),
+  "a replay": ({ before, after }) =>
+    sum(after.authority.lostRevocations) < sum(before.authority.lostRevocations),
+  "a cutoff with an exception": ({ action, before, after }) =>
+    isLogoutWithExemption(action) &&
+    before.authority.statuses.some(
+      (status, index) => status === "live" && after.authority.statuses[index] === "revoked",
     ),
-  "validations in flight": ({ move }) => isOvertaken(move, "validate"),
-  "Syncs in flight": ({ move }) => isOvertaken(move, "sync"),
-  "a stream in parts": ({ move, from }) => move.kind === "hear" && from.messages.length > 1,
-  forgetting: ({ after }) => after.client.hasForgotten,
-  "a change of L": ({ move, before, after }) =>
-    move.kind === "change" && move.cost === "grants" && before.authority !== after.authority,
-  "the wait-out": ({ after, waitOut }) => after.truth.ended.some((age) => age >= waitOut),
+  "validations in flight": ({ action }) => isOvertaken(action, "validate"),
+  "Syncs in flight": ({ action }) => isOvertaken(action, "sync"),
+  "a stream in parts": ({ action, from }) =>
+    action.kind === "deliver-message" && from.messages.length > 1,
+  "an eviction": ({ after }) => after.client.hasEvicted,
+  "a change of L": ({ action, before, after }) =>
+    action.kind === "change" && action.cost === "grants" && before.authority !== after.authority,
+  "an EVERYWHERE wait": ({ after, everywhereTicks }) =>
+    after.truth.ended.some((age) => age >= everywhereTicks),
 } satisfies Record<string, (step: Step) => boolean>;
 
-/** The features of which the configurations have to have each pair. */
-const FEATURES = Object.keys(SHOWN_BY) as readonly (keyof typeof SHOWN_BY)[];
+/** The configurations must cover every pair of these. */
+const FEATURES = Object.keys(DETECTORS) as readonly (keyof typeof DETECTORS)[];
 
-const SHOWN = Object.values(SHOWN_BY);
+const PREDICATES = Object.values(DETECTORS);
 
-/** The features that a step shows, a bit for each. */
+/** Returns the bit mask of a step's features. */
 export function featuresOf(step: Step): number {
-  return SHOWN.reduce((bits, isShown, index) => (isShown(step) ? bits | (1 << index) : bits), 0);
+  return PREDICATES.reduce(
+    (bits, isPresent, index) => (isPresent(step) ? bits | (1 << index) : bits),
+    0,
+  );
 }
 
-/** Lists the pairs of features that no run has together. A run is the bits of its features. */
+/** Lists the pairs of features that occur together in none of the runs' bit masks. */
 export function missingPairs(runs: readonly number[]): readonly string[] {
   return FEATURES.flatMap((one, index) =>
     FEATURES.slice(index + 1).flatMap((other, distance) => {
@@ -58,20 +62,20 @@ export function missingPairs(runs: readonly number[]): readonly string[] {
   );
 }
 
-function isSparing(move: Move): boolean {
+function isLogoutWithExemption(action: Action): boolean {
   return (
-    move.kind === "change" &&
-    move.input.kind === "write" &&
-    move.input.write.kind === "logout" &&
-    move.input.write.except !== undefined
+    action.kind === "change" &&
+    action.input.kind === "write" &&
+    action.input.write.kind === "logout" &&
+    action.input.write.except !== undefined
   );
 }
 
-/** True where something happened to the authority while an answer was on its way. */
-function isOvertaken(move: Move, kind: "validate" | "sync"): boolean {
-  if (move.kind !== "answer") return false;
-  const { reading, answers } = move.exchange;
-  return reading.kind === kind && answers.length > 1;
+/** True if the authority's state changed while this request was in flight. */
+function isOvertaken(action: Action, kind: "validate" | "sync"): boolean {
+  if (action.kind !== "response") return false;
+  const { request, responses } = action.exchange;
+  return request.kind === kind && responses.length > 1;
 }
 
 function sum(numbers: readonly number[]): number {

@@ -1,33 +1,29 @@
 import type { AuthorityView } from "./components/authority.js";
 
-/** All that has truly happened, and how long ago. No client knows it. Equal truths are one object. */
-export interface Truth {
+/** What has actually happened and how long ago, which no client knows. Instances are interned. */
+export interface GroundTruth {
   readonly id: number;
-  /** The steps of the clock since each event was committed, in that order. */
+  /** The ticks since each event was committed, in commit order. */
   readonly ages: readonly number[];
-  /** The steps since each session ended; `NEVER` or `NO_MORE` while it lives. */
+  /** The ticks since each session ended, or `NEVER_ENDED` or `REVOCATION_LOST` while it is live. */
   readonly ended: readonly number[];
 }
 
-/** Nothing has ended the session. */
-export const NEVER = -1;
+export const NEVER_ENDED = -1;
 
-/** The session had ended, and a failover lost its end. */
-const NO_MORE = -2;
+const REVOCATION_LOST = -2;
 
-/** All truths that were met. */
-export class Truths {
+/** Interns ground truths. All ages above `ageMax` are treated as equal. */
+export class GroundTruths {
   readonly #ageMax: number;
-  readonly #known = new Map<string, Truth>();
-  readonly #older = new Map<Truth, Truth>();
+  readonly #known = new Map<string, GroundTruth>();
+  readonly #afterTick = new Map<GroundTruth, GroundTruth>();
 
-  /** Ages above `ageMax` are alike. */
   constructor(ageMax: number) {
     this.#ageMax = ageMax;
   }
 
-  /** Returns the one object for these ages. */
-  of(ages: readonly number[], ended: readonly number[]): Truth {
+  of(ages: readonly number[], ended: readonly number[]): GroundTruth {
     const key = `${ages.join()}|${ended.join()}`;
     const known = this.#known.get(key);
     if (known !== undefined) return known;
@@ -36,26 +32,24 @@ export class Truths {
     return truth;
   }
 
-  /** The truth a step of the clock later. */
-  older(truth: Truth): Truth {
-    const known = this.#older.get(truth);
+  afterTick(truth: GroundTruth): GroundTruth {
+    const known = this.#afterTick.get(truth);
     if (known !== undefined) return known;
     const ages = truth.ages.map((age) => Math.min(age + 1, this.#ageMax));
     const ended = truth.ended.map((age) => (age < 0 ? age : Math.min(age + 1, this.#ageMax)));
-    const older = this.of(ages, ended);
-    this.#older.set(truth, older);
-    return older;
+    const afterTick = this.of(ages, ended);
+    this.#afterTick.set(truth, afterTick);
+    return afterTick;
   }
 
-  /** The truth after the authority has changed. */
-  after(truth: Truth, before: AuthorityView, now: AuthorityView): Truth {
+  after(truth: GroundTruth, before: AuthorityView, now: AuthorityView): GroundTruth {
     if (before === now) return truth;
     const fresh = now.committed.slice(before.committed.length);
     return this.of(
       [...truth.ages, ...fresh.map(() => 0)],
       truth.ended.map((age, index) => {
-        if (now.standings[index] === "revoked") return Math.max(age, 0);
-        return age === NEVER ? NEVER : NO_MORE;
+        if (now.statuses[index] === "revoked") return Math.max(age, 0);
+        return age === NEVER_ENDED ? NEVER_ENDED : REVOCATION_LOST;
       }),
     );
   }

@@ -1,86 +1,85 @@
 import { compareRevisions, type Revision } from "#client/base/revision.js";
 
 import type { AuthorityView } from "./components/authority.js";
-import type { Accepted, ClientOutput, ClientView } from "./components/client.js";
+import type { AcceptedSession, ClientOutput, ClientView } from "./components/client.js";
 import type { ModelSession } from "./components/sessions.js";
 import type { Configuration } from "./configurations.js";
-import { NEVER, type Truth } from "./ground-truth.js";
+import { type GroundTruth, NEVER_ENDED } from "./ground-truth.js";
 
-/** The time that has to pass before each promise is due, in steps of the clocks. */
+/** The time limits of the invariants, in ticks. */
 export interface Bounds {
-  /** No session is accepted that ended longer ago (I1). */
+  /** No session may be accepted longer than this after it ended (I1). */
   readonly staleness: number;
-  /** A revocation that goes EVERYWHERE is answered that long after it, and nobody accepts then (I13). */
-  readonly waitOut: number;
+  /** The ticks after which a revocation is reported as propagated EVERYWHERE (I13). */
+  readonly everywhereTicks: number;
 }
 
-/** A state of the world, as promises look at it. */
-interface Situation {
+interface CheckedState {
   readonly client: ClientView;
-  /** The answer that the client has just given its caller. */
-  readonly told: ClientOutput;
+  /** The result that the client has just returned to its caller. */
+  readonly result: ClientOutput;
   readonly authority: AuthorityView;
-  readonly truth: Truth;
-  /** The time since the run began, in ms. */
-  readonly passedMs: number;
+  readonly truth: GroundTruth;
+  readonly elapsedMs: number;
 }
 
-/** Finds the promise that is broken in a state, where there is one. */
-export function brokenPromise(
-  { client, told, authority, truth, passedMs }: Situation,
+/** Returns the invariant that a state violates, if any. */
+export function findViolation(
+  { client, result, authority, truth, elapsedMs }: CheckedState,
   configuration: Configuration,
   bounds: Bounds,
 ): string | undefined {
-  if (client.fault !== undefined) return client.fault;
-  const { sessions, lifeMs, hasStranded } = configuration;
-  for (const accepted of told.accepted ? [told.accepted, ...client.hits] : client.hits) {
+  if (client.violation !== undefined) return client.violation;
+  const { sessions, lifetimeMs, hasStranded } = configuration;
+  for (const accepted of result.accepted ? [result.accepted, ...client.hits] : client.hits) {
     const { session } = accepted;
-    if (passedMs >= lifeMs) return `I12: ${session.name} is accepted at its deadline`;
-    // Nobody bounds how long a replaced primary vouches for its own history.
-    if (hasStranded && isOfReplaced(accepted, authority)) continue;
-    const broken = brokenByAccepting(session, truth.ended[sessions.indexOf(session)] ?? 0, bounds);
-    if (broken !== undefined) return broken;
+    if (elapsedMs >= lifetimeMs) return `I12: ${session.name} is accepted at its deadline`;
+    // There is no bound on how long a replaced primary can serve its own timeline.
+    if (hasStranded && isFromReplacedPrimary(accepted, authority)) continue;
+    const violation = checkAcceptance(session, truth.ended[sessions.indexOf(session)] ?? 0, bounds);
+    if (violation !== undefined) return violation;
   }
-  const refused = told.refused ? [told.refused, ...client.refused] : client.refused;
-  const living = refused.find((session) => {
+  const refused = result.refused ? [result.refused, ...client.refused] : client.refused;
+  const live = refused.find((session) => {
     const index = sessions.indexOf(session);
-    return authority.standings[index] === "live" && truth.ended[index] === NEVER;
+    return authority.statuses[index] === "live" && truth.ended[index] === NEVER_ENDED;
   });
-  if (living !== undefined) return `I11: ${living.name} is refused, and nothing has ended it`;
-  return brokenLease(client, authority, truth);
+  if (live !== undefined) return `I11: ${live.name} is refused, and nothing has ended it`;
+  return checkLeases(client, authority, truth);
 }
 
-function isOfReplaced({ asOf }: Accepted, { generations }: AuthorityView): boolean {
+function isFromReplacedPrimary({ asOf }: AcceptedSession, { generations }: AuthorityView): boolean {
   return asOf.generation < (generations[asOf.partition] ?? 0);
 }
 
-function brokenByAccepting(
+function checkAcceptance(
   session: ModelSession,
   endedAgo: number,
-  { staleness, waitOut }: Bounds,
+  { staleness, everywhereTicks }: Bounds,
 ): string | undefined {
   if (endedAgo > staleness) return `I1: ${session.name} is accepted more than L after its end`;
-  if (endedAgo >= waitOut) return `I13: ${session.name} is accepted although its end is EVERYWHERE`;
+  if (endedAgo >= everywhereTicks)
+    return `I13: ${session.name} is accepted although its end is EVERYWHERE`;
   return undefined;
 }
 
-/** Finds a session that was revoked and lives again, although nothing was lost (R1). */
-export function brokenByReviving(
+/** Checks that no revoked session has become live again (R1). */
+export function checkNoRevival(
   sessions: readonly ModelSession[],
   before: AuthorityView,
   now: AuthorityView,
 ): string | undefined {
   const revived = sessions.find(
-    (_, index) => before.standings[index] === "revoked" && now.standings[index] === "live",
+    (_, index) => before.statuses[index] === "revoked" && now.statuses[index] === "live",
   );
   return revived && `R1: ${revived.name} lives again after its end`;
 }
 
-/** Finds a partition that passes for fresh and misses an event from before the proof was asked for. */
-function brokenLease(
+/** Checks that no lease misses an event that was committed before its Sync was sent (I4). */
+function checkLeases(
   { leases }: ClientView,
   { committed }: AuthorityView,
-  { ages }: Truth,
+  { ages }: GroundTruth,
 ): string | undefined {
   for (const { applied, age } of leases) {
     const isMissed = committed.some(

@@ -6,39 +6,38 @@ import { missingPairs } from "./features.js";
 
 declare module "vitest" {
   interface ProvidedContext {
-    /** True: every configuration is tried with what there is more of when there is time. */
+    /** If true, each configuration runs with its `deepScope`. */
     isModelDeep: boolean;
   }
 }
 
-/** A slow machine takes its time; a run that finds nothing has to come to its end. */
+/** Generous, because only a complete exploration proves anything, even on a slow machine. */
 const TIMEOUT_MS = 3_600_000;
 
 const EXPLORED = new Map<Configuration, ReturnType<typeof explore>>();
 
-/** Tries everything in a configuration, once for all tests. */
 async function exploreOnce(configuration: Configuration): ReturnType<typeof explore> {
-  const { scope, deeper } = configuration;
-  const whole = inject("isModelDeep")
-    ? { ...configuration, scope: { ...scope, ...deeper } }
+  const { scope, deepScope } = configuration;
+  const effective = inject("isModelDeep")
+    ? { ...configuration, scope: { ...scope, ...deepScope } }
     : configuration;
-  const explored = EXPLORED.get(configuration) ?? explore(whole);
+  const explored = EXPLORED.get(configuration) ?? explore(effective);
   EXPLORED.set(configuration, explored);
   return await explored;
 }
 
 describe("the model", () => {
   it.each(CONFIGURATIONS)(
-    "keeps every promise in every state: $name",
+    "holds every invariant in every state: $name",
     { timeout: TIMEOUT_MS },
     async (configuration) => {
-      const { counterexample, states, transitions, depth, parts } =
+      const { counterexample, states, transitions, depth, components } =
         await exploreOnce(configuration);
 
       process.stdout.write(
         `${configuration.name}: ${states} states, ${transitions} transitions, depth ${depth}, ` +
           `${counterexample === undefined ? "exhausted" : "not exhausted"} ` +
-          `(client ${parts.client}, authority ${parts.authority})\n`,
+          `(client ${components.client}, authority ${components.authority})\n`,
       );
       expect(counterexample?.join("\n")).toBeUndefined();
     },

@@ -1,126 +1,121 @@
-import { type Move, movesOf } from "./actions.js";
+import { type Action, enabledActions } from "./actions.js";
 import { Budget } from "./budget.js";
 import type { AuthorityInput, AuthorityOutput, AuthorityView } from "./components/authority.js";
 import type { ClientInput, ClientOutput, ClientView } from "./components/client.js";
-import { createParts, type Parts } from "./components/create-parts.js";
-import type { PartStep } from "./components/state-graph.js";
+import { type Components, createComponents } from "./components/create-components.js";
+import type { Transition } from "./components/state-graph.js";
 import { type Configuration, L_MS } from "./configurations.js";
-import { stepsUntilEverywhere } from "./everywhere-wait.js";
+import { ticksUntilEverywhere } from "./everywhere-wait.js";
 import {
-  type Answer,
   type Exchange,
   Exchanges,
-  Numbering,
-  type Reading,
-  type Validate,
+  Interner,
+  type ReadRequest,
+  type Response,
+  type ValidateRequest,
 } from "./exchanges.js";
 import { featuresOf } from "./features.js";
-import { NEVER, type Truth, Truths } from "./ground-truth.js";
-import { type Bounds, brokenByReviving, brokenPromise } from "./invariants.js";
+import { type GroundTruth, GroundTruths, NEVER_ENDED } from "./ground-truth.js";
+import { type Bounds, checkNoRevival, findViolation } from "./invariants.js";
 
 type Message = Extract<AuthorityOutput, { kind: "message" }>;
-type Said = readonly AuthorityOutput[];
+type Outputs = readonly AuthorityOutput[];
 
-/** One state of the world. */
-export interface WorldState {
+export interface SystemState {
   readonly client: number;
   readonly authority: number;
-  /** The authority as one replica goes on to know it, which stays with a replaced primary. */
+  /** The state of an authority instance that stays with a replaced primary. */
   readonly stranded: number | undefined;
-  readonly truth: Truth;
+  readonly truth: GroundTruth;
   readonly exchanges: readonly Exchange[];
   /** The requests whose validation stream broke, and that have not been written again. */
-  readonly queued: readonly Validate[];
-  /** The messages of the stream on their way, in order, by number. */
+  readonly queued: readonly ValidateRequest[];
+  /** The ids of the stream messages in flight, in order. */
   readonly messages: readonly number[];
-  /** The budget of what may still happen. */
+  /** The remaining action counts, packed by `Budget`. */
   readonly left: number;
-  /** The promise that is broken here. */
-  readonly fault?: string | undefined;
+  readonly violation?: string | undefined;
 }
 
-/** A state as promises and features look at it. */
-export interface Look {
+export interface StateView {
   readonly client: ClientView;
   readonly authority: AuthorityView;
-  readonly truth: Truth;
+  readonly truth: GroundTruth;
 }
 
 /**
- * A small world: the shipped client, the shipped authority, and a network between them that loses,
- * delays and reorders.
+ * The real client, the real authority, and a network that drops, delays and reorders messages.
  *
- * A question only reads. So it is not followed to the authority: it may get whatever the authority
- * would have answered at any moment while it was on its way.
+ * Requests are read-only, so their arrival is not a separate action. A request can get any response
+ * that the authority would have given while the request was in flight.
  */
-export class World {
+export class System {
   readonly #configuration: Configuration;
   readonly #budget: Budget;
   readonly #bounds: Bounds;
-  readonly #parts: Parts;
-  readonly #truths: Truths;
+  readonly #components: Components;
+  readonly #truths: GroundTruths;
   readonly #exchanges = new Exchanges();
-  readonly #inputs = new Numbering<AuthorityInput>();
-  readonly #readings = new Numbering<Reading>();
-  readonly #answers = new Numbering<Answer>();
-  readonly #messages = new Numbering<Message>();
-  /** Plays the step of a part that a move lacked. */
-  #play: (() => Promise<unknown>) | undefined;
+  readonly #inputs = new Interner<AuthorityInput>();
+  readonly #requests = new Interner<ReadRequest>();
+  readonly #responses = new Interner<Response>();
+  readonly #messages = new Interner<Message>();
+  /** Computes the component transition that the last `applyMemoized` was missing. */
+  #computeMissing: (() => Promise<unknown>) | undefined;
 
   private constructor(configuration: Configuration, bounds: Bounds) {
     this.#configuration = configuration;
     this.#budget = new Budget(configuration.scope);
     this.#bounds = bounds;
-    // One step more than anything is accepted: beyond that, all ages are the same.
-    this.#truths = new Truths(bounds.staleness + 1);
-    this.#parts = createParts(configuration);
+    // All ages beyond the staleness bound are equivalent.
+    this.#truths = new GroundTruths(bounds.staleness + 1);
+    this.#components = createComponents(configuration);
   }
 
-  /** Makes the world of a configuration. */
-  static async create(configuration: Configuration): Promise<World> {
-    const { stepMs } = configuration;
-    const waitOut = await stepsUntilEverywhere(L_MS, stepMs);
-    return new World(configuration, { staleness: L_MS / stepMs, waitOut });
+  static async create(configuration: Configuration): Promise<System> {
+    const { tickMs } = configuration;
+    const everywhereTicks = await ticksUntilEverywhere(L_MS, tickMs);
+    return new System(configuration, { staleness: L_MS / tickMs, everywhereTicks });
   }
 
-  get stepMs(): number {
-    return this.#configuration.stepMs;
+  get tickMs(): number {
+    return this.#configuration.tickMs;
   }
 
-  /** The states that the parts were found in. */
+  /** The number of distinct states of each component. */
   get sizes(): { readonly client: number; readonly authority: number } {
-    const { client, authority } = this.#parts;
+    const { client, authority } = this.#components;
     return { client: client.size, authority: authority.size };
   }
 
-  /** The state in which everything begins: the client has synced, and keeps what it asked about. */
-  async begin(): Promise<WorldState> {
+  /** Unless it starts cold, the client has completed a Sync and cached every existing session. */
+  async begin(): Promise<SystemState> {
     const { sessions, isCold, isStreaming } = this.#configuration;
-    const { whole } = this.#budget;
-    let state: WorldState = {
-      client: await this.#parts.client.begin(),
-      authority: await this.#parts.authority.begin(),
+    const { initial } = this.#budget;
+    let state: SystemState = {
+      client: await this.#components.client.begin(),
+      authority: await this.#components.authority.begin(),
       stranded: undefined,
       truth: this.#truths.of(
         [],
-        sessions.map(() => NEVER),
+        sessions.map(() => NEVER_ENDED),
       ),
       exchanges: [],
       queued: [],
       messages: [],
-      left: whole,
+      left: initial,
     };
     const early = sessions.filter(({ isLate }) => !isLate);
-    const questions = early.map((session) => ({ kind: "ask", session }) as const);
-    const sent: Move[] = isCold ? [] : [{ kind: "ask-sync" }, ...questions];
-    for (const move of isStreaming ? [{ kind: "open" } as const, ...sent] : sent) {
-      state = await this.#settle(await this.make(state, move));
+    const validations = early.map((session) => ({ kind: "send-validation", session }) as const);
+    const sent: Action[] = isCold ? [] : [{ kind: "send-sync" }, ...validations];
+    for (const action of isStreaming ? [{ kind: "open" } as const, ...sent] : sent) {
+      state = await this.#deliverAll(await this.apply(state, action));
     }
-    return { ...state, left: whole };
+    return { ...state, left: initial };
   }
 
   /** Equal keys mean equal states. */
-  keyOf(state: WorldState): string {
+  keyOf(state: SystemState): string {
     const { client, authority, stranded, truth, exchanges, queued, messages, left } = state;
     let key = `${client},${authority},${stranded ?? ""},${truth.id},${left}`;
     for (const { id } of exchanges) key += `:${id}`;
@@ -129,235 +124,260 @@ export class World {
     return key;
   }
 
-  /** Looks at the parts and at the truth. */
-  look({ client, authority, truth }: WorldState): Look {
-    const parts = this.#parts;
-    return { client: parts.client.view(client), authority: parts.authority.view(authority), truth };
+  view({ client, authority, truth }: SystemState): StateView {
+    const components = this.#components;
+    return {
+      client: components.client.view(client),
+      authority: components.authority.view(authority),
+      truth,
+    };
   }
 
-  /** The features that a step of a run shows, a bit for each. */
-  featuresOf(from: WorldState, move: Move, to: WorldState): number {
-    const { waitOut } = this.#bounds;
-    return featuresOf({ move, from, before: this.look(from), after: this.look(to), waitOut });
+  /** Returns the bit mask of a step's features. */
+  featuresOf(from: SystemState, action: Action, to: SystemState): number {
+    const { everywhereTicks } = this.#bounds;
+    return featuresOf({
+      action,
+      from,
+      before: this.view(from),
+      after: this.view(to),
+      everywhereTicks,
+    });
   }
 
-  /** Lists everything that can happen next. */
-  moves(state: WorldState): readonly Move[] {
-    const authority = this.#parts.authority.view(state.authority);
-    return movesOf(state, authority, { configuration: this.#configuration, budget: this.#budget });
+  actions(state: SystemState): readonly Action[] {
+    const authority = this.#components.authority.view(state.authority);
+    return enabledActions(state, authority, {
+      configuration: this.#configuration,
+      budget: this.#budget,
+    });
   }
 
-  /** Makes a move, and plays the parts where it is the first of its kind. */
-  async make(state: WorldState, move: Move): Promise<WorldState> {
+  /** Applies an action, and computes any component transitions that are not memoized yet. */
+  async apply(state: SystemState, action: Action): Promise<SystemState> {
     for (;;) {
-      const next = this.take(state, move);
+      const next = this.applyMemoized(state, action);
       if (next !== undefined) return next;
       try {
-        await this.#play?.();
+        await this.#computeMissing?.();
       } catch (error) {
-        return { ...state, fault: `R9: ${error instanceof Error ? error.message : "?"}` };
+        return { ...state, violation: `R9: ${error instanceof Error ? error.message : "?"}` };
       }
     }
   }
 
-  /** Makes a move from what is known of the parts; undefined where `make` has to play one first. */
-  take(state: WorldState, move: Move): WorldState | undefined {
-    switch (move.kind) {
-      case "pass":
-        return this.#pass(this.#spend(state, "steps"));
+  /** Applies an action synchronously. Returns undefined if a transition is not memoized yet. */
+  applyMemoized(state: SystemState, action: Action): SystemState | undefined {
+    switch (action.kind) {
+      case "tick":
+        return this.#tick(this.#spend(state, "ticks"));
       case "change":
-        return this.#reach(this.#spend(state, move.cost), move.input);
+        return this.#applyToAuthority(this.#spend(state, action.cost), action.input);
       case "pulled":
-        return this.#reach(state, PULLED);
-      case "ask": {
+        return this.#applyToAuthority(state, PULLED);
+      case "send-validation": {
         const slot = freeSlot(state, "validate");
-        const { session } = move;
+        const { session } = action;
         const key = `ask ${session.name} ${slot}`;
-        return this.#ask(this.#spend(state, "questions"), key, { kind: "ask", slot, session });
+        return this.#send(this.#spend(state, "validations"), key, {
+          kind: "send-validation",
+          slot,
+          session,
+        });
       }
       case "cut":
         return this.#cut(this.#spend(state, "cuts"));
       case "resend": {
-        const { slot, session } = move.request;
-        const queued = state.queued.filter((other) => other !== move.request);
+        const { slot, session } = action.request;
+        const queued = state.queued.filter((other) => other !== action.request);
         const key = `ask ${session.name} ${slot}`;
-        return this.#ask({ ...state, queued }, key, { kind: "ask", slot, session });
+        return this.#send({ ...state, queued }, key, { kind: "send-validation", slot, session });
       }
-      case "ask-sync": {
+      case "send-sync": {
         const slot = freeSlot(state, "sync");
-        return this.#ask(this.#spend(state, "syncs"), `sync ${slot}`, { kind: "ask-sync", slot });
+        return this.#send(this.#spend(state, "syncs"), `sync ${slot}`, { kind: "send-sync", slot });
       }
       case "open":
-        // The stream before it is cut, with what is on its way.
-        return this.#ask({ ...this.#spend(state, "streams"), messages: [] }, "open", {
+        // The previous stream is cut, and its messages in flight are lost.
+        return this.#send({ ...this.#spend(state, "streams"), messages: [] }, "open", {
           kind: "open",
         });
-      case "answer": {
-        const { exchange } = move;
-        const answer = exchange.answers[move.answer];
-        if (answer === undefined) throw new RangeError("There is no such answer");
+      case "response": {
+        const { exchange } = action;
+        const response = exchange.responses[action.response];
+        if (response === undefined) throw new RangeError("There is no such response");
         const exchanges = state.exchanges.filter((other) => other !== exchange);
-        return this.#tell({ ...state, exchanges }, `a${answer.id}`, answer.value);
+        return this.#applyToClient({ ...state, exchanges }, `a${response.id}`, response.value);
       }
-      case "hear": {
+      case "deliver-message": {
         const [first = -1, ...messages] = state.messages;
-        return this.#tell({ ...state, messages }, `m${first}`, this.#messages.at(first));
+        return this.#applyToClient({ ...state, messages }, `m${first}`, this.#messages.at(first));
       }
     }
   }
 
-  /** The message or the answer that a move brings, for whoever tells of it. */
-  broughtBy(state: WorldState, move: Move): AuthorityOutput | undefined {
-    if (move.kind === "answer") return move.exchange.answers[move.answer]?.value;
-    return move.kind === "hear" ? this.#messages.at(state.messages[0] ?? -1) : undefined;
+  /** The message or response that an action delivers, for traces. */
+  deliveredBy(state: SystemState, action: Action): AuthorityOutput | undefined {
+    if (action.kind === "response") return action.exchange.responses[action.response]?.value;
+    return action.kind === "deliver-message"
+      ? this.#messages.at(state.messages[0] ?? -1)
+      : undefined;
   }
 
-  /** Brings everything that is on its way. */
-  async #settle(state: WorldState): Promise<WorldState> {
-    const next = this.moves(state).find(({ kind }) => ["answer", "hear", "pulled"].includes(kind));
-    return next === undefined ? state : await this.#settle(await this.make(state, next));
+  async #deliverAll(state: SystemState): Promise<SystemState> {
+    const next = this.actions(state).find(({ kind }) =>
+      ["response", "deliver-message", "pulled"].includes(kind),
+    );
+    return next === undefined ? state : await this.#deliverAll(await this.apply(state, next));
   }
 
-  #spend(state: WorldState, what: Parameters<Budget["spend"]>[1]): WorldState {
+  #spend(state: SystemState, what: Parameters<Budget["spend"]>[1]): SystemState {
     return { ...state, left: this.#budget.spend(state.left, what) };
   }
 
-  #pass(state: WorldState): WorldState | undefined {
-    const step = this.#client(state.client, "pass", { kind: "pass" });
+  #tick(state: SystemState): SystemState | undefined {
+    const step = this.#client(state.client, "tick", { kind: "tick" });
     const next = step && {
       ...state,
       client: step.state,
-      truth: this.#truths.older(state.truth),
+      truth: this.#truths.afterTick(state.truth),
     };
-    // The authority's clock counts only where a session may reach its deadline.
-    return next && this.#configuration.lifeMs <= L_MS
-      ? this.#reach(next, PASS)
+    // The authority's clock matters only if a session can reach its deadline.
+    return next && this.#configuration.lifetimeMs <= L_MS
+      ? this.#applyToAuthority(next, TICK)
       : next && this.#checked(next);
   }
 
-  #cut(state: WorldState): WorldState | undefined {
-    const cut = state.exchanges.flatMap(({ reading }) =>
-      reading.kind === "validate" ? reading : [],
+  #cut(state: SystemState): SystemState | undefined {
+    const cut = state.exchanges.flatMap(({ request }) =>
+      request.kind === "validate" ? request : [],
     );
-    const exchanges = state.exchanges.filter(({ reading }) => reading.kind !== "validate");
+    const exchanges = state.exchanges.filter(({ request }) => request.kind !== "validate");
     const queued = [...state.queued, ...cut].sort((one, other) => one.slot - other.slot);
-    return this.#tell({ ...state, exchanges, queued }, "cut", { kind: "cut" });
+    return this.#applyToClient({ ...state, exchanges, queued }, "cut", { kind: "cut" });
   }
 
-  /** The client sends something. */
-  #ask(state: WorldState, key: string, input: ClientInput): WorldState | undefined {
+  #send(state: SystemState, key: string, input: ClientInput): SystemState | undefined {
     const step = this.#client(state.client, key, input);
     const { sent } = step?.output ?? {};
     if (step === undefined || sent === undefined) return undefined;
     const next = { ...state, client: step.state };
-    if (sent.kind === "watch") return this.#reach(next, sent);
-    const exchange = this.#exchanges.with(this.#readings.of(sent), []);
+    if (sent.kind === "watch") return this.#applyToAuthority(next, sent);
+    const exchange = this.#exchanges.with(this.#requests.of(sent), []);
     const asked = { ...next, exchanges: [...next.exchanges, exchange] };
-    if (this.#isServedLater(sent)) return this.#reach(asked, sent);
-    return this.#reread(asked);
+    if (this.#isServedLater(sent)) return this.#applyToAuthority(asked, sent);
+    return this.#collectResponses(asked);
   }
 
-  /** A Sync waits for pulls. Where they take their time, it is followed to the authority. */
-  #isServedLater({ kind }: Reading): boolean {
+  /** A Sync waits for pulls, so with slow pulls it is delivered to the authority as an input. */
+  #isServedLater({ kind }: ReadRequest): boolean {
     return this.#configuration.arePullsSlow && kind === "sync";
   }
 
-  /** Something changes the authority: what is on its way may have met it before, or meet it after. */
-  #reach(state: WorldState, input: AuthorityInput): WorldState | undefined {
+  /** Applies an input to the authority. Requests in flight may be served before or after it. */
+  #applyToAuthority(state: SystemState, input: AuthorityInput): SystemState | undefined {
     const step = this.#authority(state.authority, `i${this.#inputs.of(input).id}`, input);
     if (step === undefined) return undefined;
     const isStranding = this.#configuration.hasStranded && input.kind === "fail-over";
-    const reread = this.#reread({
+    const updated = this.#collectResponses({
       ...state,
       authority: step.state,
       stranded: isStranding ? (state.stranded ?? state.authority) : state.stranded,
-      exchanges: this.#answered(state, step.output),
+      exchanges: this.#attachSyncResponses(state, step.output),
     });
-    if (reread === undefined) return undefined;
-    const before = this.#parts.authority.view(state.authority);
-    const now = this.#parts.authority.view(step.state);
+    if (updated === undefined) return undefined;
+    const before = this.#components.authority.view(state.authority);
+    const now = this.#components.authority.view(step.state);
     const isLoss = input.kind === "fail-over" && input.lost > 0;
-    const revived = brokenByReviving(this.#configuration.sessions, before, now);
-    const messages = step.output.flatMap((said) =>
-      said.kind === "message" ? this.#messages.of(said).id : [],
+    const revived = checkNoRevival(this.#configuration.sessions, before, now);
+    const messages = step.output.flatMap((output) =>
+      output.kind === "message" ? this.#messages.of(output).id : [],
     );
-    const fault = step.output.find((said) => said.kind === "fault")?.fault;
+    const violation = step.output.find((output) => output.kind === "violation")?.violation;
     return this.#checked({
-      ...reread,
+      ...updated,
       truth: this.#truths.after(state.truth, before, now),
       messages: [...state.messages, ...messages],
-      fault: fault ?? (isLoss ? undefined : revived),
+      violation: violation ?? (isLoss ? undefined : revived),
     });
   }
 
-  /** Adds what the authority answers to questions that it had. */
-  #answered({ exchanges }: WorldState, output: Said): readonly Exchange[] {
+  /** Attaches the authority's responses to the Syncs that were waiting for them. */
+  #attachSyncResponses({ exchanges }: SystemState, outputs: Outputs): readonly Exchange[] {
     return exchanges.map((exchange) => {
-      const { reading } = exchange;
-      const answer = output.find((said) => said.kind === "synced" && said.slot === reading.slot);
-      return answer?.kind === "synced" && reading.kind === "sync"
-        ? this.#exchanges.with(this.#readings.of(reading), [], this.#answers.of(answer))
+      const { request } = exchange;
+      const response = outputs.find(
+        (output) => output.kind === "synced" && output.slot === request.slot,
+      );
+      return response?.kind === "synced" && request.kind === "sync"
+        ? this.#exchanges.with(this.#requests.of(request), [], this.#responses.of(response))
         : exchange;
     });
   }
 
-  /** Adds what the authority would answer now, and to a Sync what a stranded replica would. */
-  #reread(state: WorldState): WorldState | undefined {
-    const reread: Exchange[] = [];
+  /** Adds the responses that the authority, or for a Sync a stranded instance, would give now. */
+  #collectResponses(state: SystemState): SystemState | undefined {
+    const updated: Exchange[] = [];
     for (let exchange of state.exchanges) {
-      const reading = this.#readings.of(exchange.reading);
-      const isSync = reading.value.kind === "sync";
-      const replicas = [state.authority, isSync ? state.stranded : undefined];
-      for (const replica of this.#isServedLater(reading.value) ? [] : replicas) {
-        if (replica === undefined) continue;
-        const step = this.#authority(replica, `r${reading.id}`, reading.value);
+      const request = this.#requests.of(exchange.request);
+      const isSync = request.value.kind === "sync";
+      const instances = [state.authority, isSync ? state.stranded : undefined];
+      for (const instance of this.#isServedLater(request.value) ? [] : instances) {
+        if (instance === undefined) continue;
+        const step = this.#authority(instance, `r${request.id}`, request.value);
         if (step === undefined) return undefined;
-        const said = step.output.find((each) => each.kind === "answer" || each.kind === "synced");
-        exchange = this.#exchanges.with(reading, exchange.answers, said && this.#answers.of(said));
+        const output = step.output.find(
+          (each) => each.kind === "response" || each.kind === "synced",
+        );
+        exchange = this.#exchanges.with(
+          request,
+          exchange.responses,
+          output && this.#responses.of(output),
+        );
       }
-      reread.push(exchange);
+      updated.push(exchange);
     }
-    // Things on their way have no order.
-    return { ...state, exchanges: reread.sort((one, other) => one.id - other.id) };
+    // Sort, because requests in flight have no order.
+    return { ...state, exchanges: updated.sort((one, other) => one.id - other.id) };
   }
 
-  #tell(state: WorldState, key: string, input: ClientInput): WorldState | undefined {
+  #applyToClient(state: SystemState, key: string, input: ClientInput): SystemState | undefined {
     const step = this.#client(state.client, key, input);
     return step && this.#checked({ ...state, client: step.state }, step.output);
   }
 
-  #client(state: number, key: string, input: ClientInput): PartStep<ClientOutput> | undefined {
-    const { client } = this.#parts;
+  #client(state: number, key: string, input: ClientInput): Transition<ClientOutput> | undefined {
+    const { client } = this.#components;
     const known = client.known(state, key);
-    if (known === undefined) this.#play = () => client.play(state, key, input);
+    if (known === undefined) this.#computeMissing = () => client.compute(state, key, input);
     return known;
   }
 
-  #authority(state: number, key: string, input: AuthorityInput): PartStep<Said> | undefined {
-    const { authority } = this.#parts;
+  #authority(state: number, key: string, input: AuthorityInput): Transition<Outputs> | undefined {
+    const { authority } = this.#components;
     const known = authority.known(state, key);
-    if (known === undefined) this.#play = () => authority.play(state, key, input);
+    if (known === undefined) this.#computeMissing = () => authority.compute(state, key, input);
     return known;
   }
 
-  /** Holds a state, and what the client has just told, to every promise. */
-  #checked(state: WorldState, told: ClientOutput = {}): WorldState {
-    if (state.fault !== undefined) return state;
-    const { scope, stepMs } = this.#configuration;
-    const steps = scope.steps - this.#budget.left(state.left, "steps");
-    const situation = { ...this.look(state), told, passedMs: steps * stepMs };
-    const fault = brokenPromise(situation, this.#configuration, this.#bounds);
-    return fault === undefined ? state : { ...state, fault };
+  /** Checks a state, and the client's latest result, against every invariant. */
+  #checked(state: SystemState, result: ClientOutput = {}): SystemState {
+    if (state.violation !== undefined) return state;
+    const { scope, tickMs } = this.#configuration;
+    const ticks = scope.ticks - this.#budget.left(state.left, "ticks");
+    const situation = { ...this.view(state), result, elapsedMs: ticks * tickMs };
+    const violation = findViolation(situation, this.#configuration, this.#bounds);
+    return violation === undefined ? state : { ...state, violation };
   }
 }
 
 const PULLED: AuthorityInput = { kind: "pulled" };
-const PASS: AuthorityInput = { kind: "pass" };
+const TICK: AuthorityInput = { kind: "tick" };
 
-function freeSlot({ exchanges, queued }: WorldState, kind: Reading["kind"]): number {
-  const readings = [...exchanges.map(({ reading }) => reading), ...queued];
+function freeSlot({ exchanges, queued }: SystemState, kind: ReadRequest["kind"]): number {
+  const readings = [...exchanges.map(({ request }) => request), ...queued];
   for (let slot = 0; ; slot += 1) {
-    const isTaken = readings.some((reading) => reading.kind === kind && reading.slot === slot);
+    const isTaken = readings.some((request) => request.kind === kind && request.slot === slot);
     if (!isTaken) return slot;
   }
 }

@@ -1,59 +1,62 @@
 import type { RevocationEvent } from "#client/base/event.js";
 import type { Revision } from "#client/base/revision.js";
 
-import { byPartition, showPlace, showTime } from "../protocol/notation.js";
-import type { Move } from "./actions.js";
+import { byPartition, showPosition, showTime } from "../protocol/notation.js";
+import type { Action } from "./actions.js";
 import type { AuthorityInput, AuthorityOutput } from "./components/authority.js";
 import { FIRST_GENERATION, type Write } from "./components/failover-store.js";
 import { nameOf } from "./components/sessions.js";
-import type { World, WorldState } from "./system.js";
+import type { System, SystemState } from "./system.js";
 
-/** Tells a run step by step, and the promise that it breaks. A run is the places of its moves. */
-export async function inWords(world: World, way: readonly number[]): Promise<readonly string[]> {
-  let state = await world.begin();
+/** Describes each step of a run, given as action indexes, and then its violation. */
+export async function formatTrace(
+  system: System,
+  path: readonly number[],
+): Promise<readonly string[]> {
+  let state = await system.begin();
   const lines: string[] = [];
-  for (const turn of way) {
-    const move = world.moves(state)[turn];
-    if (move === undefined) throw new RangeError("There is no such move");
-    lines.push(showMove(world, state, move));
-    state = await world.make(state, move);
+  for (const actionIndex of path) {
+    const action = system.actions(state)[actionIndex];
+    if (action === undefined) throw new RangeError("There is no such action");
+    lines.push(showMove(system, state, action));
+    state = await system.apply(state, action);
   }
-  return [...lines, state.fault ?? "no promise is broken"];
+  return [...lines, state.violation ?? "no invariant is violated"];
 }
 
-function showMove(world: World, state: WorldState, move: Move): string {
-  switch (move.kind) {
-    case "pass":
-      return `${showTime(world.stepMs)} later`;
+function showMove(system: System, state: SystemState, action: Action): string {
+  switch (action.kind) {
+    case "tick":
+      return `${showTime(system.tickMs)} later`;
     case "change":
-      return showChange(move.input);
+      return showChange(action.input);
     case "pulled":
-      return "the store answers the pulls that it was sent";
-    case "ask":
-      return `the client asks about ${move.session.name}`;
+      return "the pending pulls complete";
+    case "send-validation":
+      return `the client validates ${action.session.name}`;
     case "cut":
       return "the validation stream breaks";
     case "resend":
-      return `the client writes its request for ${move.request.session.name} again`;
-    case "ask-sync":
-      return "the client asks for a Sync";
+      return `the client writes its request for ${action.request.session.name} again`;
+    case "send-sync":
+      return "the client sends a Sync";
     case "open":
       return "the client opens a stream";
-    case "answer": {
-      const { reading } = move.exchange;
+    case "response": {
+      const { request } = action.exchange;
       const what =
-        reading.kind === "sync" ? "the Sync" : `the answer about ${reading.session.name}`;
-      return `${what} arrives: ${showSaid(world.broughtBy(state, move))}`;
+        request.kind === "sync" ? "the Sync" : `the response about ${request.session.name}`;
+      return `${what} arrives: ${showOutput(system.deliveredBy(state, action))}`;
     }
-    case "hear":
-      return `the stream says ${showSaid(world.broughtBy(state, move))}`;
+    case "deliver-message":
+      return `the stream delivers ${showOutput(system.deliveredBy(state, action))}`;
   }
 }
 
 function showChange(input: AuthorityInput): string {
   if (input.kind === "write") return showWrite(input.write);
-  if (input.kind === "say-again") {
-    return `a replica says again what p${input.partition} lost, the first ${input.remembered} of it`;
+  if (input.kind === "replay") {
+    return `an instance replays the first ${input.remembered} events that p${input.partition} lost`;
   }
   if (input.kind !== "fail-over") return input.kind;
   return input.lost === 0
@@ -78,15 +81,14 @@ function showWrite(write: Write): string {
   }
 }
 
-/** Tells what arrives at the client. */
-function showSaid(said: AuthorityOutput | undefined): string {
-  switch (said?.kind) {
-    case "answer": {
-      const { outcome, asOf } = said.reply;
+function showOutput(output: AuthorityOutput | undefined): string {
+  switch (output?.kind) {
+    case "response": {
+      const { outcome, asOf } = output.reply;
       return asOf === undefined ? outcome : `${outcome}, as of ${showRevisions([asOf])}`;
     }
     case "synced": {
-      const { ranges, events, resets, heads } = said.reply;
+      const { ranges, events, resets, heads } = output.reply;
       return [
         ...resets.map(({ at, reason }) => `reset at ${showRevisions(at)}, ${reason}`),
         `up to ${showRevisions(ranges.map(({ through }) => through))}`,
@@ -95,8 +97,8 @@ function showSaid(said: AuthorityOutput | undefined): string {
       ].join("; ");
     }
     case "message":
-      return showMessage(said.message);
-    case "fault":
+      return showMessage(output.message);
+    case "violation":
     case undefined:
       return "nothing";
   }
@@ -139,7 +141,7 @@ function showRevisions(revisions: readonly Revision[]): string {
     .toSorted((one, other) => one.partition - other.partition)
     .map((revision) => {
       const generation = revision.generation - FIRST_GENERATION + 1;
-      return [revision.partition, showPlace({ ...revision, generation })] as const;
+      return [revision.partition, showPosition({ ...revision, generation })] as const;
     });
   return byPartition(shown).join(", ");
 }

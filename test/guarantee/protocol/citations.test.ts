@@ -3,8 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 
 import { filesUnder } from "../../kit/docs/files.js";
-import { pageFiles } from "./page-files.js";
-import { parsePage } from "./scenario.js";
+import { parseScenario, scenarioFiles } from "./scenario.js";
 
 const PROTOCOL = filesUnder("docs/protocol", ".md")
   .map(({ text }) => text)
@@ -13,18 +12,18 @@ const DEFINITION = /^(?:- |\| )\*\*(P-\d+)\*\*/;
 
 interface Rule {
   readonly label: string;
-  readonly pages: readonly string[];
-  /** True if the rule says why no page can show it. */
-  readonly isExcused: boolean;
+  readonly scenarios: readonly string[];
+  /** True if the rule explains why no scenario can test it. */
+  readonly isExempt: boolean;
 }
 
-const pages = pageFiles().map(({ name, path }) => ({
+const scenarios = scenarioFiles().map(({ name, path }) => ({
   name,
-  ...parsePage(readFileSync(path, "utf8")),
+  ...parseScenario(readFileSync(path, "utf8")),
 }));
 const rules = readRules(PROTOCOL);
 
-/** Reads the rules of the document, each with the text up to the next rule or blank line. */
+/** Parses the protocol's rules. Each extends to the next rule or blank line. */
 function readRules(text: string): readonly Rule[] {
   const found: { readonly label: string; text: string }[] = [];
   let isInRule = false;
@@ -37,8 +36,10 @@ function readRules(text: string): readonly Rule[] {
   }
   return found.map(({ label, text: rule }) => ({
     label,
-    pages: [...rule.matchAll(/`([a-z-]+\/[a-z-]+\.txt)`/g)].map(([, page = ""]) => page),
-    isExcused: /No scenario: \S|\| none: \S/.test(rule),
+    scenarios: [...rule.matchAll(/`([a-z-]+\/[a-z-]+\.txt)`/g)].map(
+      ([, scenario = ""]) => scenario,
+    ),
+    isExempt: /No scenario: \S|\| none: \S/.test(rule),
   }));
 }
 
@@ -51,19 +52,21 @@ describe("the rules of the protocol", () => {
     expect(labels).toEqual(labels.map((_, index) => `P-${String(index + 1).padStart(2, "0")}`));
   });
 
-  it("are mentioned nowhere under a number that none has", () => {
-    const mentioned = [PROTOCOL, ...pages.map(({ rules: cited }) => cited.join(" "))].join(" ");
+  it("are never cited by an undefined number", () => {
+    const mentioned = [PROTOCOL, ...scenarios.map(({ rules: cited }) => cited.join(" "))].join(" ");
     const known = new Set(rules.map(({ label }) => label));
 
     expect((mentioned.match(/P-\d+/g) ?? []).filter((label) => !known.has(label))).toEqual([]);
   });
 
-  it("cite pages that list them, or explain why there is none", () => {
-    for (const { label, pages: cited, isExcused } of rules) {
-      const listing = pages.filter((page) => page.rules.includes(label)).map(({ name }) => name);
+  it("cite scenarios that list them, or explain why there is none", () => {
+    for (const { label, scenarios: cited, isExempt } of rules) {
+      const listing = scenarios
+        .filter((scenario) => scenario.rules.includes(label))
+        .map(({ name }) => name);
 
       expect(listing, label).toEqual(expect.arrayContaining([...cited]));
-      expect(isExcused, label).toBe(cited.length === 0);
+      expect(isExempt, label).toBe(cited.length === 0);
     }
   });
 });

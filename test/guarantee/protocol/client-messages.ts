@@ -1,4 +1,11 @@
-import type { EventTarget, Reset, RevocationEvent, SyncReply } from "#client/base/event.js";
+import type {
+  EventTarget,
+  Reset,
+  RevocationEvent,
+  SyncReply,
+  Tenants,
+  WatchMessage,
+} from "#client/base/event.js";
 import type { Revision, RevisionRange } from "#client/base/revision.js";
 import type {
   RevocationReason,
@@ -9,27 +16,25 @@ import type {
 } from "#client/base/session.js";
 
 import { L_MS, reply, revoked, session, syncReply } from "../../unit/client/support/fixtures.js";
-import { parseRange, parseRevision, type Words } from "./notation.js";
+import { Directive, parseRange, parseRevision, parseTime } from "./notation.js";
 
 /*
- * Reads what the authority says in a page, and makes the messages of it that the
- * client is handed. A session has a name in a page; its id is made of it.
+ * Builds the authority's messages from a scenario's directives.
  */
 
-/** The instant of the store's clock at which a page begins, in ms. */
+/** The store's time at the start of a scenario. */
 export const STORE_START_MS = 1_700_000_000_000;
 
-/** The deadlines of a session, from the start of its page, in ms: the defaults of a deployment. */
+/** The default session timeouts. */
 const IDLE_MS = 30 * 60_000;
 const ABSOLUTE_MS = 12 * 3_600_000;
 
 const EVENTS = new Set(["revoke", "rotate", "change", "cutoff"]);
 
-/** Makes the id of a session out of its name. */
 type IdOf = (name: string, partition: number) => string;
 
-/** The sessions of a page by name. One that was not introduced has the defaults. */
-export class Cast {
+/** A scenario's sessions by name. An undeclared session has the default values. */
+export class SessionTable {
   readonly #idOf: IdOf;
   readonly #sessions = new Map<string, Session>();
   readonly #names = new Map<string, string>();
@@ -38,23 +43,22 @@ export class Cast {
     this.#idOf = idOf;
   }
 
-  /** Introduces a session: `coat partition=1 subject=bob`. */
-  introduce(words: Words): Session {
-    const name = words.next("the session's name");
-    return this.#add(name, words.count("partition") ?? 0, {
-      tenantId: words.option("tenant") ?? "acme",
-      subject: words.has("anonymous") ? "" : (words.option("subject") ?? "alice"),
-      clientId: words.option("client") ?? "web",
-      createdAtMs: STORE_START_MS + (words.time("created") ?? 0),
-      idleExpiresAtMs: STORE_START_MS + (words.time("idle") ?? IDLE_MS),
-      aal: words.count("aal") ?? 1,
-      amr: words.names("amr"),
-      device: { id: "", name: "", ipAddress: words.option("ip") ?? "", userAgent: "" },
-      bindingPolicy: { ipAddress: bindingMode(words), userAgent: "off", deviceId: "off" },
+  /** Declares a session, such as `coat partition=1 subject=bob`. */
+  declare(directive: Directive): Session {
+    const name = directive.next("the session's name");
+    return this.#add(name, directive.count("partition") ?? 0, {
+      tenantId: directive.option("tenant") ?? "acme",
+      subject: directive.has("anonymous") ? "" : (directive.option("subject") ?? "alice"),
+      clientId: directive.option("client") ?? "web",
+      createdAtMs: STORE_START_MS + (directive.time("created") ?? 0),
+      idleExpiresAtMs: STORE_START_MS + (directive.time("idle") ?? IDLE_MS),
+      aal: directive.count("aal") ?? 1,
+      amr: directive.names("amr"),
+      device: { id: "", name: "", ipAddress: directive.option("ip") ?? "", userAgent: "" },
+      bindingPolicy: { ipAddress: bindingMode(directive), userAgent: "off", deviceId: "off" },
     });
   }
 
-  /** Finds the session of a name. */
   find(name: string): Session {
     const known = this.#sessions.get(name);
     if (known !== undefined) return known;
@@ -62,15 +66,14 @@ export class Cast {
     return this.#add(name, 0, { createdAtMs: STORE_START_MS, idleExpiresAtMs });
   }
 
-  /** Finds the name of a session id. */
   nameOf(sessionId: string): string {
     return this.#names.get(sessionId) ?? sessionId;
   }
 
-  #add(name: string, partition: number, facts: Partial<Session>): Session {
+  #add(name: string, partition: number, fields: Partial<Session>): Session {
     const sessionId = this.#idOf(name, partition);
     const absoluteExpiresAtMs = STORE_START_MS + ABSOLUTE_MS;
-    const added = session({ ...facts, absoluteExpiresAtMs, sessionId });
+    const added = session({ ...fields, absoluteExpiresAtMs, sessionId });
     this.#sessions.set(name, added);
     this.#names.set(sessionId, name);
     return added;
@@ -81,75 +84,108 @@ function paddedId(name: string, partition: number): string {
   return `0${partition.toString(16)}${name.padEnd(22, "0")}`;
 }
 
-function bindingMode(words: Words): "off" | "warn" | "enforce" {
-  const mode = words.option("bind-ip") ?? "off";
-  if (mode !== "off" && mode !== "warn" && mode !== "enforce") throw words.error("no such mode");
+function bindingMode(directive: Directive): "off" | "warn" | "enforce" {
+  const mode = directive.option("bind-ip") ?? "off";
+  if (mode !== "off" && mode !== "warn" && mode !== "enforce")
+    throw directive.error("no such mode");
   return mode;
 }
 
-/** True if a verb is an event. */
-export function isEvent(verb: string): boolean {
-  return EVENTS.has(verb);
+/** Parses a directive that delivers a stream message. Returns undefined for any other. */
+export function parseMessage(
+  directive: Directive,
+  body: readonly string[],
+  sessions: SessionTable,
+): WatchMessage | undefined {
+  switch (directive.verb) {
+    case "open": {
+      const position = parsePositions(directive.rest());
+      return { kind: "opened", position, maxStalenessMs: L_MS, ...parseDeployment(directive) };
+    }
+    case "batch": {
+      const events = body.map((line) => parseEvent(new Directive(line), sessions));
+      return { kind: "batch", ranges: directive.rest().map(parseRange), events };
+    }
+    case "progress":
+      return { kind: "progress", ranges: directive.rest().map(parseRange) };
+    case "reset":
+      return { kind: "reset", reset: parseReset(directive.rest(), directive.option("reason")) };
+    case "goaway":
+      return { kind: "goaway", reconnectWithinMs: parseTime(directive.next("a time")) };
+    default: {
+      if (!EVENTS.has(directive.verb)) return undefined;
+      const event = parseEvent(directive, sessions);
+      return { kind: "batch", ranges: [rangeOf(event)], events: [event] };
+    }
+  }
 }
 
-/** Reads an event: `revoke coat at=1`, `rotate`, `change` or `cutoff`. */
-export function parseEvent(words: Words, cast: Cast): RevocationEvent {
-  const at = words.revision("at");
-  if (at === undefined) throw words.error("at= is missing");
-  const isMany = words.verb === "cutoff" || words.has("many");
-  const target = isMany ? parseScope(words, cast) : nameTarget(words, cast);
+export function parseTenants(directive: Directive, key: string): Tenants | undefined {
+  const given = directive.option(key);
+  return given === "*" ? given : given?.split(",");
+}
+
+function parseDeployment(directive: Directive): Pick<SyncReply, "deploymentId" | "coverage"> {
+  const deploymentId = directive.option("deployment") ?? "d";
+  return { deploymentId, coverage: parseTenants(directive, "covers") };
+}
+
+/** Parses an event: `revoke coat at=1`, `rotate`, `change` or `cutoff`. */
+function parseEvent(directive: Directive, sessions: SessionTable): RevocationEvent {
+  const at = directive.revision("at");
+  if (at === undefined) throw directive.error("at= is missing");
+  const isMany = directive.verb === "cutoff" || directive.has("many");
+  const target = isMany ? parseScope(directive, sessions) : nameTarget(directive, sessions);
   const event = revoked(at, {
-    kind: words.verb === "revoke" || words.verb === "cutoff" ? "revoked" : "changed",
-    trigger: words.verb === "rotate" ? parseTrigger(words) : undefined,
+    kind: directive.verb === "revoke" || directive.verb === "cutoff" ? "revoked" : "changed",
+    trigger: directive.verb === "rotate" ? parseTrigger(directive) : undefined,
     target,
-    cutoff: words.revision("cutoff"),
-    tenantId: target.kind === "all" ? "" : (words.option("tenant") ?? "acme"),
-    // The closed sets of the contract; a word that is not in them shows in the output.
-    reason: (words.option("reason") ?? "user-logout") as RevocationReason,
+    cutoff: directive.revision("cutoff"),
+    tenantId: target.kind === "all" ? "" : (directive.option("tenant") ?? "acme"),
+    // The cast is unchecked, because an invalid value shows up in the output.
+    reason: (directive.option("reason") ?? "user-logout") as RevocationReason,
   });
-  words.end();
+  directive.end();
   return event;
 }
 
-function nameTarget(words: Words, cast: Cast): EventTarget {
-  return { kind: "session", sessionId: cast.find(words.next("the session")).sessionId };
+function nameTarget(directive: Directive, sessions: SessionTable): EventTarget {
+  return { kind: "session", sessionId: sessions.find(directive.next("the session")).sessionId };
 }
 
-function parseTrigger(words: Words): RotationTrigger {
-  return (words.option("trigger") ?? "periodic") as RotationTrigger;
+function parseTrigger(directive: Directive): RotationTrigger {
+  return (directive.option("trigger") ?? "periodic") as RotationTrigger;
 }
 
-function parseScope(words: Words, cast: Cast): EventTarget {
-  if (words.has("all")) return { kind: "all" };
-  const subject = words.option("subject");
+function parseScope(directive: Directive, sessions: SessionTable): EventTarget {
+  if (directive.has("all")) return { kind: "all" };
+  const subject = directive.option("subject");
   if (subject !== undefined) {
-    const except = words.names("except").map((name) => cast.find(name).sessionId);
+    const except = directive.names("except").map((name) => sessions.find(name).sessionId);
     return { kind: "subject", subject, except };
   }
-  const beforeMs = words.time("before");
+  const beforeMs = directive.time("before");
   return {
     kind: "tenant",
-    clientId: words.option("client") ?? "",
+    clientId: directive.option("client") ?? "",
     createdBeforeMs: beforeMs === undefined ? undefined : STORE_START_MS + beforeMs,
   };
 }
 
-/** Makes the range that holds one event and nothing else. */
-export function rangeOf({ revision }: RevocationEvent): RevisionRange {
+function rangeOf({ revision }: RevocationEvent): RevisionRange {
   return {
     fromExclusive: { ...revision, sequence: revision.sequence - 1 },
     through: revision,
   };
 }
 
-/** Reads revisions; `all` is every partition at sequence 0 of generation 1. */
-export function parsePositions(words: readonly string[]): readonly Revision[] {
-  if (words.length !== 1 || words[0] !== "all") return words.map(parseRevision);
+/** Parses revisions. `all` means every partition at sequence 0 of generation 1. */
+function parsePositions(directive: readonly string[]): readonly Revision[] {
+  if (directive.length !== 1 || directive[0] !== "all") return directive.map(parseRevision);
   return Array.from({ length: 16 }, (_, partition) => parseRevision(`p${partition}:0`));
 }
 
-/** Reads a Reset: the places where partitions go on, and the reason. */
-export function parseReset(positions: readonly string[], reason: string | undefined): Reset {
+function parseReset(positions: readonly string[], reason: string | undefined): Reset {
   const known = { "too-old": "too-old", "history-forked": "history-forked" } as const;
   return {
     at: positions.map(parseRevision),
@@ -157,50 +193,59 @@ export function parseReset(positions: readonly string[], reason: string | undefi
   };
 }
 
-/** Reads the answer to a Sync: heads, and perhaps ranges and resets. The events are its body. */
-export function parseSync(words: Words, events: readonly RevocationEvent[]): SyncReply {
-  const [first, ...others] = parsePositions(words.rest());
-  const resetAt = words.names("reset");
+/** Parses a Sync response: heads, and optional ranges and resets. */
+export function parseSync(
+  directive: Directive,
+  body: readonly string[],
+  sessions: SessionTable,
+): SyncReply {
+  const [first, ...others] = parsePositions(directive.rest());
+  const resetAt = directive.names("reset");
   const answer = syncReply(first ?? parseRevision("0"), {
     heads: first === undefined ? [] : [first, ...others],
-    ranges: words.names("range").map(parseRange),
-    events,
-    resets: resetAt.length === 0 ? [] : [parseReset(resetAt, words.option("reason"))],
-    maxStalenessMs: words.time("grants") ?? L_MS,
+    ranges: directive.names("range").map(parseRange),
+    events: body.map((line) => parseEvent(new Directive(line), sessions)),
+    ...parseDeployment(directive),
+    resets: resetAt.length === 0 ? [] : [parseReset(resetAt, directive.option("reason"))],
+    maxStalenessMs: directive.time("grants") ?? L_MS,
   });
-  words.end();
+  directive.end();
   return answer;
 }
 
-/** Reads the answer to a validation: VALID unless a word says otherwise. */
-export function parseAnswer(words: Words, asked: Session, cast: Cast): ValidationReply {
-  const about = words.option("about");
-  const hasFamily = !words.has("no-family");
-  const superseded = words.has("superseded");
-  const [outcome = "valid"] = words.rest();
+/** Parses a validation response. The outcome defaults to VALID. */
+export function parseValidationReply(
+  directive: Directive,
+  input: Session,
+  sessions: SessionTable,
+): ValidationReply {
+  const about = directive.option("about");
+  const hasFamily = !directive.has("no-family");
+  const superseded = directive.has("superseded");
+  const [outcome = "valid"] = directive.rest();
   const isValid = outcome === "valid";
-  const family = words.revision("family") ?? parseRevision("0");
-  const asOf = words.revision("as-of") ?? { ...parseRevision("0"), ...partitionOf(asked) };
+  const family = directive.revision("family") ?? parseRevision("0");
+  const asOf = directive.revision("as-of") ?? { ...parseRevision("0"), ...partitionOf(input) };
   const answer = reply({
     outcome: outcome as ValidationOutcome,
-    session: isValid ? (about === undefined ? asked : cast.find(about)) : undefined,
-    asOf: inPartition(asOf, asked),
-    issued: inPartition(words.revision("issued") ?? parseRevision("0"), asked),
-    validForMs: words.time("valid-for") ?? 1_800_000,
-    authenticationAgeMs: words.time("authenticated"),
-    cacheable: words.option("cacheable") !== "no",
-    maxStalenessMs: words.time("grants") ?? L_MS,
-    tokenFamily: isValid && hasFamily ? inPartition(family, asked) : undefined,
+    session: isValid ? (about === undefined ? input : sessions.find(about)) : undefined,
+    asOf: inPartition(asOf, input),
+    issued: inPartition(directive.revision("issued") ?? parseRevision("0"), input),
+    validForMs: directive.time("valid-for") ?? 1_800_000,
+    authenticationAgeMs: directive.time("authenticated"),
+    cacheable: directive.option("cacheable") !== "no",
+    maxStalenessMs: directive.time("grants") ?? L_MS,
+    tokenFamily: isValid && hasFamily ? inPartition(family, input) : undefined,
     superseded,
-    recoverableForMs: words.time("recoverable-for"),
+    recoverableForMs: directive.time("recoverable-for"),
   });
-  words.end();
+  directive.end();
   return answer;
 }
 
-// A page names the partition once, where it introduces the session.
-function inPartition(revision: Revision, asked: Session): Revision {
-  return { ...revision, ...partitionOf(asked) };
+// A scenario gives a session's partition only where it declares the session.
+function inPartition(revision: Revision, input: Session): Revision {
+  return { ...revision, ...partitionOf(input) };
 }
 
 function partitionOf({ sessionId }: Session): { readonly partition: number } {

@@ -1,4 +1,4 @@
-import type { RevocationEvent, WatchMessage } from "#client/base/event.js";
+import type { WatchMessage } from "#client/base/event.js";
 import { ageMs, type Instant } from "#client/base/instant.js";
 import type { PendingSync } from "#client/cache/log-follower.js";
 import type { OwnMutation } from "#client/cache/mutation-applier.js";
@@ -7,88 +7,77 @@ import type { PendingValidation } from "#client/cache/verdict.js";
 import { checkConditions, type ResolvedConditions } from "#client/validation/conditions.js";
 
 import {
-  Cast,
-  isEvent,
-  parseAnswer,
-  parseEvent,
-  parsePositions,
-  parseReset,
+  parseMessage,
   parseSync,
-  rangeOf,
+  parseValidationReply,
+  SessionTable,
   STORE_START_MS,
 } from "./client-messages.js";
-import { showChanges, showNo, showState, showVerdict, showYes } from "./client-output.js";
-import { parseRange, parseTime, showPlace, showRevision, showTime, Words } from "./notation.js";
+import { showChanges, showHit, showRejection, showState, showVerdict } from "./client-output.js";
+import { Directive, parseTime, showPosition, showRevision, showTime } from "./notation.js";
 import { parseOwnMutations } from "./own-mutations.js";
 
 /*
- * Plays the client of a page: the shipped reducer, on clocks that the page moves.
- * It has no network, and no rules of its own.
+ * Runs a `client` scenario on the real cache, with simulated clocks and no network.
  */
 
-type Verb = (words: Words, body: readonly string[]) => readonly string[];
+type Handler = (directive: Directive, body: readonly string[]) => readonly string[];
 
-/** The memory of a client that has room for everything. */
-const ROOM = 1_000;
-/** No deployment's L is longer, so a client without a bound of its own has this one, in ms. */
+/** A size limit that no scenario reaches. */
+const UNLIMITED = 1_000;
+/** The largest possible L, which is the default for a client without its own bound. */
 const BOUND_MAX_MS = 60_000;
 
-/** See the head of this file. */
-export class ClientWorld {
-  readonly #cast = new Cast();
+export class ClientRunner {
+  readonly #sessions = new SessionTable();
   readonly #cache: ValidationCache;
-  readonly #questions = new Map<
+  readonly #validations = new Map<
     string,
-    { readonly question: PendingValidation; readonly about: string }
+    { readonly request: PendingValidation; readonly sessionName: string }
   >();
   readonly #syncs = new Map<string, PendingSync>();
   #monotonicMs = 0;
   #wallMs = 0;
-  readonly #verbs: Readonly<Record<string, Verb>> = {
-    session: (words) => this.#introduce(words),
-    wait: (words) => this.#wait(words),
-    stall: (words, body) => this.#stall(words, body),
-    suspend: (words) => this.#stepWall(words),
-    "step-wall": (words) => this.#stepWall(words),
-    open: (words) => this.#open(words),
-    batch: (words, body) => this.#batch(words, body),
-    progress: (words) => this.#progress(words),
-    reset: (words) => this.#reset(words),
-    sync: (words, body) => this.#sync(words, body),
-    "ask-sync": (words) => this.#askSync(words),
-    "answer-sync": (words, body) => this.#answerSync(words, body),
-    validate: (words) => this.#validate(words),
-    ask: (words) => this.#ask(words),
-    answer: (words) => this.#answer(words),
-    "join?": (words) => this.#join(words),
-    "hit?": (words) => this.#hit(words),
-    "stale?": (words) => this.#stale(words),
-    own: (words) => this.#own(words),
+  readonly #handlers: Readonly<Record<string, Handler>> = {
+    session: (directive) => this.#declare(directive),
+    wait: (directive) => this.#wait(directive),
+    stall: (directive, body) => this.#stall(directive, body),
+    suspend: (directive) => this.#stepWall(directive),
+    "step-wall": (directive) => this.#stepWall(directive),
+    sync: (directive, body) => this.#sync(directive, body),
+    "ask-sync": (directive) => this.#askSync(directive),
+    "answer-sync": (directive, body) => this.#answerSync(directive, body),
+    validate: (directive) => this.#validate(directive),
+    ask: (directive) => this.#ask(directive),
+    answer: (directive) => this.#answer(directive),
+    "join?": (directive) => this.#join(directive),
+    "hit?": (directive) => this.#hit(directive),
+    "stale?": (directive) => this.#stale(directive),
+    own: (directive) => this.#own(directive),
     "start-over": () => this.#startOver(),
-    state: () => showState(this.#cache, this.#cast, this.#now()),
+    state: () => showState(this.#cache, this.#sessions, this.#now()),
   };
 
-  /** The words are those of the page's first directive, `client`: bounds of its memory. */
-  constructor(words: Words) {
+  /** `directive` is the scenario's first, `client`, which sets the cache's limits. */
+  constructor(directive: Directive) {
     this.#cache = new ValidationCache({
-      entriesMax: words.count("entries") ?? ROOM,
-      tombstonesMax: words.count("tombstones") ?? ROOM,
-      marksMax: words.count("marks") ?? ROOM,
-      cutoffsMax: words.count("cutoffs") ?? ROOM,
-      ownMutationsMax: words.count("own-mutations") ?? ROOM,
-      maxStalenessMs: words.time("bound") ?? BOUND_MAX_MS,
+      entriesMax: directive.count("entries") ?? UNLIMITED,
+      tombstonesMax: directive.count("tombstones") ?? UNLIMITED,
+      marksMax: directive.count("marks") ?? UNLIMITED,
+      cutoffsMax: directive.count("cutoffs") ?? UNLIMITED,
+      ownMutationsMax: directive.count("own-mutations") ?? UNLIMITED,
+      maxStalenessMs: directive.time("bound") ?? BOUND_MAX_MS,
     });
-    words.end();
+    directive.end();
   }
 
-  /** Does what a directive says and tells what came of it. */
-  run(directive: string, body: readonly string[]): readonly string[] {
-    const words = new Words(directive);
-    if (isEvent(words.verb)) return this.#push(parseEvent(words, this.#cast));
-    const verb = this.#verbs[words.verb];
-    if (verb === undefined) throw words.error("there is no such verb");
-    const output = verb(words, body);
-    words.end();
+  /** Runs a directive and returns its output. */
+  run(directive: Directive, body: readonly string[]): readonly string[] {
+    const message = parseMessage(directive, body, this.#sessions);
+    const handler = this.#handlers[directive.verb];
+    const output = message === undefined ? handler?.(directive, body) : this.#deliver(message);
+    if (output === undefined) throw directive.error("there is no such verb");
+    directive.end();
     return output;
   }
 
@@ -96,25 +85,27 @@ export class ClientWorld {
     return { monotonicMs: this.#monotonicMs, wallMs: STORE_START_MS + this.#wallMs };
   }
 
-  #introduce(words: Words): readonly string[] {
-    const { sessionId } = this.#cast.introduce(words);
-    return [`${this.#cast.nameOf(sessionId)} is in p${Number.parseInt(sessionId.slice(0, 2), 16)}`];
+  #declare(directive: Directive): readonly string[] {
+    const { sessionId } = this.#sessions.declare(directive);
+    return [
+      `${this.#sessions.nameOf(sessionId)} is in p${Number.parseInt(sessionId.slice(0, 2), 16)}`,
+    ];
   }
 
-  #wait(words: Words): readonly string[] {
-    const ms = parseTime(words.next("a time"));
+  #wait(directive: Directive): readonly string[] {
+    const ms = parseTime(directive.next("a time"));
     this.#monotonicMs += ms;
     this.#wallMs += ms;
     return this.#showClocks();
   }
 
-  /** Lets time pass; the messages of the body arrive after it, in order. */
-  #stall(words: Words, body: readonly string[]): readonly string[] {
-    return [...this.#wait(words), ...body.flatMap((line) => this.run(line, []))];
+  /** Advances time, and then delivers the body's messages in order. */
+  #stall(directive: Directive, body: readonly string[]): readonly string[] {
+    return [...this.#wait(directive), ...body.flatMap((line) => this.run(new Directive(line), []))];
   }
 
-  #stepWall(words: Words): readonly string[] {
-    this.#wallMs += parseTime(words.next("a time"));
+  #stepWall(directive: Directive): readonly string[] {
+    this.#wallMs += parseTime(directive.next("a time"));
     return this.#showClocks();
   }
 
@@ -124,165 +115,157 @@ export class ClientWorld {
       : [`at ${showTime(this.#monotonicMs)}, by the wall clock ${showTime(this.#wallMs)}`];
   }
 
-  #open(words: Words): readonly string[] {
-    const position = parsePositions(words.rest());
-    return this.#say({ kind: "opened", position, deploymentId: "d", maxStalenessMs: 3_000 });
+  #deliver(message: WatchMessage): readonly string[] {
+    return showChanges(this.#cache.applyMessage(message, this.#now()), this.#sessions);
   }
 
-  #batch(words: Words, body: readonly string[]): readonly string[] {
-    const events = body.map((line) => parseEvent(new Words(line), this.#cast));
-    return this.#say({ kind: "batch", ranges: words.rest().map(parseRange), events });
+  #sync(directive: Directive, body: readonly string[]): readonly string[] {
+    return this.#receiveSync(this.#cache.beginSync(this.#now()), directive, body);
   }
 
-  #push(event: RevocationEvent): readonly string[] {
-    return this.#say({ kind: "batch", ranges: [rangeOf(event)], events: [event] });
-  }
-
-  #progress(words: Words): readonly string[] {
-    return this.#say({ kind: "progress", ranges: words.rest().map(parseRange) });
-  }
-
-  #reset(words: Words): readonly string[] {
-    const reason = words.option("reason");
-    return this.#say({ kind: "reset", reset: parseReset(words.rest(), reason) });
-  }
-
-  #say(message: WatchMessage): readonly string[] {
-    return showChanges(this.#cache.applyMessage(message, this.#now()), this.#cast);
-  }
-
-  #sync(words: Words, body: readonly string[]): readonly string[] {
-    return this.#receiveSync(this.#cache.beginSync(this.#now()), words, body);
-  }
-
-  #askSync(words: Words): readonly string[] {
-    const question = this.#cache.beginSync(this.#now());
-    this.#syncs.set(words.next("a name"), question);
-    const after = question.position.map(showRevision);
+  #askSync(directive: Directive): readonly string[] {
+    const request = this.#cache.beginSync(this.#now());
+    this.#syncs.set(directive.next("a name"), request);
+    const after = request.position.map(showRevision);
     return [after.length === 0 ? "asks without a position" : `asks after ${after.join(", ")}`];
   }
 
-  #answerSync(words: Words, body: readonly string[]): readonly string[] {
-    const name = words.next("the Sync's name");
-    const question = this.#syncs.get(name);
-    if (question === undefined) throw words.error(`no Sync is called ${name}`);
-    return this.#receiveSync(question, words, body);
+  #answerSync(directive: Directive, body: readonly string[]): readonly string[] {
+    const name = directive.next("the Sync's name");
+    const request = this.#syncs.get(name);
+    if (request === undefined) throw directive.error(`no Sync is called ${name}`);
+    return this.#receiveSync(request, directive, body);
   }
 
-  #receiveSync(question: PendingSync, words: Words, body: readonly string[]): readonly string[] {
-    const events = body.map((line) => parseEvent(new Words(line), this.#cast));
-    const answer = parseSync(words, events);
-    const { changes, renewed, hasMore } = this.#cache.applySync(question, answer, this.#now());
-    const told = changes.events.length + changes.resets.length;
+  #receiveSync(
+    request: PendingSync,
+    directive: Directive,
+    body: readonly string[],
+  ): readonly string[] {
+    const answer = parseSync(directive, body, this.#sessions);
+    const { changes, renewed, hasMore } = this.#cache.applySync(request, answer, this.#now());
+    const changeCount = changes.events.length + changes.resets.length;
     return [
-      ...(told === 0 ? [] : showChanges(changes, this.#cast)),
+      ...(changeCount === 0 ? [] : showChanges(changes, this.#sessions)),
       `renews ${renewed === 0 ? "nothing" : renewed}${hasMore ? "; there is more" : ""}`,
     ];
   }
 
-  #validate(words: Words): readonly string[] {
-    const about = words.next("the session");
-    const token = words.option("token") ?? "t";
-    const question = this.#cache.beginValidation(this.#cast.find(about).sessionId, this.#now());
-    return this.#receive(question, words, { about, token });
+  #validate(directive: Directive): readonly string[] {
+    const sessionName = directive.next("the session");
+    const token = directive.option("token") ?? "t";
+    const request = this.#cache.beginValidation(
+      this.#sessions.find(sessionName).sessionId,
+      this.#now(),
+    );
+    return this.#receive(request, directive, { sessionName, token });
   }
 
-  #ask(words: Words): readonly string[] {
-    const name = words.next("a name");
-    const about = words.next("the session");
-    const question = this.#cache.beginValidation(this.#cast.find(about).sessionId, this.#now());
-    this.#questions.set(name, { question, about });
-    const { appliedAtSend: at } = question;
-    return [at === undefined ? "asks without a position" : `asks at ${showPlace(at)}`];
+  #ask(directive: Directive): readonly string[] {
+    const name = directive.next("a name");
+    const sessionName = directive.next("the session");
+    const request = this.#cache.beginValidation(
+      this.#sessions.find(sessionName).sessionId,
+      this.#now(),
+    );
+    this.#validations.set(name, { request, sessionName });
+    const { appliedAtSend: at } = request;
+    return [at === undefined ? "asks without a position" : `asks at ${showPosition(at)}`];
   }
 
-  #answer(words: Words): readonly string[] {
-    const { question, about } = this.#questionOf(words);
-    return this.#receive(question, words, { about, token: words.option("token") ?? "t" });
+  #answer(directive: Directive): readonly string[] {
+    const { request, sessionName } = this.#validationOf(directive);
+    return this.#receive(request, directive, {
+      sessionName,
+      token: directive.option("token") ?? "t",
+    });
   }
 
   #receive(
-    question: PendingValidation,
-    words: Words,
-    { about, token }: { readonly about: string; readonly token: string },
+    request: PendingValidation,
+    directive: Directive,
+    { sessionName, token }: { readonly sessionName: string; readonly token: string },
   ): readonly string[] {
-    const digest = digestOf(about, token);
-    const reply = parseAnswer(words, this.#cast.find(about), this.#cast);
-    const verdict = this.#cache.checkResponse(question, reply, this.#now());
-    const refusal = this.#cache.fill(question, { digest, reply }, this.#now());
+    const digest = digestOf(sessionName, token);
+    const reply = parseValidationReply(directive, this.#sessions.find(sessionName), this.#sessions);
+    const verdict = this.#cache.checkResponse(request, reply, this.#now());
+    const refusal = this.#cache.fill(request, { digest, reply }, this.#now());
     return [showVerdict(verdict, refusal)];
   }
 
-  #join(words: Words): readonly string[] {
-    return [this.#cache.isJoinable(this.#questionOf(words).question) ? "yes" : "no"];
+  #join(directive: Directive): readonly string[] {
+    return [this.#cache.isJoinable(this.#validationOf(directive).request) ? "yes" : "no"];
   }
 
-  #questionOf(words: Words): { readonly question: PendingValidation; readonly about: string } {
-    const name = words.next("the question's name");
-    const known = this.#questions.get(name);
-    if (known === undefined) throw words.error(`no question is called ${name}`);
+  #validationOf(directive: Directive): {
+    readonly request: PendingValidation;
+    readonly sessionName: string;
+  } {
+    const name = directive.next("the request's name");
+    const known = this.#validations.get(name);
+    if (known === undefined) throw directive.error(`no request is called ${name}`);
     return known;
   }
 
-  #hit(words: Words): readonly string[] {
-    const asked = this.#tokenOf(words);
-    const minRevision = words.revision("min");
-    const conditions = conditionsOf(words);
+  #hit(directive: Directive): readonly string[] {
+    const input = this.#tokenOf(directive);
+    const minRevision = directive.revision("min");
+    const conditions = conditionsOf(directive);
     const now = this.#now();
-    const hit = this.#cache.lookup({ ...asked, minRevision }, now);
+    const hit = this.#cache.lookup({ ...input, minRevision }, now);
     switch (hit.kind) {
       case "denied":
-        return [showNo(hit.outcome, hit.ended)];
+        return [showRejection(hit.outcome, hit.ended)];
       case "miss":
         return ["asks the authority"];
       case "hit": {
-        const { snapshot: facts, sentAt } = hit.entry;
-        return [showYes(hit.ageMs, checkConditions(facts, conditions, ageMs(sentAt, now)))];
+        const { snapshot, sentAt } = hit.entry;
+        return [showHit(hit.ageMs, checkConditions(snapshot, conditions, ageMs(sentAt, now)))];
       }
     }
   }
 
-  #stale(words: Words): readonly string[] {
-    const staleMaxMs = words.time("within") ?? 0;
-    const minRevision = words.revision("min");
-    const asked = { ...this.#tokenOf(words), staleMaxMs, minRevision };
-    const stale = this.#cache.lookupStale(asked, this.#now());
+  #stale(directive: Directive): readonly string[] {
+    const staleMaxMs = directive.time("within") ?? 0;
+    const minRevision = directive.revision("min");
+    const input = { ...this.#tokenOf(directive), staleMaxMs, minRevision };
+    const stale = this.#cache.lookupStale(input, this.#now());
     return [stale === undefined ? "unavailable" : `stale, ${showTime(stale.ageMs)} old`];
   }
 
-  #tokenOf(words: Words): { readonly sessionId: string; readonly digest: string } {
-    const name = words.next("the session");
-    const token = words.option("token") ?? "t";
-    const { sessionId } = this.#cast.find(name);
+  #tokenOf(directive: Directive): { readonly sessionId: string; readonly digest: string } {
+    const name = directive.next("the session");
+    const token = directive.option("token") ?? "t";
+    const { sessionId } = this.#sessions.find(name);
     return { sessionId, digest: digestOf(name, token) };
   }
 
-  #own(words: Words): readonly string[] {
-    const mutations: readonly OwnMutation[] = parseOwnMutations(words, this.#cast);
+  #own(directive: Directive): readonly string[] {
+    const mutations: readonly OwnMutation[] = parseOwnMutations(directive, this.#sessions);
     if (mutations.length === 0) return ["no effect"];
     return mutations.flatMap((mutation) =>
-      showChanges(this.#cache.applyOwnMutation(mutation), this.#cast),
+      showChanges(this.#cache.applyOwnMutation(mutation), this.#sessions),
     );
   }
 
   #startOver(): readonly string[] {
     this.#cache.clear();
-    return showState(this.#cache, this.#cast, this.#now());
+    return showState(this.#cache, this.#sessions, this.#now());
   }
 }
 
-/** A session has one token, `t`, unless the page says more. A digest stands for it. */
+/** The stand-in for the digest of a session's named token. */
 function digestOf(session: string, token: string): string {
   return `${session}/${token}`;
 }
 
-function conditionsOf(words: Words): ResolvedConditions {
-  const ipAddress = words.option("ip");
+function conditionsOf(directive: Directive): ResolvedConditions {
+  const ipAddress = directive.option("ip");
   return {
-    audienceClientIds: words.names("audience"),
+    audienceClientIds: directive.names("audience"),
     binding: ipAddress === undefined ? undefined : { ipAddress, userAgent: "", deviceId: "" },
-    minAal: words.count("min-aal") ?? 0,
-    maxAuthAgeMs: words.time("max-auth-age"),
-    requiredAmr: words.names("amr"),
+    minAal: directive.count("min-aal") ?? 0,
+    maxAuthAgeMs: directive.time("max-auth-age"),
+    requiredAmr: directive.names("amr"),
   };
 }

@@ -17,12 +17,12 @@ import type {
 } from "#client/transport/transport.js";
 
 import { session } from "../../unit/client/support/fixtures.js";
-import type { Cast } from "./client-messages.js";
-import type { Words } from "./notation.js";
+import type { SessionTable } from "./client-messages.js";
+import type { Directive } from "./notation.js";
 
 /*
- * Reads the client's own calls in a page, as the answers that they got. The shipped
- * client says what such an answer means to its memory.
+ * Builds the responses to the client's own mutations from `own` directives. The real client code
+ * then derives their effect on the cache.
  */
 
 const DONE = { achieved: "committed", effectiveWithinMs: 3_003 } as const;
@@ -36,67 +36,70 @@ const CAUSE = {
   requestId: "request",
 } as const;
 
-/** Reads the answer to an own call: `own revoke coat at=1`, `own rotate`, `own fail`, … */
-export function parseOwnMutations(words: Words, cast: Cast): readonly OwnMutation[] {
-  const call = words.next("the call");
+/** Parses `own revoke coat at=1`, `own rotate`, `own fail` and so on. */
+export function parseOwnMutations(
+  directive: Directive,
+  sessions: SessionTable,
+): readonly OwnMutation[] {
+  const call = directive.next("the call");
   switch (call) {
     case "revoke":
-      return revoke(words, cast);
+      return revoke(directive, sessions);
     case "rotate":
-      return rotate(words, cast);
+      return rotate(directive, sessions);
     case "recover":
-      return recover(words, cast);
+      return recover(directive, sessions);
     case "update":
-      return update(words, cast);
+      return update(directive, sessions);
     case "create":
-      return afterCreate(createReply(words, cast));
+      return afterCreate(createReply(directive, sessions));
     case "revoke-subject":
-      return revokeSubject(words, cast);
+      return revokeSubject(directive, sessions);
     case "revoke-tenant":
-      return revokeTenant(words);
+      return revokeTenant(directive);
     case "fail":
-      return fail(words, cast);
+      return fail(directive, sessions);
     default:
-      throw words.error(`there is no call ${call}`);
+      throw directive.error(`there is no call ${call}`);
   }
 }
 
-/** Nobody knows whether the call was applied. */
-function fail(words: Words, cast: Cast): readonly OwnMutation[] {
-  const subject = words.option("subject");
-  const tenantId = words.option("tenant");
+/** A failed call that may or may not have been applied. */
+function fail(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
+  const subject = directive.option("subject");
+  const tenantId = directive.option("tenant");
   if (tenantId !== undefined) return [{ kind: "tenant-uncertain", tenantId, revisions: [] }];
   return subject === undefined
-    ? [{ kind: "uncertain", sessionId: cast.find(words.next("the session")).sessionId }]
+    ? [{ kind: "uncertain", sessionId: sessions.find(directive.next("the session")).sessionId }]
     : [{ kind: "subject-uncertain", tenantId: "acme", subject, revision: undefined }];
 }
 
-function revoke(words: Words, cast: Cast): readonly OwnMutation[] {
-  const { sessionId } = cast.find(words.next("the session"));
-  const revision = words.revision("at");
+function revoke(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
+  const { sessionId } = sessions.find(directive.next("the session"));
+  const revision = directive.revision("at");
   const reply: RevokeReply = {
     ...DONE,
-    found: !words.has("no-record") && revision !== undefined,
-    alreadyRevoked: words.has("already"),
+    found: !directive.has("no-record") && revision !== undefined,
+    alreadyRevoked: directive.has("already"),
     revision,
-    recoveredAs: words.names("recovered-as").map((name) => cast.find(name).sessionId)[0],
+    recoveredAs: directive.names("recovered-as").map((name) => sessions.find(name).sessionId)[0],
   };
   const end = { reason: "user-logout", atMs: undefined, initiatingEntity: "user" } as const;
   return afterRevoke(sessionId, reply, { ...end, reasonUser: "" });
 }
 
-function rotate(words: Words, cast: Cast): readonly OwnMutation[] {
-  const presented = cast.find(words.next("the session"));
-  const into = words.option("into");
-  const isReuse = words.has("reuse");
+function rotate(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
+  const presented = sessions.find(directive.next("the session"));
+  const into = directive.option("into");
+  const isReuse = directive.has("reuse");
   const reply: RotateReply = {
     outcome: isReuse ? "revoked" : "valid",
-    session: isReuse ? undefined : into === undefined ? presented : cast.find(into),
+    session: isReuse ? undefined : into === undefined ? presented : sessions.find(into),
     token: "",
     recoveryToken: "",
     previousValidForMs: 0,
-    revision: words.revision("at"),
-    replacedRevision: words.revision("replaced-at"),
+    revision: directive.revision("at"),
+    replacedRevision: directive.revision("replaced-at"),
     ended: isReuse
       ? { reason: "token-reuse", atMs: undefined, initiatingEntity: "system", reasonUser: "" }
       : undefined,
@@ -104,9 +107,9 @@ function rotate(words: Words, cast: Cast): readonly OwnMutation[] {
   return afterRotate(presented.sessionId, reply);
 }
 
-function recover(words: Words, cast: Cast): readonly OwnMutation[] {
-  const { sessionId } = cast.find(words.next("the session"));
-  const created = createReply(words, cast);
+function recover(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
+  const { sessionId } = sessions.find(directive.next("the session"));
+  const created = createReply(directive, sessions);
   const reply: RecoverReply = {
     ...created,
     outcome: created.revision === undefined ? "expired-idle" : "valid",
@@ -115,27 +118,27 @@ function recover(words: Words, cast: Cast): readonly OwnMutation[] {
   return afterRecover(sessionId, reply);
 }
 
-function update(words: Words, cast: Cast): readonly OwnMutation[] {
-  const { sessionId } = cast.find(words.next("the session"));
-  const revision = words.revision("at");
-  if (revision === undefined) throw words.error("at= is missing");
+function update(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
+  const { sessionId } = sessions.find(directive.next("the session"));
+  const revision = directive.revision("at");
+  if (revision === undefined) throw directive.error("at= is missing");
   return [{ kind: "changed", sessionId, revision }];
 }
 
-function createReply(words: Words, cast: Cast): CreateReply {
+function createReply(directive: Directive, sessions: SessionTable): CreateReply {
   return {
     session: session(),
     token: "",
     recoveryToken: "",
-    evicted: words.names("evicts").map((name) => cast.find(name).sessionId),
-    revision: words.revision("at"),
+    evicted: directive.names("evicts").map((name) => sessions.find(name).sessionId),
+    revision: directive.revision("at"),
   };
 }
 
-function revokeSubject(words: Words, cast: Cast): readonly OwnMutation[] {
-  const subject = words.next("the subject");
-  const device = words.option("device");
-  const [except] = words.names("except").map((name) => cast.find(name).sessionId);
+function revokeSubject(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
+  const subject = directive.next("the subject");
+  const device = directive.option("device");
+  const [except] = directive.names("except").map((name) => sessions.find(name).sessionId);
   const call: RevokeSubjectCall = {
     tenantId: "acme",
     subject,
@@ -145,18 +148,18 @@ function revokeSubject(words: Words, cast: Cast): readonly OwnMutation[] {
   const reply: RevokeSubjectReply = {
     ...DONE,
     revokedCountEstimate: 1,
-    revision: words.revision("at"),
+    revision: directive.revision("at"),
   };
   return afterRevokeSubject(call, reply);
 }
 
-function revokeTenant(words: Words): readonly OwnMutation[] {
-  const revision = words.revision("at");
+function revokeTenant(directive: Directive): readonly OwnMutation[] {
+  const revision = directive.revision("at");
   const call = {
     tenantId: "acme",
-    clientId: words.option("client") ?? "",
-    createdBeforeMs: words.has("before") ? 1 : undefined,
-    dryRun: words.has("dry-run"),
+    clientId: directive.option("client") ?? "",
+    createdBeforeMs: directive.has("before") ? 1 : undefined,
+    dryRun: directive.has("dry-run"),
     ...CAUSE,
   };
   return afterRevokeTenant(call, { revisions: revision === undefined ? [] : [revision] });

@@ -1,30 +1,30 @@
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+
 /*
- * A page is a play in text, after the datadriven tests of etcd-io/raft: a line that says what
- * happens, perhaps some lines that belong to it, `----`, and what must come of it, up to a blank
- * line. Lines that begin with `#` are for the reader. docs/protocol/conformance.md has the grammar.
+ * A scenario follows the data-driven tests of etcd-io/raft. Each step has a directive, optional
+ * body lines, `----`, and the expected output up to a blank line. Lines that start with `#` are
+ * comments. docs/protocol/conformance.md has the grammar.
  */
 
-/** One thing that happens. */
 export interface Step {
-  /** The line of the directive in the file, from 1. */
+  /** The directive's line number, starting at 1. */
   readonly line: number;
   readonly directive: string;
   readonly body: readonly string[];
 }
 
-/** One page as it stands in its file. */
-export interface Page {
-  /** The rules that the page shows, as `P-07`. */
+export interface Scenario {
+  /** The labels of the rules that the scenario tests, such as `P-07`. */
   readonly rules: readonly string[];
   readonly steps: readonly Step[];
-  /** The lines before each step that are not part of it; the last are those behind all steps. */
+  /** The comments and blank lines before each step. The last entry follows the last step. */
   readonly between: readonly (readonly string[])[];
 }
 
 const END_OF_INPUT = "----";
 
-/** Reads a page. Throws where a line stands where none may. */
-export function parsePage(text: string): Page {
+export function parseScenario(text: string): Scenario {
   const lines = text.replace(/\n$/, "").split("\n");
   const steps: Step[] = [];
   const between: string[][] = [[]];
@@ -55,14 +55,26 @@ export function parsePage(text: string): Page {
   };
 }
 
-/** Writes a page with what came of its steps in place of what was expected. */
-export function formatPage(page: Page, outputs: readonly (readonly string[])[]): string {
-  const lines = page.steps.flatMap(({ directive, body }, index) => [
-    ...(page.between[index] ?? []),
+/** Serializes a scenario with the actual outputs in place of the expected ones. */
+export function formatScenario(
+  scenario: Scenario,
+  outputs: readonly (readonly string[])[],
+): string {
+  const lines = scenario.steps.flatMap(({ directive, body }, index) => [
+    ...(scenario.between[index] ?? []),
     directive,
     ...body.map((line) => `  ${line}`),
     END_OF_INPUT,
     ...(outputs[index] ?? []),
   ]);
-  return [...lines, ...(page.between.at(-1) ?? [])].join("\n").trimEnd().concat("\n");
+  return [...lines, ...(scenario.between.at(-1) ?? [])].join("\n").trimEnd().concat("\n");
+}
+
+/** Lists the scenario files. `name` is the path under `scenarios/`, as the manual cites it. */
+export function scenarioFiles(): readonly { readonly name: string; readonly path: string }[] {
+  const directory = join(import.meta.dirname, "scenarios");
+  return readdirSync(directory, { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(".txt"))
+    .sort()
+    .map((name) => ({ name, path: join(directory, name) }));
 }

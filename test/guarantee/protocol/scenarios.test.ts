@@ -2,79 +2,73 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { ClientWorld } from "./client-runner.js";
-import { Words } from "./notation.js";
-import { pageFiles } from "./page-files.js";
-import { formatPage, parsePage, type Page, type Step } from "./scenario.js";
-import { ServerWorld } from "./server-runner.js";
-import { ServiceWorld } from "./service-runner.js";
+import { ClientRunner } from "./client-runner.js";
+import { Directive } from "./notation.js";
+import {
+  formatScenario,
+  parseScenario,
+  type Scenario,
+  scenarioFiles,
+  type Step,
+} from "./scenario.js";
+import { ServerRunner } from "./server-runner.js";
+import { ServiceRunner } from "./service-runner.js";
 
 /*
- * Plays every page against what is shipped and compares. With COATCHECK_TEST_REWRITE=1 it writes
- * what came of each step into the page instead: read the diff before you commit it.
+ * Runs every scenario against the real code and compares the output. With COATCHECK_TEST_REWRITE=1
+ * it writes the actual output into the files instead, so review the diff before you commit it.
  */
 
 const IS_REWRITING = process.env["COATCHECK_TEST_REWRITE"] === "1";
 
-/** A world that plays a page, until it is closed. */
-interface World {
-  act(step: Step): readonly string[] | Promise<readonly string[]>;
+interface Runner {
+  run(
+    directive: Directive,
+    body: readonly string[],
+  ): readonly string[] | Promise<readonly string[]>;
   close?(): Promise<void>;
 }
 
-/** The world of a page, as its first directive names it. */
-async function open({ directive }: Step): Promise<World> {
-  const words = new Words(directive);
-  switch (words.verb) {
-    case "client": {
-      const world = new ClientWorld(words);
-      return { act: ({ directive: line, body }) => world.run(line, body) };
-    }
-    case "service": {
-      const world = new ServiceWorld(words);
-      return {
-        act: async ({ directive: line, body }) => await world.run(line, body),
-        close: async () => {
-          await world.close();
-        },
-      };
-    }
-    case "replica": {
-      const world = await ServerWorld.start(words);
-      return { act: async ({ directive: line }) => await world.run(new Words(line)) };
-    }
+async function startRunner(directive: Directive): Promise<Runner> {
+  switch (directive.verb) {
+    case "client":
+      return new ClientRunner(directive);
+    case "service":
+      return new ServiceRunner(directive);
+    case "replica":
+      return await ServerRunner.start(directive);
     default:
-      throw words.error("a page begins with client, service or replica");
+      throw directive.error("a scenario begins with client, service or replica");
   }
 }
 
-async function play(page: Page): Promise<readonly (readonly string[])[]> {
-  const [first, ...others] = page.steps;
-  if (first === undefined) throw new Error("The page has no steps");
-  const world = await open(first);
+async function runScenario(scenario: Scenario): Promise<readonly (readonly string[])[]> {
+  const [first, ...others] = scenario.steps;
+  if (first === undefined) throw new Error("The scenario has no steps");
+  const runner = await startRunner(new Directive(first.directive));
   const outputs: (readonly string[])[] = [["ready"]];
   try {
-    for (const step of others) outputs.push(await actOut(world, step));
+    for (const step of others) outputs.push(await runStep(runner, step));
   } finally {
-    await world.close?.();
+    await runner.close?.();
   }
   return outputs;
 }
 
-async function actOut(world: World, step: Step): Promise<readonly string[]> {
+async function runStep(runner: Runner, step: Step): Promise<readonly string[]> {
   try {
-    return await world.act(step);
+    return await runner.run(new Directive(step.directive), step.body);
   } catch (error) {
-    throw new Error(`Line ${step.line} cannot be played`, { cause: error });
+    throw new Error(`Line ${step.line} failed`, { cause: error });
   }
 }
 
-describe("the page", () => {
-  it.for(pageFiles())("$name", async ({ path }) => {
+describe("the scenario", () => {
+  it.for(scenarioFiles())("$name", async ({ path }) => {
     const text = readFileSync(path, "utf8");
-    const page = parsePage(text);
-    const played = formatPage(page, await play(page));
-    if (IS_REWRITING) writeFileSync(path, played);
-    else expect(played).toBe(text);
+    const scenario = parseScenario(text);
+    const actual = formatScenario(scenario, await runScenario(scenario));
+    if (IS_REWRITING) writeFileSync(path, actual);
+    else expect(actual).toBe(text);
   });
 });

@@ -1,94 +1,90 @@
 import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
 import type { CloseCause } from "#server/revocations/stream/watcher-types.js";
-import { buildSyncResult } from "#server/revocations/sync/sync-result.js";
 import type { Revision } from "#server/session/revision.js";
 
-import { FIRST_GENERATION, ScriptedLog } from "../../unit/server/revocations/scripted-log.js";
 import {
-  MAX_STALENESS_MS,
-  ScriptedSink,
-  WatchBench,
-} from "../../unit/server/revocations/watch-bench.js";
-import { parseRevision, parseTime, showTime, type Words } from "./notation.js";
+  byPartition,
+  FIRST_GENERATION,
+  ScriptedLog,
+} from "../../unit/server/revocations/scripted-log.js";
+import { ScriptedSink, WatchBench } from "../../unit/server/revocations/watch-bench.js";
+import { type Directive, parseRevision, parseTime, showTime } from "./notation.js";
 import { showMessage, showSync } from "./server-output.js";
 
 /*
- * One replica of a page: the shipped tails, streams and answers to Sync, over a
- * log that the page writes, on a clock that it moves. Each step tells what every
- * stream heard because of it.
+ * Runs a `replica` scenario on the real log tails, streams and Sync code, with a scripted log and a
+ * manual clock. Each step prints the messages that each stream received.
  */
 
 type Output = readonly string[];
-type Verb = (words: Words) => Output | Promise<Output>;
+type Handler = (directive: Directive) => Output | Promise<Output>;
 
 interface Stream {
   readonly name: string;
   readonly sink: ScriptedSink;
-  heard: number;
+  printed: number;
   cause: CloseCause | undefined;
   isOver: boolean;
 }
 
-/** A generation of a page is this many of the log's, so that the page can name one between two. */
+/** Scenario generations are this far apart in the log, so that a fork can skip one. */
 const GENERATION_STEP = 500_000;
 
-/** See the head of this file. */
-export class ServerWorld {
+export class ServerRunner {
   readonly #bench: WatchBench;
   readonly #streams: Stream[] = [];
-  readonly #verbs: Readonly<Record<string, Verb>> = {
-    append: (words) => this.#append(words),
-    fork: (words) => this.#fork(words),
-    freeze: (words) => this.#freeze(words),
+  readonly #handlers: Readonly<Record<string, Handler>> = {
+    append: (directive) => this.#append(directive),
+    fork: (directive) => this.#fork(directive),
+    freeze: (directive) => this.#freeze(directive),
     thaw: () => this.#thaw(),
-    wait: (words) => this.#wait(words),
-    watch: (words) => this.#watch(words),
-    read: (words) => this.#read(words),
-    sync: (words) => this.#sync(words),
-    drain: (words) => this.#drain(words),
+    wait: (directive) => this.#wait(directive),
+    watch: (directive) => this.#watch(directive),
+    read: (directive) => this.#read(directive),
+    sync: (directive) => this.#sync(directive),
+    drain: (directive) => this.#drain(directive),
   };
 
   private constructor(bench: WatchBench) {
     this.#bench = bench;
   }
 
-  /** Starts the replica that the page's first directive, `replica`, describes. */
-  static async start(words: Words): Promise<ServerWorld> {
-    const log = new ScriptedLog(words.count("retention") ?? 10_000);
-    const ring = words.count("ring");
-    words.end();
+  static async start(directive: Directive): Promise<ServerRunner> {
+    const log = new ScriptedLog(directive.count("retention") ?? 10_000);
+    const ring = directive.count("ring");
+    directive.end();
     const bench = new WatchBench(ring === undefined ? {} : { ringCapacity: ring }, log);
-    return new ServerWorld(await bench.start());
+    return new ServerRunner(await bench.start());
   }
 
-  /** Does what a directive says, and tells what came of it and what the streams heard. */
-  async run(words: Words): Promise<Output> {
-    const verb = this.#verbs[words.verb];
-    if (verb === undefined) throw words.error("there is no such verb");
-    const output = await verb(words);
-    words.end();
+  /** Runs a directive, and returns its output and the messages that the streams received. */
+  async run(directive: Directive): Promise<Output> {
+    const verb = this.#handlers[directive.verb];
+    if (verb === undefined) throw directive.error("there is no such verb");
+    const output = await verb(directive);
+    directive.end();
     await this.#bench.pass(0);
-    const lines = [...output, ...this.#streams.flatMap(showNews)];
+    const lines = [...output, ...this.#streams.flatMap(showNewMessages)];
     return lines.length === 0 ? ["nothing is said"] : lines;
   }
 
-  #append(words: Words): Output {
-    const partition = words.count("partition") ?? 0;
-    const tenantId = words.option("tenant") ?? "acme";
-    const all = words.has("all");
-    this.#bench.log.appendMany(partition, Number(words.next("how many")), { tenantId, all });
+  #append(directive: Directive): Output {
+    const partition = directive.count("partition") ?? 0;
+    const tenantId = directive.option("tenant") ?? "acme";
+    const all = directive.has("all");
+    this.#bench.log.appendMany(partition, Number(directive.next("how many")), { tenantId, all });
     return [];
   }
 
-  async #fork(words: Words): Promise<Output> {
-    this.#bench.log.fork(words.count("partition") ?? 0, words.count("lost") ?? 0);
-    // No nudge tells of it: the timer finds it.
+  async #fork(directive: Directive): Promise<Output> {
+    this.#bench.log.fork(directive.count("partition") ?? 0, directive.count("lost") ?? 0);
+    // A fork sends no notification, so wait for the next poll.
     await this.#bench.pass(100);
     return [];
   }
 
-  #freeze(words: Words): Output {
-    this.#bench.log.held.add(words.count("partition") ?? 0);
+  #freeze(directive: Directive): Output {
+    this.#bench.log.held.add(directive.count("partition") ?? 0);
     return [];
   }
 
@@ -97,20 +93,20 @@ export class ServerWorld {
     return [];
   }
 
-  async #wait(words: Words): Promise<Output> {
-    const ms = parseTime(words.next("a time"));
+  async #wait(directive: Directive): Promise<Output> {
+    const ms = parseTime(directive.next("a time"));
     await this.#bench.pass(ms);
     return [`${showTime(ms)} later`];
   }
 
-  async #watch(words: Words): Promise<Output> {
+  async #watch(directive: Directive): Promise<Output> {
     const sink = new ScriptedSink();
-    sink.reading = !words.has("not-reading");
-    const tenants = words.names("tenant");
+    sink.reading = !directive.has("not-reading");
+    const tenants = directive.names("tenant");
     const stream: Stream = {
-      name: words.next("a name"),
+      name: directive.next("a name"),
       sink,
-      heard: 0,
+      printed: 0,
       cause: undefined,
       isOver: false,
     };
@@ -120,7 +116,7 @@ export class ServerWorld {
         {
           identity: { caller: "local", clientName: stream.name, instanceId: "1", sdkVersion: "0" },
           filter: createTenantFilter(tenants.length === 0 ? undefined : tenants),
-          position: positionsOf(words),
+          position: byPartition(positionsOf(directive)),
           deploymentId: "deployment",
         },
         sink,
@@ -133,63 +129,57 @@ export class ServerWorld {
           stream.cause = "ended";
         },
       );
-    // Opened waits for a pull that starts after the stream did, and those are spaced.
+    // Opened needs a pull that starts after the stream, and pulls are rate-limited.
     await this.#bench.pass(20);
     return [];
   }
 
-  #read(words: Words): Output {
-    const name = words.next("the stream");
+  #read(directive: Directive): Output {
+    const name = directive.next("the stream");
     const stream = this.#streams.find((each) => each.name === name);
-    if (stream === undefined) throw words.error(`no stream is called ${name}`);
+    if (stream === undefined) throw directive.error(`no stream is called ${name}`);
     stream.sink.reading = true;
     stream.sink.take();
     return [];
   }
 
-  async #sync(words: Words): Promise<Output> {
-    const { hub, clock } = this.#bench;
-    const tenants = words.names("tenant");
-    const answer = buildSyncResult(
-      { hub, clock, maxStalenessMs: MAX_STALENESS_MS },
-      {
-        identity: { caller: "a" },
-        position: positionsOf(words),
-        filter: createTenantFilter(tenants.length === 0 ? undefined : tenants),
-      },
+  async #sync(directive: Directive): Promise<Output> {
+    const tenants = directive.names("tenant");
+    const result = this.#bench.sync(
+      positionsOf(directive),
+      tenants.length === 0 ? undefined : tenants,
     );
-    // As long as a partition may be silent.
-    await this.#bench.pass(MAX_STALENESS_MS / 6);
-    return showSync(await answer, pageGeneration);
+    return showSync(await result, scenarioGeneration);
   }
 
-  #drain(words: Words): Output {
-    const withinMs = parseTime(words.next("a time"));
+  #drain(directive: Directive): Output {
+    const withinMs = parseTime(directive.next("a time"));
     this.#bench.watchers.drain(withinMs).catch(() => undefined);
     return [];
   }
 }
 
-function positionsOf(words: Words): ReadonlyMap<number, Revision> {
-  const position = words.rest().map((text) => {
+function positionsOf(directive: Directive): readonly Revision[] {
+  return directive.rest().map((text) => {
     const { partition, generation, sequence } = parseRevision(text);
     return { partition, generation: logGeneration(generation), sequence };
   });
-  return new Map(position.map((revision) => [revision.partition, revision]));
 }
 
 function logGeneration(generation: number): number {
   return FIRST_GENERATION + (generation - 1) * GENERATION_STEP;
 }
 
-function pageGeneration(generation: number): number {
+function scenarioGeneration(generation: number): number {
   return (generation - FIRST_GENERATION) / GENERATION_STEP + 1;
 }
 
-function showNews(stream: Stream): Output {
-  const news = stream.sink.messages.slice(stream.heard);
-  stream.heard = stream.sink.messages.length;
-  const lines = news.map((message) => `${stream.name}: ${showMessage(message, pageGeneration)}`);
+function showNewMessages(stream: Stream): Output {
+  const messages = stream.sink.messages.slice(stream.printed);
+  stream.printed = stream.sink.messages.length;
+  const lines = messages.map(
+    (message) => `${stream.name}: ${showMessage(message, scenarioGeneration)}`,
+  );
   if (stream.cause === undefined || stream.isOver) return lines;
   stream.isOver = true;
   return [...lines, `${stream.name}: ended: ${stream.cause}`];

@@ -23,7 +23,6 @@ import { encodeValidateReply } from "#server/rpc/wire/validate-reply.js";
 import type { RevocationEvent } from "#server/session/event.js";
 import type { Revision } from "#server/session/revision.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
-import { validateSession } from "#server/store/memory/validate-session.js";
 import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
@@ -34,30 +33,25 @@ import {
 
 import { L_MS, PARTITIONS } from "./constants.js";
 import type { Primary } from "./primary.js";
-import { createClock, type WorldTime } from "./time.js";
+import { createClock, type SimulatedTime } from "./time.js";
+import { byPartition } from "../../unit/server/revocations/scripted-log.js";
+import { validate } from "./store-operations.js";
 
-/** A session that is asked about. */
-interface Asked {
-  readonly sessionId: string;
-  readonly digest: string;
-  readonly tenantId: string;
-}
-
-/** One for all: to make an error is dear. */
-const AWAY = new StoreUnavailableError("Cannot read the log: it is away", "no");
+/** Shared, because creating an error is expensive. */
+const UNREACHABLE = new StoreUnavailableError("Cannot read the log: it is unreachable", "no");
 const DEPLOYMENT = "d";
 const OPTIONS = resolveWatchOptions({
   maxStalenessMs: L_MS,
-  // Few, so that streams read the log as well.
+  // Small, so that streams also read from the log.
   ringCapacity: 3,
   syncPullSpacingMs: 0,
 });
 
 /**
- * One replica of the authority: the shipped tails, streams, answers and their encoding, without a
- * network and without timers. It knows of the log what it has pulled.
+ * One authority instance: the real log tails, streams, responses and encoding, without a network or
+ * timers. It knows only the part of the log that it has pulled.
  */
-export class Replica {
+export class AuthorityInstance {
   readonly counters: TailCounters = {
     pulls: 0,
     pullsFailed: 0,
@@ -67,20 +61,19 @@ export class Replica {
     resets: { "too-old": 0, "history-forked": 0 },
   };
   readonly tails: readonly PartitionTail[];
-  /** The partition whose log cannot be read at the moment. */
+  /** The partition whose log reads currently fail. */
   unreadable: number | undefined;
   readonly #clock: Clock;
   readonly #primaries: Primary[];
-  /** The revocations that it caused or read, by event id. It says them again after a failover. */
+  /** The revocations that it wrote or read, by event id, for replay after a failover. */
   readonly #remembered = new Map<string, RevocationEvent>();
 
-  constructor(time: WorldTime, primaries: readonly Primary[]) {
+  constructor(time: SimulatedTime, primaries: readonly Primary[]) {
     this.#primaries = [...primaries];
     this.#clock = createClock(() => time.nowMs);
     this.tails = PARTITIONS.map((partition) => this.#follow(partition));
   }
 
-  /** The primary that it reaches for a partition. */
   primary(partition: number): Primary {
     const primary = this.#primaries[partition];
     if (primary === undefined) throw new RangeError(`There is no partition ${partition}`);
@@ -88,20 +81,20 @@ export class Replica {
   }
 
   /**
-   * Goes over to another primary, and says again what that one lacks before it answers anything.
-   * Returns the number of events.
+   * Switches to a new primary, and replays the revocations that it lacks before serving any
+   * request. Returns the number of replayed events.
    */
   moveTo(partition: number, primary: Primary): number {
     this.#primaries[partition] = primary;
     const lost = [...this.#remembered.values()].filter(
       ({ eventId, revision }) => revision.partition === partition && !primary.has(eventId),
     );
-    primary.sayAgain(lost);
-    // An event that would change nothing is not said.
+    primary.replay(lost);
+    // An event that would have no effect is not replayed.
     return lost.filter(({ eventId }) => primary.has(eventId)).length;
   }
 
-  /** Changes the data of a partition, and remembers what that has ended. */
+  /** Changes a partition's data, and remembers the resulting revocations. */
   change<T>(partition: number, apply: (data: MemoryPartition) => T): T {
     const primary = this.primary(partition);
     const before = primary.data.log.head;
@@ -110,36 +103,27 @@ export class Replica {
     return result;
   }
 
-  validate(partition: number, { sessionId, digest, tenantId }: Asked): ValidationReply {
-    const answer = validateSession(this.primary(partition).data, {
-      sessionId,
-      tokenDigest: digest,
-      tenantId,
-      touch: false,
-      audienceClientIds: [],
-      binding: undefined,
-      requirements: undefined,
-      minRevision: undefined,
-    });
-    const bytes = encodeValidateReply(answer, { maxStalenessMs: L_MS, cacheable: true });
+  validate(partition: number, sessionId: string, tenantId: string): ValidationReply {
+    const response = validate(this.primary(partition).data, sessionId, tenantId);
+    const bytes = encodeValidateReply(response, { maxStalenessMs: L_MS, cacheable: true });
     return fromValidateResponse(ValidateSessionResponse.decode(bytes), { followed: undefined });
   }
 
-  /** Answers a Sync. `isFull`: there are more events than one answer holds. */
+  /** Serves a Sync. `isTruncated` simulates more events than fit in one response. */
   async sync(
     position: readonly Revision[],
-    { filter, isFull }: { readonly filter: TenantFilter; readonly isFull: boolean },
+    { filter, isTruncated }: { readonly filter: TenantFilter; readonly isTruncated: boolean },
   ): Promise<SyncReply> {
-    const answer = await buildSyncResult(
+    const response = await buildSyncResult(
       { hub: this, clock: this.#clock, maxStalenessMs: L_MS },
       { identity: { caller: "" }, position: byPartition(position), filter },
     );
-    const bytes = encodeSyncResponse(answer, { deploymentId: DEPLOYMENT, maxStalenessMs: L_MS });
+    const bytes = encodeSyncResponse(response, { deploymentId: DEPLOYMENT, maxStalenessMs: L_MS });
     const reply = fromSyncResponse(SyncRevocationsResponse.decode(bytes));
-    return isFull ? cutShort(reply) : reply;
+    return isTruncated ? truncate(reply) : reply;
   }
 
-  /** Opens a stream. Its first messages come with the next `talk`. */
+  /** Opens a stream. The next `drain` returns its first messages. */
   async open(position: readonly Revision[], filter: TenantFilter): Promise<StreamState> {
     const state = createStreamState({
       filter,
@@ -153,13 +137,12 @@ export class Replica {
     return state;
   }
 
-  /** Reads the news of every partition. */
   async pull(): Promise<void> {
     await Promise.allSettled(this.tails.map(async (tail) => await tail.freshHead()));
   }
 
-  /** Says everything that a stream has not been told of what this replica has pulled. */
-  async talk(state: StreamState): Promise<readonly WatchMessage[]> {
+  /** Returns the stream's unsent messages, up to the end of what this instance has pulled. */
+  async drain(state: StreamState): Promise<readonly WatchMessage[]> {
     const messages: WatchMessage[] = [];
     for (;;) {
       const nowMs = this.#clock.monotonicMs();
@@ -178,7 +161,7 @@ export class Replica {
     }
   }
 
-  /** Reads what has left the ring, for the cursors that wait for it. */
+  /** Reads events that have left the ring buffer, for the cursors that need them. */
   async #read(state: StreamState, { changes }: NextStep): Promise<boolean> {
     let hasRead = false;
     for (const { partition, cursor } of changes) {
@@ -209,7 +192,7 @@ export class Replica {
   }
 
   #readLog(partition: number, from: Revision | undefined, limit: number): PullResult {
-    if (this.unreadable === partition) throw AWAY;
+    if (this.unreadable === partition) throw UNREACHABLE;
     const result = this.primary(partition).pull(from, limit);
     this.#remember(result.events);
     return result;
@@ -220,10 +203,6 @@ export class Replica {
       if (event.kind === "revoked") this.#remembered.set(event.eventId, event);
     }
   }
-}
-
-function byPartition(position: readonly Revision[]): ReadonlyMap<number, Revision> {
-  return new Map(position.map((revision) => [revision.partition, revision]));
 }
 
 function encode(message: StreamMessage): Uint8Array {
@@ -245,8 +224,8 @@ function encode(message: StreamMessage): Uint8Array {
   }
 }
 
-/** Leaves out all but the first event of each partition, as an answer that is full does. */
-function cutShort(reply: SyncReply): SyncReply {
+/** Keeps only the first event of each partition, like a response that reached its size limit. */
+function truncate(reply: SyncReply): SyncReply {
   const first = PARTITIONS.flatMap(
     (partition) => reply.events.find(({ revision }) => revision.partition === partition) ?? [],
   );

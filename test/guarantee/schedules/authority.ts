@@ -1,135 +1,139 @@
 import { createSession } from "#server/store/memory/create-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 
-import { Replica } from "./authority-instance.js";
+import { AuthorityInstance } from "./authority-instance.js";
 import type { CachingClient } from "./caching-client.js";
-import { LIFE_MS, PARTITIONS, TENANTS } from "./constants.js";
-import type { KnownPartition, KnownSession } from "./invariants.js";
+import { PARTITIONS, SESSION_LIFETIME_MS, TENANTS } from "./constants.js";
+import type { PartitionTruth, SessionTruth } from "./invariants.js";
 import { Primary } from "./primary.js";
-import { creationOf } from "./store-operations.js";
-import type { WorldTime } from "./time.js";
+import { createCommand } from "./store-operations.js";
+import type { SimulatedTime } from "./time.js";
 
 const SESSIONS_MAX = 8;
 
-/** The whole authority: the primaries of its store, its replicas, and the truth about sessions. */
+/** The store's primaries, the authority instances, and the ground truth about sessions. */
 export class Authority {
-  readonly sessions: KnownSession[] = [];
-  readonly partitions: readonly KnownPartition[];
-  readonly replicas: Replica[];
-  /** The number of ends that a failover lost, and of events that were said again after one. */
-  readonly counts = { lost: 0, saidAgain: 0 };
-  readonly #time: WorldTime;
+  readonly sessions: SessionTruth[] = [];
+  readonly partitions: readonly PartitionTruth[];
+  readonly instances: AuthorityInstance[];
+  /** The revocations that failovers lost, and the events that were replayed. */
+  readonly counts = { lost: 0, replayed: 0 };
+  readonly #time: SimulatedTime;
   readonly #authors = new Map<string, CachingClient | undefined>();
 
-  constructor(time: WorldTime, logRetention: number) {
+  constructor(time: SimulatedTime, logRetention: number) {
     this.#time = time;
     const startedAtMs = time.nowMs;
     this.partitions = PARTITIONS.map((partition) => ({
       primary: new Primary({ partition, logRetention, time, startedAtMs }),
       staleAtMs: -Infinity,
     }));
-    this.replicas = [this.#start(), this.#start()];
+    this.instances = [this.#start(), this.#start()];
   }
 
-  /** One of the sessions there are. */
-  pick(who: number): KnownSession | undefined {
-    return this.sessions[who % Math.max(1, this.sessions.length)];
+  pick(selector: number): SessionTruth | undefined {
+    return this.sessions[selector % Math.max(1, this.sessions.length)];
   }
 
-  replica(index: number): Replica {
-    const replica = this.replicas[index];
-    if (replica === undefined) throw new RangeError(`There is no replica ${index}`);
-    return replica;
+  instance(index: number): AuthorityInstance {
+    const instance = this.instances[index];
+    if (instance === undefined) throw new RangeError(`There is no instance ${index}`);
+    return instance;
   }
 
-  /** Creates a session. The number decides its partition, tenant and subject. */
-  create(who: number): void {
+  /** Creates a session. `selector` determines its partition, tenant and subject. */
+  create(selector: number): void {
     if (this.sessions.length >= SESSIONS_MAX) return;
-    const partition = who % PARTITIONS.length;
+    const partition = selector % PARTITIONS.length;
     const session = {
       sessionId: `0${partition}${String(this.sessions.length).padStart(22, "x")}`,
-      tenantId: TENANTS[(who >> 1) % TENANTS.length] ?? "",
-      subject: `s${who >> 3}`,
+      tenantId: TENANTS[(selector >> 1) % TENANTS.length] ?? "",
+      subject: `s${selector >> 3}`,
       partition,
     };
-    const creation = creationOf(session);
-    this.#of(partition).primary.change((data) => createSession(data, creation));
-    const deadlineMs = this.#time.nowMs + LIFE_MS;
+    const creation = createCommand(session);
+    this.#truthOf(partition).primary.change((data) => createSession(data, creation));
+    const deadlineMs = this.#time.nowMs + SESSION_LIFETIME_MS;
     this.sessions.push({ ...session, deadlineMs, endedAtMs: undefined, hasEnded: false });
   }
 
-  /** The last time that a replaced primary answered for a session's partition. */
-  staleAtMs({ partition }: KnownSession): number {
-    return this.#of(partition).staleAtMs;
+  /** The last time that a replaced primary served the session's partition. */
+  staleAtMs({ partition }: SessionTruth): number {
+    return this.#truthOf(partition).staleAtMs;
   }
 
-  /** Names the event that a client is about to cause. */
+  /** Returns a new event id, and records the client that causes the event. */
   newEvent(author?: CachingClient): string {
     const eventId = `e${this.#authors.size}`;
     this.#authors.set(eventId, author);
     return eventId;
   }
 
-  /** The client that caused an event, if one did. */
   authorOf(eventId: string): CachingClient | undefined {
     return this.#authors.get(eventId);
   }
 
-  /** Changes the data of a partition through a replica. */
-  change<T>(replica: Replica, partition: number, apply: (data: MemoryPartition) => T): T {
-    const result = replica.change(partition, apply);
-    this.#judge(partition, replica.primary(partition));
+  change<T>(
+    instance: AuthorityInstance,
+    partition: number,
+    apply: (data: MemoryPartition) => T,
+  ): T {
+    const result = instance.change(partition, apply);
+    this.#updateGroundTruth(partition, instance.primary(partition));
     return result;
   }
 
-  /** Notes that a replica answers for a partition: maybe from a primary that was replaced. */
-  noteAnswer(replica: Replica, partition: number): void {
-    const known = this.#of(partition);
-    if (replica.primary(partition) !== known.primary) known.staleAtMs = this.#time.nowMs;
+  /** Records the time if the instance serves the partition from a replaced primary. */
+  recordServed(instance: AuthorityInstance, partition: number): void {
+    const known = this.#truthOf(partition);
+    if (instance.primary(partition) !== known.primary) known.staleAtMs = this.#time.nowMs;
   }
 
-  /** Has another primary take over a partition, which all replicas find but one. */
-  failOver(partition: number, given: { readonly lost: number; readonly stranded: Replica }): void {
-    const known = this.#of(partition);
+  /** Promotes a new primary. Every instance except `stranded` switches to it. */
+  failOver(
+    partition: number,
+    given: { readonly lost: number; readonly stranded: AuthorityInstance },
+  ): void {
+    const known = this.#truthOf(partition);
     known.primary = known.primary.successor(given.lost);
-    for (const replica of this.replicas) {
-      if (replica !== given.stranded) this.#move(replica, partition);
+    for (const instance of this.instances) {
+      if (instance !== given.stranded) this.#move(instance, partition);
     }
-    this.#judge(partition);
+    this.#updateGroundTruth(partition);
   }
 
-  /** Has a replica find the primary of a partition, unless it has ended. */
-  find(replica: Replica, partition: number): void {
-    if (!this.replicas.includes(replica)) return;
-    this.#move(replica, partition);
-    this.#judge(partition);
+  /** Switches an instance to the current primary, unless the instance has been restarted. */
+  find(instance: AuthorityInstance, partition: number): void {
+    if (!this.instances.includes(instance)) return;
+    this.#move(instance, partition);
+    this.#updateGroundTruth(partition);
   }
 
-  /** Ends a replica, with all that it remembered, and starts another one. */
+  /** Replaces an instance with a new one that remembers nothing. */
   restart(index: number): void {
-    this.replicas[index] = this.#start();
+    this.instances[index] = this.#start();
   }
 
-  #start(): Replica {
-    return new Replica(
+  #start(): AuthorityInstance {
+    return new AuthorityInstance(
       this.#time,
       this.partitions.map(({ primary }) => primary),
     );
   }
 
-  #move(replica: Replica, partition: number): void {
-    this.counts.saidAgain += replica.moveTo(partition, this.#of(partition).primary);
+  #move(instance: AuthorityInstance, partition: number): void {
+    this.counts.replayed += instance.moveTo(partition, this.#truthOf(partition).primary);
   }
 
-  #of(partition: number): KnownPartition {
+  #truthOf(partition: number): PartitionTruth {
     const known = this.partitions[partition];
     if (known === undefined) throw new RangeError(`There is no partition ${partition}`);
     return known;
   }
 
-  /** Looks at which sessions have ended: on the history that survives, or on another one. */
-  #judge(partition: number, primary = this.#of(partition).primary): void {
-    const isCurrent = primary === this.#of(partition).primary;
+  /** Records which sessions have ended, on the surviving timeline or on another one. */
+  #updateGroundTruth(partition: number, primary = this.#truthOf(partition).primary): void {
+    const isCurrent = primary === this.#truthOf(partition).primary;
     for (const session of this.sessions) {
       if (session.partition !== partition) continue;
       const hasEnded = primary.hasEnded(session.sessionId);

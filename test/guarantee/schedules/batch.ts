@@ -1,45 +1,43 @@
 import fc from "fast-check";
 
 import { type Feature, FEATURES } from "./features.js";
-import { type Setting, World } from "./simulation.js";
-import { SCHEDULE, SETTING, type Step } from "./steps.js";
+import { Simulation, type SimulationOptions } from "./simulation.js";
+import { SCHEDULE, SIMULATION_OPTIONS, type Step } from "./steps.js";
 
-/** Some schedules to play, all made from one seed. */
+/** A number of schedules that are generated from one seed. */
 export interface Batch {
   readonly seed: number;
   readonly schedules: number;
-  /** The time after which no further schedule is begun, in ms; undefined: all are played. */
+  /** No schedule starts after this time. If undefined, all schedules run. */
   readonly endsInMs?: number;
 }
 
 type Tally = Record<Feature, number>;
 
-/** The outcome of a batch. */
 export interface BatchResult {
   readonly seed: number;
-  /** The number of schedules that were played. */
-  readonly played: number;
-  /** The number of them that came to each thing. */
+  readonly completed: number;
+  /** The number of schedules in which each feature occurred. */
   readonly tally: Readonly<Tally>;
-  /** The first schedule that broke the promise, as short as it was found to be. */
+  /** The first schedule that violated an invariant, after shrinking. */
   readonly violation: { readonly error: string; readonly schedule: string } | undefined;
 }
 
-const AT_ONCE = { thereMs: 0, backMs: 0, isLost: false };
-/** Something to lose: without sessions and positions most schedules would prove nothing. */
-const OPENING: readonly Step[] = [
-  { kind: "create", who: 0 },
-  { kind: "create", who: 1 },
-  { kind: "open", client: 0, replica: 0, ...AT_ONCE },
-  { kind: "open", client: 1, replica: 1, ...AT_ONCE },
+const NO_DELAY = { requestDelayMs: 0, responseDelayMs: 0, isLost: false };
+/** Creates sessions and opens streams, without which most schedules would test nothing. */
+const SETUP_STEPS: readonly Step[] = [
+  { kind: "create", selector: 0 },
+  { kind: "create", selector: 1 },
+  { kind: "open", client: 0, instance: 0, ...NO_DELAY },
+  { kind: "open", client: 1, instance: 1, ...NO_DELAY },
   { kind: "tick", ms: 1 },
 ];
 
-/** Plays schedules until one breaks the promise, and then looks for a shorter one that does. */
+/** Runs schedules until one violates an invariant, and then shrinks that schedule. */
 export async function runBatch({ seed, schedules, endsInMs }: Batch): Promise<BatchResult> {
   const tally = Object.fromEntries(FEATURES.map((feature) => [feature, 0])) as Tally;
-  const property = fc.asyncProperty(SETTING, SCHEDULE, async (setting, steps) => {
-    for (const feature of await play(setting, steps)) tally[feature] += 1;
+  const property = fc.asyncProperty(SIMULATION_OPTIONS, SCHEDULE, async (options, steps) => {
+    for (const feature of await run(options, steps)) tally[feature] += 1;
   });
   const { numRuns, counterexample, errorInstance } = await fc.check(property, {
     seed,
@@ -51,12 +49,15 @@ export async function runBatch({ seed, schedules, endsInMs }: Batch): Promise<Ba
     counterexample === null
       ? undefined
       : { error: error ?? String(errorInstance), schedule: fc.stringify(counterexample) };
-  return { seed, played: numRuns, tally, violation };
+  return { seed, completed: numRuns, tally, violation };
 }
 
-/** Plays one schedule. Returns what it came to. */
-async function play(setting: Setting, steps: readonly Step[]): Promise<ReadonlySet<Feature>> {
-  const world = new World(setting);
-  for (const step of [...OPENING, ...steps]) await world.do(step);
-  return world.features();
+/** Runs one schedule and returns the features that occurred. */
+async function run(
+  options: SimulationOptions,
+  steps: readonly Step[],
+): Promise<ReadonlySet<Feature>> {
+  const simulation = new Simulation(options);
+  for (const step of [...SETUP_STEPS, ...steps]) await simulation.step(step);
+  return simulation.features();
 }

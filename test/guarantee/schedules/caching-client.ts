@@ -5,50 +5,47 @@ import { ValidationCache } from "#client/cache/validation-cache.js";
 import { createTenantFilter, type TenantFilter } from "#server/revocations/log/tenant-filter.js";
 
 import { L_MS } from "./constants.js";
-import type { WorldTime } from "./time.js";
+import type { SimulatedTime } from "./time.js";
 
-/** An instant as a client reads it, and the truth, which no client knows. */
-export interface TruthfulInstant extends Instant {
+/** A client's clock reading, with the true time that the client does not know. */
+export interface TracedInstant extends Instant {
   readonly trueMs: number;
 }
 
-/** The kind of a client. */
 export interface ClientOptions {
-  /** True: its memory holds next to nothing. */
+  /** If true, the cache's size limits are minimal. */
   readonly isTiny: boolean;
-  /** The clock that lies: the monotonic one stops in a suspension, or the wall clock is stepped. */
-  readonly lie: "suspend" | "step";
-  /** The tenants whose events it asks for. */
+  /** A suspension stops the monotonic clock, and a step moves the wall clock. */
+  readonly clockFault: "suspend" | "step";
   readonly tenants: readonly string[];
 }
 
-/** A change that a client made: the version that the session has since, and where. */
+/** The session version and revision that resulted from a client's own update. */
 interface OwnChange {
   readonly version: number;
   readonly revision: Revision;
 }
 
-/** One client: the shipped cache, two clocks that may lie, and all that it was told. */
+/** The real cache with two possibly faulty clocks, and a record of what it received. */
 export class CachingClient {
   readonly options: ClientOptions;
   readonly cache: ValidationCache;
   readonly filter: TenantFilter;
-  /** The events that told it something new, in the order they were applied. */
+  /** The new events that it applied, in order. */
   readonly applied: RevocationEvent[] = [];
-  /** The sessions that it ended itself. */
+  /** The sessions that it revoked itself. */
   readonly ended = new Set<string>();
-  /** Its own last change of each session. */
+  /** Its own latest update of each session. */
   readonly changes = new Map<string, OwnChange>();
-  /** True if an event was kept from it, as one of another tenant. */
+  /** True if the tenant filter withheld an event from it. */
   hasWithheld = false;
-  /** The time until which it stands still. */
-  asleepUntilMs = 0;
-  readonly #time: WorldTime;
-  #sleptMs = 0;
+  suspendedUntilMs = 0;
+  readonly #time: SimulatedTime;
+  #suspendedMs = 0;
   #steppedMs = 0;
 
-  constructor(options: ClientOptions, time: WorldTime) {
-    const few = options.isTiny ? 1 : 1_000;
+  constructor(options: ClientOptions, time: SimulatedTime) {
+    const limit = options.isTiny ? 1 : 1_000;
     this.options = options;
     const filter = createTenantFilter(options.tenants);
     this.filter = {
@@ -62,39 +59,38 @@ export class CachingClient {
     this.#time = time;
     this.cache = new ValidationCache({
       entriesMax: options.isTiny ? 3 : 1_000,
-      tombstonesMax: few,
-      marksMax: few,
-      cutoffsMax: few,
-      ownMutationsMax: few,
+      tombstonesMax: limit,
+      marksMax: limit,
+      cutoffsMax: limit,
+      ownMutationsMax: limit,
       maxStalenessMs: L_MS,
     });
   }
 
-  get isAwake(): boolean {
-    return this.#time.nowMs >= this.asleepUntilMs;
+  get isRunning(): boolean {
+    return this.#time.nowMs >= this.suspendedUntilMs;
   }
 
-  now(): TruthfulInstant {
+  now(): TracedInstant {
     const trueMs = this.#time.nowMs;
-    return { monotonicMs: trueMs - this.#sleptMs, wallMs: trueMs + this.#steppedMs, trueMs };
+    return { monotonicMs: trueMs - this.#suspendedMs, wallMs: trueMs + this.#steppedMs, trueMs };
   }
 
-  /** Stands still for a while, with its monotonic clock. Returns false where it cannot. */
+  /** Suspends the client and its monotonic clock. Returns false if it has the other clock fault. */
   suspend(ms: number): boolean {
-    if (this.options.lie !== "suspend") return false;
-    this.asleepUntilMs = this.#time.nowMs + ms;
-    this.#sleptMs += ms;
+    if (this.options.clockFault !== "suspend") return false;
+    this.suspendedUntilMs = this.#time.nowMs + ms;
+    this.#suspendedMs += ms;
     return true;
   }
 
-  /** Has its wall clock stepped. Returns false where that does not happen to it. */
+  /** Steps the wall clock. Returns false if the client has the other clock fault. */
   stepWall(ms: number): boolean {
-    if (this.options.lie !== "step") return false;
+    if (this.options.clockFault !== "step") return false;
     this.#steppedMs += ms;
     return true;
   }
 
-  /** Notes a change that it made itself. */
   changed(sessionId: string, change: OwnChange): void {
     const known = this.changes.get(sessionId);
     if (known === undefined || compareRevisions(known.revision, change.revision) <= 0) {

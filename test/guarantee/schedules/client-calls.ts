@@ -5,7 +5,7 @@ import type { OwnMutation } from "#client/cache/mutation-applier.js";
 import { afterRevoke, afterRevokeSubject } from "#client/mutations/cache-updates.js";
 import type { StreamState } from "#server/revocations/stream/stream-state.js";
 
-import type { Replica } from "./authority-instance.js";
+import type { AuthorityInstance } from "./authority-instance.js";
 import type { Authority } from "./authority.js";
 import type { CachingClient } from "./caching-client.js";
 import { CAUSE, PARTITIONS } from "./constants.js";
@@ -15,29 +15,26 @@ import {
   checkCache,
   checkOwnChange,
   checkRefused,
-  checkTold,
-  type KnownSession,
+  checkTenantIsolation,
+  type SessionTruth,
 } from "./invariants.js";
 import type { Network } from "./network.js";
 import type { Call, Step } from "./steps.js";
-import { change, revoke, revokeMany } from "./store-operations.js";
+import { change, revoke, revokeGroup } from "./store-operations.js";
 
-/** The end that a client tells of a session it revoked. */
 const END: SessionEnd = { ...CAUSE, atMs: undefined };
-const WORDS = { ...CAUSE, propagation: "committed", requestId: "" } as const;
+const REVOKE_OPTIONS = { ...CAUSE, propagation: "committed", requestId: "" } as const;
 const REPLY = { revokedCountEstimate: 0, achieved: "committed", effectiveWithinMs: 0 } as const;
 
-/** A stream from a replica. */
 interface Stream {
-  readonly replica: Replica;
+  readonly instance: AuthorityInstance;
   readonly state: StreamState;
   isOpen: boolean;
-  /** Its messages arrive in order. */
+  /** Keeps the stream's messages in order. */
   lastArrivalMs: number;
 }
 
-/** The surroundings of a client. */
-interface Surroundings {
+interface Environment {
   readonly authority: Authority;
   readonly network: Network;
   readonly seen: Set<Feature>;
@@ -45,29 +42,29 @@ interface Surroundings {
 
 type StepOf<K extends Step["kind"]> = Extract<Step, { kind: K }>;
 
-/** One client in the world: what it sends, and what it makes of what comes back. */
+/** Sends one client's requests through the simulated network, and handles the responses. */
 export class ClientCalls {
   readonly client: CachingClient;
-  readonly #around: Surroundings;
+  readonly #environment: Environment;
   #streams: Stream[] = [];
 
-  constructor(client: CachingClient, around: Surroundings) {
+  constructor(client: CachingClient, environment: Environment) {
     this.client = client;
-    this.#around = around;
+    this.#environment = environment;
   }
 
-  /** Does what a step says, unless it stands still. */
+  /** Performs a step, unless the client is suspended. */
   act(step: Extract<Step, { client: number }>): void {
-    if (!this.client.isAwake) return;
-    const { authority, seen } = this.#around;
-    if ("who" in step) {
-      const session = authority.pick(step.who);
+    if (!this.client.isRunning) return;
+    const { authority, seen } = this.#environment;
+    if ("selector" in step) {
+      const session = authority.pick(step.selector);
       if (session !== undefined) this.#call(session, step);
       return;
     }
     switch (step.kind) {
       case "suspend":
-        if (this.client.suspend(step.ms)) seen.add("a client that stood still");
+        if (this.client.suspend(step.ms)) seen.add("a suspended client");
         return;
       case "step-wall":
         if (this.client.stepWall(step.ms)) seen.add("a wall clock stepped");
@@ -83,67 +80,67 @@ export class ClientCalls {
     }
   }
 
-  /** Asks memory about every session, and holds what it keeps to the invariants. */
+  /** Looks up every session in the cache, and checks the invariants. */
   check(): void {
-    if (!this.client.isAwake) return;
-    const { authority, seen } = this.#around;
+    if (!this.client.isRunning) return;
+    const { authority, seen } = this.#environment;
     const now = this.client.now();
     for (const session of authority.sessions) {
       const { sessionId } = session;
       const hit = this.client.cache.lookup({ sessionId, digest: sessionId }, now);
       if (hit.kind === "denied") {
-        seen.add("a refusal from memory");
+        seen.add("a cached refusal");
         checkRefused(session);
       } else if (hit.kind === "hit") {
-        seen.add("an answer from memory");
-        const { snapshot: facts } = hit.entry;
-        checkAccepted(this.client, session, { facts, staleAtMs: authority.staleAtMs(session) });
-        checkOwnChange(this.client, facts);
+        seen.add("a cache hit");
+        const { snapshot } = hit.entry;
+        checkAccepted(this.client, session, { snapshot, staleAtMs: authority.staleAtMs(session) });
+        checkOwnChange(this.client, snapshot);
       }
     }
     checkCache(this.client, authority.partitions);
   }
 
-  /** Brings the news of a replica to the streams from it. */
-  async push(replica: Replica, given: StepOf<"push">): Promise<void> {
+  /** Sends an instance's new events on this client's streams from it. */
+  async push(instance: AuthorityInstance, given: StepOf<"push">): Promise<void> {
     for (const stream of this.#streams) {
-      if (stream.replica === replica) await this.#talk(stream, given);
+      if (stream.instance === instance) await this.#drain(stream, given);
     }
   }
 
-  /** Loses the oldest stream, or all that come from a replica. */
-  cut(replica?: Replica): void {
+  /** Cuts all streams from an instance, or the oldest stream if none is given. */
+  cut(instance?: AuthorityInstance): void {
     const lost =
-      replica === undefined
+      instance === undefined
         ? this.#streams.slice(0, 1)
-        : this.#streams.filter((stream) => stream.replica === replica);
+        : this.#streams.filter((stream) => stream.instance === instance);
     for (const stream of lost) stream.isOpen = false;
     this.#streams = this.#streams.filter(({ isOpen }) => isOpen);
   }
 
-  /** Has a replica answer a request when it arrives, and the client hear of it later, or never. */
+  /** Delivers a request after a delay, and its response after another delay or never. */
   #exchange<T>(
     call: Call,
-    serve: (replica: Replica) => T | Promise<T>,
-    receive: (answer: Awaited<T> | undefined) => void,
+    serve: (instance: AuthorityInstance) => T | Promise<T>,
+    receive: (response: Awaited<T> | undefined) => void,
   ): void {
-    const { authority, network } = this.#around;
-    network.send(call.thereMs, undefined, async () => {
-      const answer = await serve(authority.replica(call.replica));
-      network.send(call.backMs, this.client, () => {
-        receive(call.isLost ? undefined : answer);
+    const { authority, network } = this.#environment;
+    network.send(call.requestDelayMs, undefined, async () => {
+      const response = await serve(authority.instance(call.instance));
+      network.send(call.responseDelayMs, this.client, () => {
+        receive(call.isLost ? undefined : response);
         this.check();
       });
     });
   }
 
-  /** The tenant that it names for a session: one of its own. */
-  #tenantFor({ tenantId }: KnownSession): string {
+  /** The session's tenant if the client serves it, and otherwise the client's first tenant. */
+  #tenantFor({ tenantId }: SessionTruth): string {
     const { tenants } = this.client.options;
     return tenants.includes(tenantId) ? tenantId : (tenants[0] ?? "");
   }
 
-  #call(session: KnownSession, step: Extract<Step, { client: number; who: number }>): void {
+  #call(session: SessionTruth, step: Extract<Step, { client: number; selector: number }>): void {
     switch (step.kind) {
       case "validate":
         this.#validate(session, step);
@@ -159,82 +156,84 @@ export class ClientCalls {
     }
   }
 
-  #validate(session: KnownSession, call: Call): void {
-    const { authority, seen } = this.#around;
+  #validate(session: SessionTruth, call: Call): void {
+    const { authority, seen } = this.#environment;
     const { sessionId, partition } = session;
     const tenantId = this.#tenantFor(session);
-    if (tenantId !== session.tenantId) seen.add("a session of another tenant asked about");
+    if (tenantId !== session.tenantId) seen.add("a validation of another tenant's session");
     const { cache } = this.client;
-    const question = cache.beginValidation(sessionId, this.client.now());
+    const request = cache.beginValidation(sessionId, this.client.now());
     const known = cache.position().find((applied) => applied.partition === partition);
     this.#exchange(
       call,
-      (replica) => {
-        authority.noteAnswer(replica, partition);
-        return replica.validate(partition, { sessionId, tenantId, digest: sessionId });
+      (instance) => {
+        authority.recordServed(instance, partition);
+        return instance.validate(partition, sessionId, tenantId);
       },
       (reply) => {
         if (reply === undefined) return;
         const now = this.client.now();
-        const verdict = cache.checkResponse(question, reply, now);
-        cache.fill(question, { digest: sessionId, reply }, now);
+        const verdict = cache.checkResponse(request, reply, now);
+        cache.fill(request, { digest: sessionId, reply }, now);
         if (verdict.kind === "deny" && reply.outcome === "valid") checkRefused(session);
         if (verdict.kind !== "accept") return;
-        seen.add("an answer of the authority");
-        const { snapshot: facts } = verdict;
-        checkAccepted(this.client, session, { facts, staleAtMs: authority.staleAtMs(session) });
-        if (known !== undefined && compareRevisions(facts.asOf, known) < 0) {
-          throw new Error("I10: an accepted answer is older than what was applied");
+        seen.add("an accepted response");
+        const { snapshot } = verdict;
+        checkAccepted(this.client, session, { snapshot, staleAtMs: authority.staleAtMs(session) });
+        if (known !== undefined && compareRevisions(snapshot.asOf, known) < 0) {
+          throw new Error("I10: an accepted response is older than the applied revision");
         }
       },
     );
   }
 
-  #revoke(session: KnownSession, call: Call): void {
-    const { authority } = this.#around;
+  #revoke(session: SessionTruth, call: Call): void {
+    const { authority } = this.#environment;
     const { sessionId, partition } = session;
     const tenantIds = [this.#tenantFor(session)];
     this.#exchange(
       call,
-      (replica) => {
+      (instance) => {
         const eventId = authority.newEvent(this.client);
-        return authority.change(replica, partition, (data) =>
+        return authority.change(instance, partition, (data) =>
           revoke(data, session, { tenantIds, eventId }),
         );
       },
       (reply) => {
         const uncertain = { kind: "uncertain", sessionId } as const;
-        this.#completed(reply === undefined ? [uncertain] : afterRevoke(sessionId, reply, END));
+        this.#applyOwnMutations(
+          reply === undefined ? [uncertain] : afterRevoke(sessionId, reply, END),
+        );
         if (reply?.found === true && !reply.alreadyRevoked) this.client.ended.add(sessionId);
       },
     );
   }
 
-  #change(session: KnownSession, call: StepOf<"change">): void {
-    const { authority } = this.#around;
+  #change(session: SessionTruth, call: StepOf<"change">): void {
+    const { authority } = this.#environment;
     const { sessionId, partition } = session;
     const tenantIds = [this.#tenantFor(session)];
     this.#exchange(
       call,
-      (replica) => {
+      (instance) => {
         const eventId = authority.newEvent(this.client);
-        return authority.change(replica, partition, (data) =>
+        return authority.change(instance, partition, (data) =>
           change(data, session, { tenantIds, eventId, isQuiet: call.isQuiet }),
         );
       },
       (changed) => {
         if (changed === undefined) {
-          this.#completed([{ kind: "uncertain", sessionId }]);
+          this.#applyOwnMutations([{ kind: "uncertain", sessionId }]);
           return;
         }
-        this.#completed([{ kind: "changed", sessionId, revision: changed.revision }]);
+        this.#applyOwnMutations([{ kind: "changed", sessionId, revision: changed.revision }]);
         this.client.changed(sessionId, changed);
       },
     );
   }
 
-  #revokeSubject(session: KnownSession, call: StepOf<"revoke-subject">): void {
-    const { authority } = this.#around;
+  #revokeSubject(session: SessionTruth, call: StepOf<"revoke-subject">): void {
+    const { authority } = this.#environment;
     const { sessionId, partition, subject } = session;
     const tenantId = this.#tenantFor(session);
     const scope = call.isExcepted
@@ -243,10 +242,10 @@ export class ClientCalls {
     const exceptSessionId = call.isExcepted ? sessionId : undefined;
     this.#exchange(
       call,
-      (replica) => {
+      (instance) => {
         const eventId = authority.newEvent(this.client);
-        return authority.change(replica, partition, (data) => ({
-          revision: revokeMany(
+        return authority.change(instance, partition, (data) => ({
+          revision: revokeGroup(
             data,
             { kind: "subject", tenantId, subject, exceptSessionId },
             eventId,
@@ -254,95 +253,101 @@ export class ClientCalls {
         }));
       },
       (reply) => {
-        // Refused: the session to spare has ended, and nothing was applied.
+        // The call was rejected without effect, because the exempted session has ended.
         if (reply !== undefined && reply.revision === undefined) return;
-        this.#completed(
+        this.#applyOwnMutations(
           reply === undefined
             ? [{ kind: "subject-uncertain", tenantId, subject, revision: undefined }]
-            : afterRevokeSubject({ ...WORDS, tenantId, subject, scope }, { ...REPLY, ...reply }),
+            : afterRevokeSubject(
+                { ...REVOKE_OPTIONS, tenantId, subject, scope },
+                { ...REPLY, ...reply },
+              ),
         );
       },
     );
   }
 
   #sync(call: StepOf<"sync">): void {
-    const { authority, seen } = this.#around;
+    const { authority, seen } = this.#environment;
     const { cache, filter } = this.client;
-    const question = cache.beginSync(this.client.now());
+    const request = cache.beginSync(this.client.now());
     this.#exchange(
       call,
-      async (replica) => {
-        for (const partition of PARTITIONS) authority.noteAnswer(replica, partition);
-        replica.unreadable = call.unreadable;
-        const reply = await replica.sync(question.position, { filter, isFull: call.isFull });
-        replica.unreadable = undefined;
-        const isBehind = question.position.some(
+      async (instance) => {
+        for (const partition of PARTITIONS) authority.recordServed(instance, partition);
+        instance.unreadable = call.unreadable;
+        const reply = await instance.sync(request.position, {
+          filter,
+          isTruncated: call.isTruncated,
+        });
+        instance.unreadable = undefined;
+        const isBehind = request.position.some(
           ({ partition }) =>
             partition !== call.unreadable &&
             !reply.heads.some((head) => head.partition === partition),
         );
-        if (isBehind) seen.add("a replica behind the client");
-        return { replica, reply };
+        if (isBehind) seen.add("an instance behind the client");
+        return { instance, reply };
       },
-      (answer) => {
-        if (answer === undefined) return;
-        checkTold(this.client, answer.reply);
-        const result = cache.applySync(question, answer.reply, this.client.now());
-        this.#note(result.changes);
+      (response) => {
+        if (response === undefined) return;
+        checkTenantIsolation(this.client, response.reply);
+        const result = cache.applySync(request, response.reply, this.client.now());
+        this.#recordChanges(result.changes);
         if (result.renewed === 0) return;
         seen.add("a lease renewed");
-        if (this.#streams.some(({ replica }) => replica !== answer.replica)) {
-          seen.add("a Sync elsewhere than the stream");
+        if (this.#streams.some(({ instance }) => instance !== response.instance)) {
+          seen.add("a Sync and a stream on different instances");
         }
       },
     );
   }
 
   #open(call: Call): void {
-    const { authority, network } = this.#around;
+    const { authority, network } = this.#environment;
     const position = this.client.cache.position();
-    network.send(call.thereMs, undefined, async () => {
-      const replica = authority.replica(call.replica);
-      const state = await replica.open(position, this.client.filter);
-      const stream = { replica, state, isOpen: true, lastArrivalMs: 0 };
+    network.send(call.requestDelayMs, undefined, async () => {
+      const instance = authority.instance(call.instance);
+      const state = await instance.open(position, this.client.filter);
+      const stream = { instance, state, isOpen: true, lastArrivalMs: 0 };
       this.#streams.push(stream);
-      await this.#talk(stream, { ...call, isUnknown: false });
+      await this.#drain(stream, { ...call, isUnknown: false });
     });
   }
 
-  async #talk(
+  async #drain(
     stream: Stream,
-    { backMs, isUnknown }: Pick<StepOf<"push">, "backMs" | "isUnknown">,
+    { responseDelayMs, isUnknown }: Pick<StepOf<"push">, "responseDelayMs" | "isUnknown">,
   ): Promise<void> {
-    const { network, seen } = this.#around;
-    for (const message of await stream.replica.talk(stream.state)) {
-      checkTold(this.client, message);
+    const { network, seen } = this.#environment;
+    for (const message of await stream.instance.drain(stream.state)) {
+      checkTenantIsolation(this.client, message);
       if (isUnknown && message.kind === "batch") {
         seen.add("events in a message that the client does not know");
         continue;
       }
-      stream.lastArrivalMs = Math.max(stream.lastArrivalMs, network.nowMs + backMs);
+      stream.lastArrivalMs = Math.max(stream.lastArrivalMs, network.nowMs + responseDelayMs);
       network.send(stream.lastArrivalMs - network.nowMs, this.client, () => {
         if (!stream.isOpen) return;
-        this.#note(this.client.cache.applyMessage(message, this.client.now()));
+        this.#recordChanges(this.client.cache.applyMessage(message, this.client.now()));
         this.check();
       });
     }
   }
 
-  /** Applies the effects of a call of its own. */
-  #completed(mutations: readonly OwnMutation[]): void {
-    for (const mutation of mutations) this.#note(this.client.cache.applyOwnMutation(mutation));
+  #applyOwnMutations(mutations: readonly OwnMutation[]): void {
+    for (const mutation of mutations)
+      this.#recordChanges(this.client.cache.applyOwnMutation(mutation));
   }
 
-  #note({ events, resets }: Changes): void {
-    const { authority, seen } = this.#around;
+  #recordChanges({ events, resets }: Changes): void {
+    const { authority, seen } = this.#environment;
     this.client.applied.push(...events);
     if (resets.length > 0) seen.add("a reset");
-    const isOfOther = events.some(({ kind, eventId }) => {
+    const isByOtherClient = events.some(({ kind, eventId }) => {
       const author = authority.authorOf(eventId);
       return kind === "revoked" && author !== undefined && author !== this.client;
     });
-    if (isOfOther) seen.add("an end by the other client");
+    if (isByOtherClient) seen.add("a revocation by the other client");
   }
 }

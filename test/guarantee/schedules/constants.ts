@@ -3,13 +3,11 @@ import type { RevocationCause } from "#server/store/commands/revoke-sessions.js"
 /** The staleness bound L of the schedules, in ms. */
 export const L_MS = 3_000;
 
-/** The partitions of the schedules: two, so that mixing them up shows. */
+/** Two partitions, so that confusing them causes a failure. */
 export const PARTITIONS = [0, 1] as const;
 
-/** The life of every session, in ms. */
-export const LIFE_MS = 20_000;
+export const SESSION_LIFETIME_MS = 20_000;
 
-/** The cause of every revocation. */
 export const CAUSE: RevocationCause = {
   reason: "admin",
   initiatingEntity: "admin",
@@ -17,5 +15,5 @@ export const CAUSE: RevocationCause = {
   reasonUser: "",
 };
 
-/** The tenants. They have subjects of the same names, in the same partitions. */
+/** Both tenants use the same subject names, in the same partitions. */
 export const TENANTS = ["acme", "globex"] as const;

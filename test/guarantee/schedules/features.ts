@@ -1,21 +1,20 @@
-/** The things that a schedule may come to, so that a test can tell that they happened. */
+/** Situations that a schedule can reach. The test checks that each occurs often enough. */
 export const FEATURES = [
-  "an answer from memory",
-  "an answer of the authority",
-  "a refusal from memory",
+  "a cache hit",
+  "an accepted response",
+  "a cached refusal",
   "a lease renewed",
   "a reset",
-  "an end by the other client",
+  "a revocation by the other client",
   "events in a message that the client does not know",
-  "a Sync elsewhere than the stream",
-  "a replica behind the client",
-  "an end lost in a failover",
-  "an end said again",
-  "a client that stood still",
+  "a Sync and a stream on different instances",
+  "an instance behind the client",
+  "a revocation lost in a failover",
+  "a revocation replayed",
+  "a suspended client",
   "a wall clock stepped",
   "an event of another tenant withheld",
-  "a session of another tenant asked about",
+  "a validation of another tenant's session",
 ] as const;
 
-/** One of `FEATURES`. */
 export type Feature = (typeof FEATURES)[number];

@@ -2,37 +2,32 @@ import type { RevocationEvent, SyncReply, WatchMessage } from "#client/base/even
 import { compareRevisions } from "#client/base/revision.js";
 import type { SessionSnapshot } from "#client/cache/entry-table.js";
 
-import type { CachingClient, TruthfulInstant } from "./caching-client.js";
+import type { CachingClient, TracedInstant } from "./caching-client.js";
 import { L_MS, PARTITIONS } from "./constants.js";
 import type { Primary } from "./primary.js";
-import type { SessionName } from "./store-operations.js";
+import type { SessionIdentity } from "./store-operations.js";
 
-/*
- * The invariants of docs/internals/invariants.md, as a schedule is held to them.
- * Each throws if it is broken.
- */
+// Checks for the invariants in docs/internals/invariants.md. Each throws on a violation.
 
-/** A session as it truly is. */
-export interface KnownSession extends SessionName {
+export interface SessionTruth extends SessionIdentity {
   readonly deadlineMs: number;
-  /** The time at which it ended on the history that survives; undefined while it lives. */
+  /** When it ended on the surviving timeline. Undefined while it is live there. */
   endedAtMs: number | undefined;
-  /** True if it has ended on any history. */
+  /** True if it has ended on any timeline. */
   hasEnded: boolean;
 }
 
-/** The truth about a partition. */
-export interface KnownPartition {
+export interface PartitionTruth {
   primary: Primary;
-  /** The last time that a replaced primary was asked for a validation or a Sync. */
+  /** The last time that a replaced primary served a validation or a Sync. */
   staleAtMs: number;
 }
 
-/** Holds an acceptance to I1, I2 and I12, whatever it rests on. */
+/** Checks I1, I2 and I12 for an accepted session, whether cached or not. */
 export function checkAccepted(
   client: CachingClient,
-  session: KnownSession,
-  { facts, staleAtMs }: { readonly facts: SessionSnapshot; readonly staleAtMs: number },
+  session: SessionTruth,
+  { snapshot, staleAtMs }: { readonly snapshot: SessionSnapshot; readonly staleAtMs: number },
 ): void {
   const { sessionId, endedAtMs, deadlineMs, tenantId } = session;
   const { trueMs } = client.now();
@@ -43,7 +38,7 @@ export function checkAccepted(
     throw new Error(`S-28: ${sessionId} of another tenant accepted`);
   }
   if (client.options.isTiny) return;
-  if (client.applied.some((event) => ends(event, facts))) {
+  if (client.applied.some((event) => endsSession(event, snapshot))) {
     throw new Error(`I2: ${sessionId} accepted after its end was applied`);
   }
   if (client.ended.has(sessionId)) {
@@ -51,7 +46,7 @@ export function checkAccepted(
   }
 }
 
-/** Holds what memory shows to the client's own changes: it sees them at once (P-73). */
+/** Checks that a cache hit reflects the client's own updates (P-73). */
 export function checkOwnChange(client: CachingClient, { session, asOf }: SessionSnapshot): void {
   const change = client.changes.get(session.sessionId);
   // A failover may have lost the change.
@@ -61,18 +56,20 @@ export function checkOwnChange(client: CachingClient, { session, asOf }: Session
   }
 }
 
-/** Holds a refusal to I11: an event ends what it covers and nothing else. */
-export function checkRefused({ sessionId, hasEnded }: KnownSession): void {
+/** Checks I11: an event ends only the sessions that it covers. */
+export function checkRefused({ sessionId, hasEnded }: SessionTruth): void {
   if (!hasEnded) throw new Error(`I11: ${sessionId} refused, and nothing has ended it`);
 }
 
-/** Holds what a client keeps to I3, and its leases to I4. */
-export function checkCache(client: CachingClient, partitions: readonly KnownPartition[]): void {
-  for (const { snapshot: facts } of client.cache.entries()) {
+/** Checks I3 for the cache's entries, and I4 for its leases. */
+export function checkCache(client: CachingClient, partitions: readonly PartitionTruth[]): void {
+  for (const { snapshot } of client.cache.entries()) {
     for (const event of client.applied) {
-      const isLater = compareRevisions(event.revision, facts.asOf) > 0;
-      if (isLater && concerns(event, facts)) {
-        throw new Error(`I3: ${facts.session.sessionId} is kept below an event that covers it`);
+      const isLater = compareRevisions(event.revision, snapshot.asOf) > 0;
+      if (isLater && affects(event, snapshot)) {
+        throw new Error(
+          `I3: ${snapshot.session.sessionId} is cached below an event that covers it`,
+        );
       }
     }
   }
@@ -80,8 +77,8 @@ export function checkCache(client: CachingClient, partitions: readonly KnownPart
     const { applied, lease } = client.cache.partitions[partition] ?? {};
     const known = partitions[partition];
     if (applied === undefined || lease === undefined || known === undefined) continue;
-    // The checks alone read it: the cache hands it back as it was given.
-    const { trueMs } = lease.sentAt as TruthfulInstant;
+    // The cache returns the instant unchanged, and only this check reads `trueMs`.
+    const { trueMs } = lease.sentAt as TracedInstant;
     const missed = known.primary.committed.some(
       ({ revision, committedAtMs }) =>
         committedAtMs < trueMs &&
@@ -92,25 +89,31 @@ export function checkCache(client: CachingClient, partitions: readonly KnownPart
   }
 }
 
-/** Holds what a client is told to S-28: nothing of a tenant that is not its own. */
-export function checkTold(client: CachingClient, message: WatchMessage | SyncReply): void {
+/** Checks S-28: a client receives no event of another tenant. */
+export function checkTenantIsolation(
+  client: CachingClient,
+  message: WatchMessage | SyncReply,
+): void {
   if (!("events" in message)) return;
   const foreign = message.events.find(
     ({ target, tenantId }) => target.kind !== "all" && !client.options.tenants.includes(tenantId),
   );
-  if (foreign !== undefined) throw new Error(`S-28: told of ${foreign.tenantId}'s sessions`);
+  if (foreign !== undefined)
+    throw new Error(`S-28: received an event about ${foreign.tenantId}'s sessions`);
 }
 
-/** True if an event, taken by itself, ended the session that an answer describes, or changed it. */
-export function concerns(event: RevocationEvent, facts: SessionSnapshot): boolean {
+/** True if this event alone ends or changes the session. */
+export function affects(event: RevocationEvent, snapshot: SessionSnapshot): boolean {
   const { kind, target } = event;
   const isChange =
-    kind === "changed" && target.kind === "session" && target.sessionId === facts.session.sessionId;
-  return isChange || ends(event, facts);
+    kind === "changed" &&
+    target.kind === "session" &&
+    target.sessionId === snapshot.session.sessionId;
+  return isChange || endsSession(event, snapshot);
 }
 
-/** True if an event, taken by itself, ended the session that an answer describes. */
-export function ends(event: RevocationEvent, { session, issued }: SessionSnapshot): boolean {
+/** True if this event alone ends the session. */
+export function endsSession(event: RevocationEvent, { session, issued }: SessionSnapshot): boolean {
   if (event.kind !== "revoked" || event.revision.partition !== issued.partition) return false;
   const { target, tenantId } = event;
   if (target.kind === "session") return target.sessionId === session.sessionId;

@@ -1,19 +1,18 @@
 import type { CachingClient } from "./caching-client.js";
-import type { WorldTime } from "./time.js";
+import type { SimulatedTime } from "./time.js";
 
-/** Something that will happen: to a client, or to the authority where there is none. */
 interface Arrival {
   readonly atMs: number;
   readonly client: CachingClient | undefined;
   readonly run: () => void | Promise<void>;
 }
 
-/** Everything that is on its way, and the time that it takes. */
+/** Holds the messages in flight, and advances the simulated time. */
 export class Network {
-  readonly #time: WorldTime;
+  readonly #time: SimulatedTime;
   #arrivals: Arrival[] = [];
 
-  constructor(time: WorldTime) {
+  constructor(time: SimulatedTime) {
     this.#time = time;
   }
 
@@ -21,13 +20,12 @@ export class Network {
     return this.#time.nowMs;
   }
 
-  /** Has something happen after a while: late, where a client stands still by then. */
+  /** Schedules a delivery to a client or the authority. A suspended client gets it on resuming. */
   send(afterMs: number, client: CachingClient | undefined, run: Arrival["run"]): void {
     this.#arrivals.push({ atMs: this.#time.nowMs + afterMs, client, run });
   }
 
-  /** Lets time pass. */
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     const endMs = this.#time.nowMs + ms;
     for (;;) {
       const next = this.#takeNext(endMs);
@@ -51,5 +49,5 @@ export class Network {
 }
 
 function dueMs({ atMs, client }: Arrival): number {
-  return Math.max(atMs, client?.asleepUntilMs ?? 0);
+  return Math.max(atMs, client?.suspendedUntilMs ?? 0);
 }

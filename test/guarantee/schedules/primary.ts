@@ -9,47 +9,46 @@ import { revokeSession } from "#server/store/memory/revoke-sessions.js";
 import type { PullResult } from "#server/store/revocation-log.js";
 
 import { CAUSE, L_MS } from "./constants.js";
-import { createClock, type WorldTime } from "./time.js";
+import { createClock, type SimulatedTime } from "./time.js";
 
-/** An event, and the time of its commit. */
 interface CommittedEvent extends RevocationEvent {
   readonly committedAtMs: number;
 }
 
-/** A change of the data, so that it can be made again in another copy of them. */
+/** A recorded write, which a new primary can apply again. */
 interface Change {
   readonly atMs: number;
-  /** Does the same to the same data each time. */
+  /** Must be deterministic. */
   readonly apply: (data: MemoryPartition) => unknown;
-  /** The original cutoff of an event that the change said again. */
+  /** The original cutoff, if this write replayed a lost event. */
   readonly cutoff: Revision | undefined;
 }
 
 const EVENTS_MAX = 1_000;
 
 /**
- * The primary of one partition: the shipped data of the memory store, and the changes that made
- * them. Another one takes over by making all but the last of these again.
+ * One partition's primary: the real memory store's data, and the writes that produced it. A
+ * failover builds the new primary by applying all but the last writes again.
  */
 export class Primary {
   readonly data: MemoryPartition;
-  /** The events of every primary that the partition had, those that were lost as well. */
+  /** The events of all of the partition's primaries, including lost events. */
   readonly committed: CommittedEvent[];
   readonly #partition: number;
   readonly #logRetention: number;
-  readonly #time: WorldTime;
+  readonly #time: SimulatedTime;
   readonly #startedAtMs: number;
   readonly #changes: Change[] = [];
-  /** The cutoff of each event that has one, by event id: an event that is said again keeps it. */
+  /** Each event's cutoff by event id, because a replayed event keeps its original cutoff. */
   readonly #cutoffs = new Map<string, Revision | undefined>();
-  /** The time of a change that is made again. */
-  #againAtMs: number | undefined;
+  /** The original time of the write that is being applied again. */
+  #reapplyAtMs: number | undefined;
 
   constructor(
     start: {
       readonly partition: number;
       readonly logRetention: number;
-      readonly time: WorldTime;
+      readonly time: SimulatedTime;
       readonly startedAtMs: number;
     },
     committed: CommittedEvent[] = [],
@@ -59,10 +58,10 @@ export class Primary {
     this.#logRetention = start.logRetention;
     this.#time = start.time;
     this.#startedAtMs = start.startedAtMs;
-    this.#againAtMs = start.startedAtMs;
+    this.#reapplyAtMs = start.startedAtMs;
     this.data = new MemoryPartition({
       partition: start.partition,
-      clock: createClock(() => this.#againAtMs ?? start.time.nowMs),
+      clock: createClock(() => this.#reapplyAtMs ?? start.time.nowMs),
       leaseMaxMs: L_MS,
       logRetention: start.logRetention,
       logRetentionMs: Infinity,
@@ -70,15 +69,15 @@ export class Primary {
       audit: { length: 1, retentionMs: 1 },
       onAppend: () => undefined,
     });
-    this.#againAtMs = undefined;
+    this.#reapplyAtMs = undefined;
   }
 
-  /** True if this history has an event. */
+  /** True if this timeline contains the event. */
   has(eventId: string): boolean {
     return this.#cutoffs.has(eventId);
   }
 
-  /** True if a session was revoked, or is not known: its creation was lost. */
+  /** True if the session was revoked, or is unknown because its creation was lost. */
   hasEnded(sessionId: string): boolean {
     const record = this.data.records.get(sessionId);
     if (record === undefined) return true;
@@ -86,21 +85,20 @@ export class Primary {
     return verdict.kind === "dead" && verdict.revision !== undefined;
   }
 
-  /** Changes the data, and remembers the change. */
+  /** Applies and records a write. */
   change<T>(apply: (data: MemoryPartition) => T, cutoff?: Revision): T {
     const before = this.data.log.head;
-    this.#changes.push({ atMs: this.#againAtMs ?? this.#time.nowMs, apply, cutoff });
+    this.#changes.push({ atMs: this.#reapplyAtMs ?? this.#time.nowMs, apply, cutoff });
     const result = apply(this.data);
     for (const event of this.data.log.pull(before, EVENTS_MAX).events) {
       this.#cutoffs.set(event.eventId, event.cutoff && (cutoff ?? event.cutoff));
-      if (this.#againAtMs === undefined) {
+      if (this.#reapplyAtMs === undefined) {
         this.committed.push({ ...event, committedAtMs: this.#time.nowMs });
       }
     }
     return result;
   }
 
-  /** Reads the log. */
   pull(from: Revision | undefined, limit: number): PullResult {
     const result = this.data.log.pull(from, limit);
     const events = result.events.map((event) => {
@@ -110,7 +108,7 @@ export class Primary {
     return { ...result, events };
   }
 
-  /** The primary that takes over, without the last changes and in a generation of its own. */
+  /** Builds the next primary, which lacks the last writes and starts a new generation. */
   successor(lostChanges: number): Primary {
     const next = new Primary(
       {
@@ -123,11 +121,11 @@ export class Primary {
     );
     const kept = Math.max(0, this.#changes.length - lostChanges);
     for (const { atMs, apply, cutoff } of this.#changes.slice(0, kept)) {
-      next.#againAtMs = atMs;
+      next.#reapplyAtMs = atMs;
       next.change(apply, cutoff);
     }
-    next.#againAtMs = undefined;
-    // Above every generation that anybody knows, also where the change that opened it was lost.
+    next.#reapplyAtMs = undefined;
+    // Exceed every known generation, even if the write that opened it was lost.
     const opened = this.data.log.head.generation + 1;
     const generation = Math.max(opened, this.#time.nowMs * 1_000);
     next.change((data) => {
@@ -137,18 +135,18 @@ export class Primary {
   }
 
   /**
-   * Says again events that this history lacks, as `server/lua/reassert_events.lua` does: the latest
-   * first, each under its own id, and a cutoff ends what was issued before its original revision
-   * and no login since. Who was spared by somebody that did not know of the cutoff is no exception.
+   * Replays the events that this timeline lacks, as `server/lua/reassert_events.lua` does: latest
+   * first, each under its own id. A cutoff ends the sessions issued before its original revision,
+   * even those that a later cutoff exempted, and no later login.
    */
-  sayAgain(events: readonly RevocationEvent[]): void {
+  replay(events: readonly RevocationEvent[]): void {
     const latestFirst = events.toSorted((one, other) =>
       compareRevisions(other.revision, one.revision),
     );
-    for (const event of latestFirst) this.#sayOneAgain(event);
+    for (const event of latestFirst) this.#replayEvent(event);
   }
 
-  #sayOneAgain(event: RevocationEvent): void {
+  #replayEvent(event: RevocationEvent): void {
     const { eventId, target } = event;
     if (target.kind === "session") {
       const { sessionId } = target;
@@ -157,19 +155,19 @@ export class Primary {
       return;
     }
     this.change((data) => {
-      cutAgain(data, event);
+      replayCutoff(data, event);
     }, event.cutoff);
   }
 }
 
-function cutAgain(data: MemoryPartition, event: RevocationEvent): void {
+function replayCutoff(data: MemoryPartition, event: RevocationEvent): void {
   const { target } = event;
   const scope = scopeOf(event);
   if (scope.kind === "subject" && data.indexOf(scope.subjectKey) === undefined) return;
   const revision = event.cutoff ?? event.revision;
   const createdBeforeMs = target.kind === "tenant" ? target.createdBeforeMs : undefined;
   if (isInForce(data, scope, { revision, createdBeforeMs })) {
-    if (scope.kind === "subject") endSparedSince(data, event, { ...scope, revision });
+    if (scope.kind === "subject") revokeLaterExemptions(data, event, { ...scope, revision });
     return;
   }
   data.append({ ...event, cutoff: event.cutoff !== undefined });
@@ -179,25 +177,25 @@ function cutAgain(data: MemoryPartition, event: RevocationEvent): void {
     data.append({ ...event, eventId, kind: "changed", cutoff: false });
   }
   for (const sessionId of target.kind === "subject" ? target.except : []) {
-    const spared = data.records.get(sessionId);
-    const isLive = spared !== undefined && data.statusOf(spared, data.now()).kind === "live";
-    if (isLive && compareRevisions(spared.issued, revision) < 0) spared.issued = revision;
+    const exempted = data.records.get(sessionId);
+    const isLive = exempted !== undefined && data.statusOf(exempted, data.now()).kind === "live";
+    if (isLive && compareRevisions(exempted.issued, revision) < 0) exempted.issued = revision;
   }
   const end = { ...CAUSE, atMs: event.atMs };
   data.cutoffs.add(scope, { revision, createdBeforeMs, end });
   sweepRecords(data, [...data.records.values()]);
 }
 
-/** Ends whom a later cutoff of the subject spared, and a lost one had ended. */
-function endSparedSince(
+/** Revokes the sessions that a lost cutoff had ended and a later subject cutoff exempted. */
+function revokeLaterExemptions(
   data: MemoryPartition,
   { eventId, target, atMs }: RevocationEvent,
   { subjectKey, revision }: { readonly subjectKey: string; readonly revision: Revision },
 ): void {
-  const spared = target.kind === "subject" ? target.except : [];
+  const exempted = target.kind === "subject" ? target.except : [];
   for (const record of data.records.values()) {
     const { sessionId, issuedFirst } = record;
-    if (record.subjectKey !== subjectKey || spared.includes(sessionId)) continue;
+    if (record.subjectKey !== subjectKey || exempted.includes(sessionId)) continue;
     if (compareRevisions(issuedFirst, revision) >= 0) continue;
     const verdict = data.statusOf(record, data.now());
     if (verdict.kind === "dead" && verdict.revision !== undefined) continue;
@@ -206,7 +204,7 @@ function endSparedSince(
   }
 }
 
-/** True if a cutoff is in force that ends all that this one would: whoever it ends last has ended. */
+/** True if an existing cutoff covers the newest session that this one would, and so all others. */
 function isInForce(
   data: MemoryPartition,
   scope: CutoffScope,

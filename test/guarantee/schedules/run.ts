@@ -1,7 +1,7 @@
-// `npm run test:schedules`: a million schedules of the test of the promise, on all cores.
+// Runs a million schedules of the staleness guarantee's property test, on all cores.
 //
-//   npm run test:schedules -- --minutes 10                  as many as there is time for
-//   npm run test:schedules -- --schedules 5000 --seed 7 --workers 1
+// npm run suite -- schedules --minutes 10
+// npm run suite -- schedules --schedules 5000 --seed 7 --workers 1
 
 import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
@@ -15,10 +15,9 @@ import { type Feature, FEATURES } from "./features.js";
 const BATCH = 500;
 const SEEDS = 2 ** 31;
 const PROGRESS_MS = 10_000;
-/** The time in which a worker finishes its schedule after the end. */
+/** The time that a worker gets to finish its schedule after the time limit. */
 const GRACE_MS = 5_000;
 
-/** The schedules to play, and the time for them. */
 interface Plan {
   readonly schedules: number;
   readonly seed: number;
@@ -26,7 +25,7 @@ interface Plan {
   readonly workers: number;
 }
 
-/** A run over several workers. Each batch has the next seed, so that it can be played alone. */
+/** Distributes batches over workers. Each batch has its own seed, so it can be replayed alone. */
 class Run {
   readonly #plan: Plan;
   readonly #startMs = performance.now();
@@ -39,8 +38,8 @@ class Run {
     this.#endMs = this.#startMs + plan.minutes * 60_000;
   }
 
-  /** Plays everything that there is time for. Returns the exit code. */
-  async play(): Promise<number> {
+  /** Runs as many batches as the time limit allows, and returns the exit code. */
+  async run(): Promise<number> {
     const { schedules, minutes, seed, workers } = this.#plan;
     print(`${schedules} schedules from seed ${seed}, ${minutes} minutes at most`);
     const progress = setInterval(() => {
@@ -55,8 +54,8 @@ class Run {
     return this.#report();
   }
 
-  get #played(): number {
-    return this.#results.reduce((sum, { played }) => sum + played, 0);
+  get #completed(): number {
+    return this.#results.reduce((sum, { completed }) => sum + completed, 0);
   }
 
   get #violations(): readonly BatchResult[] {
@@ -68,7 +67,7 @@ class Run {
     const leftMs = this.#endMs - performance.now();
     const overdue = setTimeout(() => worker.kill("SIGKILL"), leftMs + GRACE_MS);
     for (let batch = this.#next(); batch !== undefined; batch = this.#next()) {
-      const result = await playedBy(worker, batch);
+      const result = await runInWorker(worker, batch);
       if (result !== undefined) this.#results.push(result);
       else if (performance.now() < this.#endMs) throw new Error("A worker ended before its time");
     }
@@ -76,7 +75,7 @@ class Run {
     if (worker.connected) worker.disconnect();
   }
 
-  /** The next batch; undefined where all are begun, time is over or a violation was found. */
+  /** Returns undefined if no batch or time is left, or if a violation was found. */
   #next(): Batch | undefined {
     const { seed, schedules } = this.#plan;
     const left = schedules - this.#batches * BATCH;
@@ -92,39 +91,38 @@ class Run {
   }
 
   #progress(): string {
-    const perSecond = Math.round((this.#played * 1_000) / (performance.now() - this.#startMs));
-    return `${this.#played} of ${this.#plan.schedules} schedules, ${perSecond} a second`;
+    const perSecond = Math.round((this.#completed * 1_000) / (performance.now() - this.#startMs));
+    return `${this.#completed} of ${this.#plan.schedules} schedules, ${perSecond} a second`;
   }
 
   #report(): number {
-    const played = this.#played;
+    const completed = this.#completed;
     const last = (this.#plan.seed + Math.max(0, this.#batches - 1)) % SEEDS;
     print(`${this.#progress()}, ${BATCH} for each seed from ${this.#plan.seed} to ${last}`);
     for (const { seed, violation } of this.#violations) {
       print(`\n${violation?.error}\nThe shortest schedule found: ${violation?.schedule}`);
-      print(`To replay it: ${replayOf(seed)}`);
+      print(`To replay it: ${replayCommand(seed)}`);
     }
     if (this.#violations.length > 0) return 1;
-    if (played === 0) {
+    if (completed === 0) {
       print("There was no time for any");
       return 1;
     }
     for (const feature of FEATURES) {
       print(`${this.#share(feature).toFixed(0).padStart(4)} % had ${feature}`);
     }
-    print(`0 violations: below ${(3 / played).toPrecision(2)} of all schedules at 95 %`);
+    print(`0 violations: below ${(3 / completed).toPrecision(2)} of all schedules at 95 %`);
     return 0;
   }
 
-  /** The percentage of schedules that came to something. */
   #share(feature: Feature): number {
     const had = this.#results.reduce((sum, { tally }) => sum + tally[feature], 0);
-    return (100 * had) / Math.max(1, this.#played);
+    return (100 * had) / Math.max(1, this.#completed);
   }
 }
 
-/** Has a worker play a batch; undefined where it ends before it has. */
-async function playedBy(worker: ChildProcess, batch: Batch): Promise<BatchResult | undefined> {
+/** Returns undefined if the worker exits before it finishes the batch. */
+async function runInWorker(worker: ChildProcess, batch: Batch): Promise<BatchResult | undefined> {
   return await new Promise((resolve) => {
     function onExit(): void {
       resolve(undefined);
@@ -138,9 +136,9 @@ async function playedBy(worker: ChildProcess, batch: Batch): Promise<BatchResult
   });
 }
 
-function replayOf(seed: number): string {
+function replayCommand(seed: number): string {
   const settings = `COATCHECK_TEST_SEED=${seed} COATCHECK_TEST_SCHEDULES=${BATCH}`;
-  return `${settings} npm test -- promise.property`;
+  return `${settings} npm test -- guarantee.property`;
 }
 
 function readPlan(): Plan {
@@ -169,4 +167,4 @@ function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-process.exitCode = await new Run(readPlan()).play();
+process.exitCode = await new Run(readPlan()).run();

@@ -3,70 +3,71 @@ import fc from "fast-check";
 import type { ClientOptions } from "./caching-client.js";
 import { PARTITIONS, TENANTS } from "./constants.js";
 
-/** A call of one of the two clients to one of the two replicas. Times are ms. */
+/** A call from one of the two clients to one of the two authority instances. */
 export interface Call {
   readonly client: number;
-  readonly replica: number;
-  /** The time that the request takes, and the reply. */
-  readonly thereMs: number;
-  readonly backMs: number;
-  /** True: the reply is lost. */
+  readonly instance: number;
+  readonly requestDelayMs: number;
+  readonly responseDelayMs: number;
   readonly isLost: boolean;
 }
 
-/** One thing that happens. `who` picks one of the sessions there are. */
+/** One step of a schedule. `selector` picks one of the existing sessions. */
 export type Step =
   | { readonly kind: "tick"; readonly ms: number }
   | { readonly kind: "suspend"; readonly client: number; readonly ms: number }
   | { readonly kind: "step-wall"; readonly client: number; readonly ms: number }
-  | { readonly kind: "create"; readonly who: number }
-  | ({ readonly kind: "validate"; readonly who: number } & Call)
-  | ({ readonly kind: "revoke"; readonly who: number } & Call)
-  | ({ readonly kind: "change"; readonly who: number; readonly isQuiet: boolean } & Call)
-  | ({ readonly kind: "revoke-subject"; readonly who: number; readonly isExcepted: boolean } & Call)
+  | { readonly kind: "create"; readonly selector: number }
+  | ({ readonly kind: "validate"; readonly selector: number } & Call)
+  | ({ readonly kind: "revoke"; readonly selector: number } & Call)
+  | ({ readonly kind: "change"; readonly selector: number; readonly isQuiet: boolean } & Call)
+  | ({
+      readonly kind: "revoke-subject";
+      readonly selector: number;
+      readonly isExcepted: boolean;
+    } & Call)
   | {
       readonly kind: "revoke-tenant";
-      readonly replica: number;
+      readonly instance: number;
       readonly partition: number;
-      /** Undefined: every tenant. */
+      /** Undefined means every tenant. */
       readonly tenantId: string | undefined;
-      /** Only what was created that long ago, of one tenant; undefined: whatever its age. */
+      /** Revokes only the tenant's sessions that are older than this. Undefined means any age. */
       readonly agoMs: number | undefined;
     }
   | ({
       readonly kind: "sync";
-      /** The partition that cannot be read meanwhile. */
+      /** The partition whose log reads fail during the Sync. */
       readonly unreadable: number | undefined;
-      /** True: there is more than one answer holds. */
-      readonly isFull: boolean;
+      readonly isTruncated: boolean;
     } & Call)
   | ({ readonly kind: "open" } & Call)
   | {
       readonly kind: "push";
-      readonly replica: number;
-      readonly backMs: number;
-      /** True: the news is in messages of a kind that the clients do not know, and pass over. */
+      readonly instance: number;
+      readonly responseDelayMs: number;
+      /** If true, the events arrive in a message type that the clients do not know and ignore. */
       readonly isUnknown: boolean;
     }
   | { readonly kind: "cut"; readonly client: number }
-  | { readonly kind: "restart"; readonly replica: number }
+  | { readonly kind: "restart"; readonly instance: number }
   | {
       readonly kind: "fail-over";
       readonly partition: number;
-      /** The number of changes that the new primary lacks. */
+      /** The number of latest writes that the new primary lacks. */
       readonly lost: number;
-      /** The replica that finds the new primary later than the other one, and by how much. */
-      readonly replica: number;
+      /** The instance that switches to the new primary `strandedMs` later than the other. */
+      readonly instance: number;
       readonly strandedMs: number;
-      /** True: both replicas have just been started, and remember nothing of what is lost. */
-      readonly isForgotten: boolean;
+      /** If true, both instances restart first, so neither can replay the lost events. */
+      readonly restartsInstances: boolean;
     };
 
-const who = fc.nat({ max: 15 });
-const one = fc.nat({ max: 1 });
+const selector = fc.nat({ max: 15 });
+const zeroOrOne = fc.nat({ max: 1 });
 const partition = fc.constantFrom(...PARTITIONS);
 
-/** Mostly short, sometimes longer than anything may be. */
+/** Mostly short, but sometimes longer than the staleness bound. */
 const delayMs = fc.oneof(
   { weight: 6, arbitrary: fc.integer({ min: 0, max: 50 }) },
   { weight: 3, arbitrary: fc.integer({ min: 50, max: 1_500 }) },
@@ -76,10 +77,10 @@ const delayMs = fc.oneof(
 const rarely = fc.oneof({ weight: 9, arbitrary: fc.constant(false) }, fc.constant(true));
 
 const call: { [K in keyof Call]: fc.Arbitrary<Call[K]> } = {
-  client: one,
-  replica: one,
-  thereMs: delayMs,
-  backMs: delayMs,
+  client: zeroOrOne,
+  instance: zeroOrOne,
+  requestDelayMs: delayMs,
+  responseDelayMs: delayMs,
   isLost: rarely,
 };
 
@@ -95,27 +96,32 @@ function sometimes<T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> {
   return fc.option(arbitrary, { nil: undefined, freq: 2 });
 }
 
-/** The steps of one schedule. */
 export const SCHEDULE = fc.array(
   fc.oneof(
     { weight: 16, arbitrary: step("tick", { ms: fc.integer({ min: 1, max: 900 }) }) },
     {
       weight: 1,
-      arbitrary: step("suspend", { client: one, ms: fc.integer({ min: 100, max: 8_000 }) }),
+      arbitrary: step("suspend", { client: zeroOrOne, ms: fc.integer({ min: 100, max: 8_000 }) }),
     },
     {
       weight: 1,
-      arbitrary: step("step-wall", { client: one, ms: fc.integer({ min: -9_000, max: 9_000 }) }),
+      arbitrary: step("step-wall", {
+        client: zeroOrOne,
+        ms: fc.integer({ min: -9_000, max: 9_000 }),
+      }),
     },
-    { weight: 3, arbitrary: step("create", { who }) },
-    { weight: 14, arbitrary: step("validate", { who, ...call }) },
-    { weight: 4, arbitrary: step("revoke", { who, ...call }) },
-    { weight: 3, arbitrary: step("change", { who, isQuiet: fc.boolean(), ...call }) },
-    { weight: 2, arbitrary: step("revoke-subject", { who, isExcepted: fc.boolean(), ...call }) },
+    { weight: 3, arbitrary: step("create", { selector }) },
+    { weight: 14, arbitrary: step("validate", { selector, ...call }) },
+    { weight: 4, arbitrary: step("revoke", { selector, ...call }) },
+    { weight: 3, arbitrary: step("change", { selector, isQuiet: fc.boolean(), ...call }) },
+    {
+      weight: 2,
+      arbitrary: step("revoke-subject", { selector, isExcepted: fc.boolean(), ...call }),
+    },
     {
       weight: 1,
       arbitrary: step("revoke-tenant", {
-        replica: one,
+        instance: zeroOrOne,
         partition,
         tenantId: fc.constantFrom(...TENANTS, ...TENANTS, undefined),
         agoMs: sometimes(fc.integer({ min: 0, max: 4_000 })),
@@ -125,30 +131,32 @@ export const SCHEDULE = fc.array(
       weight: 12,
       arbitrary: step("sync", {
         unreadable: fc.option(partition, { nil: undefined, freq: 5 }),
-        isFull: fc.boolean(),
+        isTruncated: fc.boolean(),
         ...call,
       }),
     },
     { weight: 3, arbitrary: step("open", call) },
-    { weight: 8, arbitrary: step("push", { replica: one, backMs: delayMs, isUnknown: rarely }) },
-    { weight: 1, arbitrary: step("cut", { client: one }) },
-    { weight: 1, arbitrary: step("restart", { replica: one }) },
+    {
+      weight: 8,
+      arbitrary: step("push", { instance: zeroOrOne, responseDelayMs: delayMs, isUnknown: rarely }),
+    },
+    { weight: 1, arbitrary: step("cut", { client: zeroOrOne }) },
+    { weight: 1, arbitrary: step("restart", { instance: zeroOrOne }) },
     {
       weight: 4,
       arbitrary: step("fail-over", {
         partition,
         lost: fc.nat({ max: 6 }),
-        replica: one,
+        instance: zeroOrOne,
         strandedMs: fc.integer({ min: 0, max: 8_000 }),
-        isForgotten: fc.nat({ max: 3 }).map((number) => number === 0),
+        restartsInstances: fc.nat({ max: 3 }).map((number) => number === 0),
       }),
     },
   ),
   { minLength: 15, maxLength: 65, size: "max" },
 );
 
-/** The kinds of the two clients, and the number of events that the log keeps. */
-export const SETTING = fc.record({
+export const SIMULATION_OPTIONS = fc.record({
   first: client([["acme"]]),
   second: client([["acme"], ["acme"], ["globex"], ["acme", "globex"]]),
   logRetention: fc.constantFrom(2, 1_000),
@@ -157,7 +165,7 @@ export const SETTING = fc.record({
 function client(tenants: readonly (readonly string[])[]): fc.Arbitrary<ClientOptions> {
   return fc.record({
     isTiny: fc.oneof({ weight: 2, arbitrary: fc.constant(false) }, fc.constant(true)),
-    lie: fc.constantFrom("suspend" as const, "step" as const),
+    clockFault: fc.constantFrom("suspend" as const, "step" as const),
     tenants: fc.constantFrom(...tenants),
   });
 }

@@ -7,16 +7,17 @@ import type { RevocationScope } from "#server/store/commands/revoke-sessions.js"
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
 import { updateSession } from "#server/store/memory/update-session.js";
+import type { ValidateReply } from "#server/store/commands/validate-session.js";
+import { validateSession } from "#server/store/memory/validate-session.js";
 import { Session } from "@coatcheck/proto";
 
-import { CAUSE, LIFE_MS } from "./constants.js";
+import { CAUSE, SESSION_LIFETIME_MS } from "./constants.js";
 
 /*
- * The calls that change sessions, as the shipped store carries them out on one partition.
+ * Runs the real memory store's mutations on one partition.
  */
 
-/** The names of a session. */
-export interface SessionName {
+export interface SessionIdentity {
   readonly sessionId: string;
   readonly tenantId: string;
   readonly subject: string;
@@ -27,20 +28,22 @@ const REPLY = { achieved: "committed", effectiveWithinMs: 0 } as const;
 const POLICY = {
   ...DEFAULT_POLICY,
   idleTimeoutMs: 0,
-  absoluteTimeoutMs: LIFE_MS,
+  absoluteTimeoutMs: SESSION_LIFETIME_MS,
   maxSessionsPerSubject: 0,
 };
 const NO_DEVICE = { id: "", ipAddress: "", userAgent: "" };
 
-/** The encoded facts of sessions. All schedules have the same few names, and encoding is dear. */
-const FACTS = new Map<string, Buffer>();
+/**
+ * Caches encoded session data, because encoding is expensive and all schedules use the same ids.
+ */
+const SESSION_DATA = new Map<string, Buffer>();
 
-/** The creation of a session. Its token is its id. */
-export function creationOf({ sessionId, tenantId, subject }: SessionName): CreateCommand {
+/** The session's id also serves as its token digest. */
+export function createCommand({ sessionId, tenantId, subject }: SessionIdentity): CreateCommand {
   const name = `${sessionId} ${tenantId} ${subject}`;
-  const facts =
-    FACTS.get(name) ?? encodeSessionData(Session.create({ sessionId, tenantId, subject }));
-  FACTS.set(name, facts);
+  const encoded =
+    SESSION_DATA.get(name) ?? encodeSessionData(Session.create({ sessionId, tenantId, subject }));
+  SESSION_DATA.set(name, encoded);
   return {
     sessionId,
     tenantId,
@@ -49,7 +52,7 @@ export function creationOf({ sessionId, tenantId, subject }: SessionName): Creat
     device: NO_DEVICE,
     policy: POLICY,
     authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
-    data: facts,
+    data: encoded,
     tokenDigest: sessionId,
     nonce: "",
     recoveryDigest: undefined,
@@ -58,19 +61,36 @@ export function creationOf({ sessionId, tenantId, subject }: SessionName): Creat
   };
 }
 
-/** Ends a session of these tenants. */
+/** Validates a session's token, whose digest is its id. */
+export function validate(
+  data: MemoryPartition,
+  sessionId: string,
+  tenantId: string,
+): ValidateReply {
+  return validateSession(data, {
+    sessionId,
+    tokenDigest: sessionId,
+    tenantId,
+    touch: false,
+    audienceClientIds: [],
+    binding: undefined,
+    requirements: undefined,
+    minRevision: undefined,
+  });
+}
+
 export function revoke(
   data: MemoryPartition,
-  { sessionId }: SessionName,
-  given: { readonly tenantIds: readonly string[]; readonly eventId: string },
+  { sessionId }: SessionIdentity,
+  options: { readonly tenantIds: readonly string[]; readonly eventId: string },
 ): RevokeReply {
   const result = revokeSession(data, {
     sessionId,
     presentedDigest: undefined,
-    precondition: { tenantIds: given.tenantIds, subject: undefined },
+    precondition: { tenantIds: options.tenantIds, subject: undefined },
     cause: CAUSE,
     request: undefined,
-    eventId: given.eventId,
+    eventId: options.eventId,
   });
   return {
     ...REPLY,
@@ -80,8 +100,8 @@ export function revoke(
   };
 }
 
-/** Ends a scope's sessions; undefined where nothing was done. */
-export function revokeMany(
+/** Returns undefined if the revocation had no effect. */
+export function revokeGroup(
   data: MemoryPartition,
   scope: RevocationScope,
   eventId: string,
@@ -91,11 +111,11 @@ export function revokeMany(
   return result.kind === "revoked" ? result.revision : undefined;
 }
 
-/** Changes a live session, announced or not; undefined where it has ended. */
+/** Updates a session, with an event unless `isQuiet`. Returns undefined if it has ended. */
 export function change(
   data: MemoryPartition,
-  { sessionId }: SessionName,
-  given: {
+  { sessionId }: SessionIdentity,
+  options: {
     readonly tenantIds: readonly string[];
     readonly eventId: string;
     readonly isQuiet: boolean;
@@ -107,10 +127,10 @@ export function change(
     sessionId,
     data: record.data,
     expectedVersion: record.version,
-    invalidateCaches: !given.isQuiet,
-    precondition: { tenantIds: given.tenantIds, subject: undefined },
+    invalidateCaches: !options.isQuiet,
+    precondition: { tenantIds: options.tenantIds, subject: undefined },
     request: undefined,
-    eventId: given.eventId,
+    eventId: options.eventId,
   });
   return result.kind === "updated"
     ? { revision: result.revision, version: result.record.version }

@@ -1,11 +1,11 @@
 import type { Clock } from "#server/base/clock.js";
 
-/** The time of the world, in ms. Whoever holds it sees it pass. */
-export interface WorldTime {
+/** The simulated time, shared by reference. */
+export interface SimulatedTime {
   nowMs: number;
 }
 
-/** Makes the clock of a part of the server. No work takes time here, so no timer ever runs. */
+/** Timers never fire, because simulated work takes no time. */
 export function createClock(nowMs: () => number): Clock {
   return { monotonicMs: nowMs, wallMs: nowMs, setTimer: () => ({ cancel: () => undefined }) };
 }

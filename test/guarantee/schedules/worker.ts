@@ -1,4 +1,4 @@
-// A process of `run.ts`: it plays the batches that it is sent, one after the other.
+// A worker process of `run.ts`. It runs each batch that it receives.
 
 import { type Batch, runBatch } from "./batch.js";
 

@@ -19,7 +19,7 @@ const STEPS_PER_SEQUENCE = 60;
  * Disables the replay of lost revocations, so that a simulated failover loses only log events and
  * leaves session records unchanged.
  */
-const NO_MEMORY = { rememberForMs: 0 };
+const NO_REPLAY = { rememberForMs: 0 };
 
 async function opened(harness: StoreHarness): Promise<StoreHarness> {
   await harness.store.log.pull(PARTITION, undefined, 1);
@@ -28,14 +28,14 @@ async function opened(harness: StoreHarness): Promise<StoreHarness> {
 }
 
 /** Runs the same steps on both stores, and fails at the first result that differs. */
-async function takeBoth(steps: readonly Step[]): Promise<number> {
+async function runOnBoth(steps: readonly Step[]): Promise<number> {
   const names = new SessionNames();
   const memory = await opened(await createMemoryHarness());
-  const redis = await opened(await createRedisHarness(inject("redisUrl"), NO_MEMORY));
+  const redis = await opened(await createRedisHarness(inject("redisUrl"), NO_REPLAY));
   try {
     const [inMemory, inRedis] = [new SequenceRun(memory, names), new SequenceRun(redis, names)];
     for (const [index, step] of steps.entries()) {
-      const [expected, found] = await Promise.all([inMemory.take(step), inRedis.take(step)]);
+      const [expected, found] = await Promise.all([inMemory.run(step), inRedis.run(step)]);
       expect(found, `step ${index}, ${step.kind}: Redis differs from memory`).toEqual(expected);
     }
     return steps.length;
@@ -51,7 +51,7 @@ describe("the memory store and the Redis store", () => {
     async () => {
       const wanted = inject("storeSteps");
       const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
-        taken += await takeBoth(steps);
+        taken += await runOnBoth(steps);
       });
       let taken = 0;
 

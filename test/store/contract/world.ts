@@ -192,12 +192,12 @@ export class World {
   }
 
   validateCommand(
-    ticket: SessionCredential,
+    credential: SessionCredential,
     overrides: Partial<ValidateCommand> = {},
   ): ValidateCommand {
     return {
-      sessionId: ticket.sessionId,
-      tokenDigest: ticket.tokenDigest,
+      sessionId: credential.sessionId,
+      tokenDigest: credential.tokenDigest,
       tenantId: TENANT,
       touch: false,
       audienceClientIds: [],
@@ -214,17 +214,17 @@ export class World {
   }
 
   async validate(
-    ticket: SessionCredential,
+    credential: SessionCredential,
     overrides: Partial<ValidateCommand> = {},
   ): Promise<ValidateReply> {
-    return await this.store.sessions.validate(this.validateCommand(ticket, overrides));
+    return await this.store.sessions.validate(this.validateCommand(credential, overrides));
   }
 
   async outcome(
-    ticket: SessionCredential,
+    credential: SessionCredential,
     overrides: Partial<ValidateCommand> = {},
   ): Promise<string> {
-    return (await this.validate(ticket, overrides)).outcome;
+    return (await this.validate(credential, overrides)).outcome;
   }
 
   /** Returns the session's stored state without checking a token or tenant. */
@@ -233,18 +233,18 @@ export class World {
   }
 
   /** Validates the token in touch mode, which records activity. */
-  async touch(ticket: SessionCredential): Promise<ValidateReply> {
-    return await this.validate(ticket, { touch: true });
+  async touch(credential: SessionCredential): Promise<ValidateReply> {
+    return await this.validate(credential, { touch: true });
   }
 
   rotateCommand(
-    ticket: SessionCredential,
+    credential: SessionCredential,
     trigger: RotationTrigger,
     overrides: Partial<RotateCommand> = {},
   ): RotateCommand {
     return {
-      sessionId: ticket.sessionId,
-      presentedDigest: ticket.tokenDigest,
+      sessionId: credential.sessionId,
+      presentedDigest: credential.tokenDigest,
       trigger,
       successorDigest: freshDigest(),
       nonce: randomBytes(16).toString("hex"),
@@ -257,29 +257,29 @@ export class World {
   }
 
   async tryRotate(
-    ticket: SessionCredential,
+    credential: SessionCredential,
     trigger: RotationTrigger,
     overrides: Partial<RotateCommand> = {},
   ): Promise<RotateResult> {
-    return await this.store.sessions.rotate(this.rotateCommand(ticket, trigger, overrides));
+    return await this.store.sessions.rotate(this.rotateCommand(credential, trigger, overrides));
   }
 
   /** Rotates the token and returns the new one. Fails the test if the store rejects it. */
   async rotate(
-    ticket: SessionCredential,
+    credential: SessionCredential,
     trigger: RotationTrigger,
     overrides: Partial<RotateCommand> = {},
   ): Promise<Rotated & SessionCredential> {
-    const result = mustBe(await this.tryRotate(ticket, trigger, overrides), "rotated");
-    return { ...result, sessionId: ticket.sessionId, tokenDigest: result.successorDigest };
+    const result = mustBe(await this.tryRotate(credential, trigger, overrides), "rotated");
+    return { ...result, sessionId: credential.sessionId, tokenDigest: result.successorDigest };
   }
 
   async update(
-    ticket: Pick<SessionCredential, "sessionId">,
+    credential: Pick<SessionCredential, "sessionId">,
     overrides: Partial<UpdateCommand> = {},
   ): Promise<UpdateResult> {
     return await this.store.sessions.update({
-      sessionId: ticket.sessionId,
+      sessionId: credential.sessionId,
       data: Buffer.from("new facts"),
       expectedVersion: 1,
       invalidateCaches: false,
@@ -290,11 +290,11 @@ export class World {
   }
 
   async revoke(
-    ticket: Pick<SessionCredential, "sessionId">,
+    credential: Pick<SessionCredential, "sessionId">,
     overrides: Partial<RevokeCommand> = {},
   ): Promise<RevokeResult> {
     return await this.store.sessions.revoke({
-      sessionId: ticket.sessionId,
+      sessionId: credential.sessionId,
       presentedDigest: undefined,
       cause: cause(),
       request: undefined,

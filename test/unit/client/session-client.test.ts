@@ -5,26 +5,19 @@ import { SDK_VERSION } from "#client/options/client-options.js";
 import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../kit/time/manual-clock.js";
-import { batch, createBench, ended, SESSION_ID, TOKEN } from "./support/client-harness.js";
 import {
-  allPartitionsAt,
-  authorityError,
-  emptySync,
-  FakeTransport,
-} from "./support/fake-transport.js";
+  batch,
+  createBench,
+  createColdClient,
+  ended,
+  SESSION_ID,
+  TOKEN,
+} from "./support/client-harness.js";
+import { allPartitionsAt, authorityError, emptySync } from "./support/fake-transport.js";
 
 describe("a client", () => {
   it("starts no stream, Sync or timer before it is used", async () => {
-    const transport = new FakeTransport();
-    const clock = new ManualClock();
-    const client = createSessionClient({
-      target: "",
-      tenantId: "acme",
-      clientName: "test",
-      transport,
-      clock,
-    });
+    const { client, transport, clock } = createColdClient();
 
     expect([transport.streams.length, transport.syncs.length, clock.timerCount]).toEqual([0, 0, 0]);
     await client.close();
@@ -108,16 +101,7 @@ describe("an application's logger or listener", () => {
 
 describe("ready", () => {
   it("waits for a lease, but resolves if the authority currently grants none", async () => {
-    const transport = new FakeTransport();
-    transport.syncAt = undefined;
-    const clock = new ManualClock();
-    await using client = createSessionClient({
-      target: "",
-      tenantId: "acme",
-      clientName: "test",
-      transport,
-      clock,
-    });
+    const { client, transport, clock } = createColdClient();
     let isReady = false;
     const waiting = client.ready().then(() => {
       isReady = true;
@@ -132,16 +116,7 @@ describe("ready", () => {
   });
 
   it("rejects with the reason cancelled when the caller aborts", async () => {
-    const transport = new FakeTransport();
-    transport.syncAt = undefined;
-    const clock = new ManualClock();
-    await using client = createSessionClient({
-      target: "",
-      tenantId: "acme",
-      clientName: "test",
-      transport,
-      clock,
-    });
+    const { client } = createColdClient();
     const controller = new AbortController();
     const waiting = client.ready({ signal: controller.signal });
     controller.abort();

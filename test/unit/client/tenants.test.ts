@@ -14,11 +14,11 @@ describe("a client of several tenants", () => {
     { tenantIds: [] },
     { tenantIds: ["acme", ""] },
     { tenantIds: Array.from({ length: 65 }, (_, index) => `t${index}`) },
-  ])("is made with 1 to 64 of them, said in one way: %#", (options) => {
+  ])("requires 1 to 64 tenantIds and no tenantId: %#", (options) => {
     expect(() => createSessionClient({ ...GIVEN, ...options })).toThrow(/tenantIds/);
   });
 
-  it("guesses no tenant, and takes none that it was not made for", async () => {
+  it("requires each call to name one of its configured tenants", async () => {
     const transport = new FakeTransport();
     await using client = createSessionClient({ ...GIVEN, transport, clock: new ManualClock() });
 
@@ -31,7 +31,7 @@ describe("a client of several tenants", () => {
     expect(() => client.tenant("acme").peek(TOKEN, { tenantId: "globex" })).toThrow(TypeError);
   });
 
-  it("reports uses and refusals under the tenant of their session", async () => {
+  it("reports touches and refusals under their session's tenant", async () => {
     const transport = new FakeTransport();
     const client = createSessionClient({ ...GIVEN, transport, clock: new ManualClock() });
     const answers = [1, 3].map((minAal) =>

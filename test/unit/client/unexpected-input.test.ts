@@ -55,7 +55,7 @@ import { session } from "./support/fixtures.js";
 const { token: SECRET } = fakeToken(7);
 
 /** The values to try. Most are invalid for every option, and a few are valid for some. */
-const ODD: Readonly<Record<string, () => unknown>> = {
+const UNEXPECTED_VALUES: Readonly<Record<string, () => unknown>> = {
   undefined: () => undefined,
   null: () => null,
   "an empty text": () => "",
@@ -134,7 +134,7 @@ type Call = (client: SessionClient, value: unknown) => unknown;
  * Builds one call that passes a value as the whole options object, and one call for each option in
  * `shape`.
  */
-function places(
+function callsFor(
   shape: object,
   call: (client: SessionClient, options: unknown) => unknown,
   required: object = {},
@@ -147,7 +147,7 @@ function places(
 }
 
 // Casts a value so that it can be passed regardless of the declared type, as in plain JavaScript.
-function like(value: unknown): never {
+function untyped(value: unknown): never {
   return value as never;
 }
 
@@ -156,105 +156,109 @@ const LOGOUT = { issuer: "https://id.example", clientId: "shop", subject: "a", i
 /** For each function of the client, one call per argument or option that can receive a value. */
 const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
   validate: {
-    token: (client, value) => client.validate(like(value)),
-    ...places(VALIDATE, (client, options) => client.validate(TOKEN, like(options))),
+    token: (client, value) => client.validate(untyped(value)),
+    ...callsFor(VALIDATE, (client, options) => client.validate(TOKEN, untyped(options))),
     "binding.userAgent": (client, value) =>
-      client.validate(TOKEN, like({ binding: { userAgent: value } })),
+      client.validate(TOKEN, untyped({ binding: { userAgent: value } })),
     "requirements.minAal": (client, value) =>
-      client.validate(TOKEN, like({ requirements: { minAal: value } })),
+      client.validate(TOKEN, untyped({ requirements: { minAal: value } })),
   },
   peek: {
-    token: (client, value) => client.peek(like(value)),
-    ...places(VALIDATE, (client, options) => client.peek(TOKEN, like(options))),
+    token: (client, value) => client.peek(untyped(value)),
+    ...callsFor(VALIDATE, (client, options) => client.peek(TOKEN, untyped(options))),
   },
   create: {
-    ...places(CREATE, (client, options) => client.create(like(options)), { subject: "alice" }),
-    "device.id": (client, value) => client.create(like({ subject: "a", device: { id: value } })),
+    ...callsFor(CREATE, (client, options) => client.create(untyped(options)), { subject: "alice" }),
+    "device.id": (client, value) => client.create(untyped({ subject: "a", device: { id: value } })),
     "device.name": (client, value) =>
-      client.create(like({ subject: "a", device: { name: value } })),
+      client.create(untyped({ subject: "a", device: { name: value } })),
     "attributes.role": (client, value) =>
-      client.create(like({ subject: "a", attributes: { role: value } })),
+      client.create(untyped({ subject: "a", attributes: { role: value } })),
   },
   get: {
-    sessionId: (client, value) => client.get(like(value)),
-    ...places(GET, (client, options) => client.get(SESSION_ID, like(options))),
+    sessionId: (client, value) => client.get(untyped(value)),
+    ...callsFor(GET, (client, options) => client.get(SESSION_ID, untyped(options))),
   },
   getPrivate: {
-    sessionId: (client, value) => client.getPrivate(like(value)),
-    ...places(GET, (client, options) => client.getPrivate(SESSION_ID, like(options))),
+    sessionId: (client, value) => client.getPrivate(untyped(value)),
+    ...callsFor(GET, (client, options) => client.getPrivate(SESSION_ID, untyped(options))),
   },
   importSession: {
-    foreignId: (client, value) => client.importSession(like(value)),
-    ...places(IMPORT, (client, options) => client.importSession("old", like(options))),
+    foreignId: (client, value) => client.importSession(untyped(value)),
+    ...callsFor(IMPORT, (client, options) => client.importSession("old", untyped(options))),
   },
   revokeProviderSessions: {
-    ...places(REVOKE_PROVIDER, (client, options) =>
-      client.revokeProviderSessions(LOGOUT, like(options)),
+    ...callsFor(REVOKE_PROVIDER, (client, options) =>
+      client.revokeProviderSessions(LOGOUT, untyped(options)),
     ),
-    logout: (client, value) => client.revokeProviderSessions(like(value)),
+    logout: (client, value) => client.revokeProviderSessions(untyped(value)),
     "logout.subject": (client, value) =>
-      client.revokeProviderSessions(like({ ...LOGOUT, subject: value })),
+      client.revokeProviderSessions(untyped({ ...LOGOUT, subject: value })),
   },
   history: {
-    sessionId: (client, value) => client.history(like(value)),
-    ...places(GET, (client, options) => client.history(SESSION_ID, like(options))),
+    sessionId: (client, value) => client.history(untyped(value)),
+    ...callsFor(GET, (client, options) => client.history(SESSION_ID, untyped(options))),
   },
   list: {
-    subject: (client, value) => client.list(like(value)),
-    ...places(LIST, (client, options) => client.list("alice", like(options))),
+    subject: (client, value) => client.list(untyped(value)),
+    ...callsFor(LIST, (client, options) => client.list("alice", untyped(options))),
   },
   lookup: {
-    label: (client, value) => client.lookup(like(value)),
-    ...places(LOOKUP, (client, options) => client.lookup("label", like(options))),
+    label: (client, value) => client.lookup(untyped(value)),
+    ...callsFor(LOOKUP, (client, options) => client.lookup("label", untyped(options))),
   },
   update: {
-    sessionId: (client, value) => client.update(like(value), {}),
-    ...places(UPDATE, (client, options) => client.update(SESSION_ID, like(options))),
+    sessionId: (client, value) => client.update(untyped(value), {}),
+    ...callsFor(UPDATE, (client, options) => client.update(SESSION_ID, untyped(options))),
   },
   rotate: {
-    token: (client, value) => client.rotate(like(value), { trigger: "login" }),
-    ...places(ROTATE, (client, options) => client.rotate(TOKEN, like(options)), {
+    token: (client, value) => client.rotate(untyped(value), { trigger: "login" }),
+    ...callsFor(ROTATE, (client, options) => client.rotate(TOKEN, untyped(options)), {
       trigger: "login",
     }),
   },
   exchange: {
-    foreignId: (client, value) => client.exchange(like(value)),
-    ...places(EXCHANGE, (client, options) => client.exchange("old", like(options))),
+    foreignId: (client, value) => client.exchange(untyped(value)),
+    ...callsFor(EXCHANGE, (client, options) => client.exchange("old", untyped(options))),
   },
   revokeImported: {
-    foreignId: (client, value) => client.revokeImported(like(value)),
-    ...places(FOREIGN, (client, options) => client.revokeImported("old", like(options))),
+    foreignId: (client, value) => client.revokeImported(untyped(value)),
+    ...callsFor(FOREIGN, (client, options) => client.revokeImported("old", untyped(options))),
   },
   recover: {
-    token: (client, value) => client.recover(like(value)),
-    ...places(RECOVER, (client, options) => client.recover(RECOVERY_TOKEN, like(options))),
+    token: (client, value) => client.recover(untyped(value)),
+    ...callsFor(RECOVER, (client, options) => client.recover(RECOVERY_TOKEN, untyped(options))),
   },
   revoke: {
-    ...places(TARGET, (client, target) => client.revoke(like(target))),
-    target: (client, value) => client.revoke(like(value)),
-    ...places(REVOKE, (client, options) => client.revoke({ token: TOKEN }, like(options))),
+    ...callsFor(TARGET, (client, target) => client.revoke(untyped(target))),
+    target: (client, value) => client.revoke(untyped(value)),
+    ...callsFor(REVOKE, (client, options) => client.revoke({ token: TOKEN }, untyped(options))),
   },
   revokeSubject: {
-    subject: (client, value) => client.revokeSubject(like(value)),
-    ...places(REVOKE_SUBJECT, (client, options) => client.revokeSubject("alice", like(options))),
+    subject: (client, value) => client.revokeSubject(untyped(value)),
+    ...callsFor(REVOKE_SUBJECT, (client, options) =>
+      client.revokeSubject("alice", untyped(options)),
+    ),
   },
-  revokeTenant: places(REVOKE_TENANT, (client, options) => client.revokeTenant(like(options))),
+  revokeTenant: callsFor(REVOKE_TENANT, (client, options) => client.revokeTenant(untyped(options))),
   follow: {
     token: (client, value) => {
-      const follow = client.follow(like(value));
+      const follow = client.follow(untyped(value));
       follow.close();
       return follow.signal.reason as unknown;
     },
   },
-  ready: places({ signal: true }, (client, options) => client.ready(like(options))),
-  watch: places(WATCH, (client, options) => client.watch(like(options))),
+  ready: callsFor({ signal: true }, (client, options) => client.ready(untyped(options))),
+  watch: callsFor(WATCH, (client, options) => client.watch(untyped(options))),
   onRevoked: {
-    listener: (client, value) => client.onRevoked(like(value)),
-    ...places(ON_REVOKED, (client, options) => client.onRevoked(() => undefined, like(options))),
+    listener: (client, value) => client.onRevoked(untyped(value)),
+    ...callsFor(ON_REVOKED, (client, options) =>
+      client.onRevoked(() => undefined, untyped(options)),
+    ),
   },
-  onEnded: { listener: (client, value) => client.onEnded(like(value)) },
-  tenant: { tenantId: (client, value) => client.tenant(like(value)) },
-  validateAnyTenant: { token: (client, value) => client.validateAnyTenant(like(value)) },
+  onEnded: { listener: (client, value) => client.onEnded(untyped(value)) },
+  tenant: { tenantId: (client, value) => client.tenant(untyped(value)) },
+  validateAnyTenant: { token: (client, value) => client.validateAnyTenant(untyped(value)) },
   status: { nothing: (client) => client.status() },
   close: { nothing: (client) => client.close() },
   [Symbol.asyncDispose]: { nothing: (client) => client[Symbol.asyncDispose]() },
@@ -290,8 +294,8 @@ describe("unexpected input to the SDK", () => {
 
   beforeEach(async () => {
     logged = [];
-    function note(...said: unknown[]): void {
-      logged.push(said);
+    function note(...args: unknown[]): void {
+      logged.push(args);
     }
     bench = await createBench({ logger: { info: note, warn: note } });
     const { transport } = bench;
@@ -308,15 +312,15 @@ describe("unexpected input to the SDK", () => {
   it.each(ROWS)(
     "passed to $name as $place gives a result or an SDK error, and leaks no secret",
     async (row) => {
-      for (const [kind, value] of Object.entries(ODD)) {
-        const came = await outcomeOf(row.call, value());
-        const place = `${kind}: ${shown(came).slice(0, 300)}`;
+      for (const [kind, value] of Object.entries(UNEXPECTED_VALUES)) {
+        const result = await outcomeOf(row.call, value());
+        const place = `${kind}: ${shown(result).slice(0, 300)}`;
 
-        if (came instanceof Error) {
-          expect(["InvalidArgumentError", "SessionAuthorityError"], place).toContain(came.name);
-          expect(came.stack, place).not.toContain("Error: Cannot read properties");
+        if (result instanceof Error) {
+          expect(["InvalidArgumentError", "SessionAuthorityError"], place).toContain(result.name);
+          expect(result.stack, place).not.toContain("Error: Cannot read properties");
         }
-        expect(holdsSecret(shown(came)), place).toBe(false);
+        expect(holdsSecret(shown(result)), place).toBe(false);
         expect(holdsSecret(shown(logged)), place).toBe(false);
         expect(holdsSecret(shown(bench.client.status())), place).toBe(false);
       }
@@ -354,10 +358,10 @@ describe("unexpected input to the SDK", () => {
 
   const notMalformed = ["undefined", "null", "an empty text", "a live token", "a Token"];
 
-  it.each(Object.keys(ODD).filter((kind) => !notMalformed.includes(kind)))(
+  it.each(Object.keys(UNEXPECTED_VALUES).filter((kind) => !notMalformed.includes(kind)))(
     "in place of a token never throws, and is malformed: %s",
     async (kind) => {
-      const value = ODD[kind]?.() as never;
+      const value = UNEXPECTED_VALUES[kind]?.() as never;
       const malformed = { kind: "invalid", outcome: "malformed" };
       const before = bench.transport.validations.length;
 
@@ -371,30 +375,33 @@ describe("unexpected input to the SDK", () => {
   it("is rejected with the option's name before anything is sent", async () => {
     const { client, transport } = bench;
     const refused: [string, () => Promise<unknown>][] = [
-      ["target", () => client.revoke(like(SECRET))],
-      ["target", () => client.revoke(like({}))],
-      ["target", () => client.revoke(like({ token: TOKEN, sessionId: SESSION_ID }))],
-      ["target.token", () => client.revoke(like({ token: null }))],
-      ["options", () => client.create(like(null))],
-      ["options", () => client.rotate(TOKEN, like(undefined))],
-      ["trigger", () => client.rotate(TOKEN, like({}))],
-      ["audienceClientIds", () => client.validate(TOKEN, like({ audienceClientIds: "web" }))],
-      ["reason", () => client.revoke({ token: TOKEN }, like({ reason: "logout" }))],
-      ["reason", () => client.revoke({ token: TOKEN }, like({ reason: "toString" }))],
-      ["aal", () => client.create(like({ subject: "a", aal: 1.5 }))],
-      ["authenticatedAtMs", () => client.create(like({ subject: "a", authenticatedAtMs: NaN }))],
-      ["attributes", () => client.create(like({ subject: "a", attributes: new Map([[1, "a"]]) }))],
-      ["subject", () => client.revokeSubject(like({}))],
+      ["target", () => client.revoke(untyped(SECRET))],
+      ["target", () => client.revoke(untyped({}))],
+      ["target", () => client.revoke(untyped({ token: TOKEN, sessionId: SESSION_ID }))],
+      ["target.token", () => client.revoke(untyped({ token: null }))],
+      ["options", () => client.create(untyped(null))],
+      ["options", () => client.rotate(TOKEN, untyped(undefined))],
+      ["trigger", () => client.rotate(TOKEN, untyped({}))],
+      ["audienceClientIds", () => client.validate(TOKEN, untyped({ audienceClientIds: "web" }))],
+      ["reason", () => client.revoke({ token: TOKEN }, untyped({ reason: "logout" }))],
+      ["reason", () => client.revoke({ token: TOKEN }, untyped({ reason: "toString" }))],
+      ["aal", () => client.create(untyped({ subject: "a", aal: 1.5 }))],
+      ["authenticatedAtMs", () => client.create(untyped({ subject: "a", authenticatedAtMs: NaN }))],
+      [
+        "attributes",
+        () => client.create(untyped({ subject: "a", attributes: new Map([[1, "a"]]) })),
+      ],
+      ["subject", () => client.revokeSubject(untyped({}))],
       ["subject", () => client.revokeSubject("")],
-      ["subject", () => client.list(like(undefined))],
-      ["clientID", () => client.create(like({ subject: "a", clientID: "web" }))],
-      ["toString", () => client.create(like({ subject: "a", toString: "x" }))],
+      ["subject", () => client.list(untyped(undefined))],
+      ["clientID", () => client.create(untyped({ subject: "a", clientID: "web" }))],
+      ["toString", () => client.create(untyped({ subject: "a", toString: "x" }))],
       ["remove", () => client.update(SESSION_ID, { remove: new Array<string>(257).fill("a") })],
       [
         "device.userAgents",
-        () => client.create(like({ subject: "a", device: { userAgents: "" } })),
+        () => client.create(untyped({ subject: "a", device: { userAgents: "" } })),
       ],
-      ["an unknown option of …", () => client.create(like({ subject: "a", [SECRET]: 1 }))],
+      ["an unknown option of …", () => client.create(untyped({ subject: "a", [SECRET]: 1 }))],
     ];
     for (const [option, call] of refused) {
       const thrown: unknown = await call().catch((error: unknown) => error);
@@ -457,7 +464,7 @@ describe("unexpected input to the SDK", () => {
     "is described by its type, size or number in the message and the stack: %#",
     async (options, message) => {
       const thrown: unknown = await bench.client
-        .create(like(options))
+        .create(untyped(options))
         .catch((error: unknown) => error);
 
       expect(thrown).toMatchObject({ message, stack: expect.stringContaining(message) as string });
@@ -467,26 +474,29 @@ describe("unexpected input to the SDK", () => {
   it("is rejected if ignoring an undefined or empty option would drop a restriction", async () => {
     const { client, transport } = bench;
     const missing: [string, () => Promise<unknown>][] = [
-      ["deviceId", () => client.revokeSubject("ada", like({ deviceId: undefined }))],
+      ["deviceId", () => client.revokeSubject("ada", untyped({ deviceId: undefined }))],
       ["deviceId", () => client.revokeSubject("ada", { deviceId: "" })],
       [
         "bindSubject",
-        () => client.rotate(TOKEN, like({ trigger: "login", bindSubject: undefined })),
+        () => client.rotate(TOKEN, untyped({ trigger: "login", bindSubject: undefined })),
       ],
       ["bindSubject", () => client.rotate(TOKEN, { trigger: "login", bindSubject: "" })],
-      ["notAfterMs", () => client.create(like({ subject: "ada", notAfterMs: undefined }))],
+      ["notAfterMs", () => client.create(untyped({ subject: "ada", notAfterMs: undefined }))],
       ["notAfterMs", () => client.create({ subject: "ada", notAfterMs: NaN })],
       [
         "idleTimeoutMs",
-        () => client.rotate(TOKEN, like({ trigger: "login", idleTimeoutMs: undefined })),
+        () => client.rotate(TOKEN, untyped({ trigger: "login", idleTimeoutMs: undefined })),
       ],
-      ["anonymous", () => client.revoke({ token: TOKEN }, like({ anonymous: undefined }))],
-      ["subject", () => client.get(SESSION_ID, like({ subject: undefined }))],
-      ["audienceClientIds", () => client.validate(TOKEN, like({ audienceClientIds: undefined }))],
+      ["anonymous", () => client.revoke({ token: TOKEN }, untyped({ anonymous: undefined }))],
+      ["subject", () => client.get(SESSION_ID, untyped({ subject: undefined }))],
+      [
+        "audienceClientIds",
+        () => client.validate(TOKEN, untyped({ audienceClientIds: undefined })),
+      ],
       ["audienceClientIds", () => client.validate(TOKEN, { audienceClientIds: [] })],
       [
         "requirements.minAal",
-        () => client.validate(TOKEN, like({ requirements: { minAal: undefined } })),
+        () => client.validate(TOKEN, untyped({ requirements: { minAal: undefined } })),
       ],
     ];
     const asked = transport.validations.length;
@@ -510,7 +520,7 @@ describe("unexpected input to the SDK", () => {
     expect(await first).toMatchObject({ kind: "valid" });
 
     for (const deviceId of [["7"], ["7", "7"], 7, { 0: "7" }, "8", "", null]) {
-      const answer = await own.client.validate(TOKEN, like({ binding: { deviceId } }));
+      const answer = await own.client.validate(TOKEN, untyped({ binding: { deviceId } }));
       expect(answer).toMatchObject({ kind: "invalid", outcome: "binding-mismatch" });
     }
   });
@@ -558,18 +568,18 @@ describe("the options of a client", () => {
   it.each(["options", ...Object.keys(CLIENT)])(
     "accept an unexpected value or throw InvalidArgumentError, and leak no secret: %s",
     async (option) => {
-      for (const [kind, value] of Object.entries(ODD)) {
+      for (const [kind, value] of Object.entries(UNEXPECTED_VALUES)) {
         const options = option === "options" ? value() : { ...GIVEN, [option]: value() };
-        let came: unknown;
+        let result: unknown;
         try {
-          const client = createSessionClient(like(options));
-          came = client.status();
+          const client = createSessionClient(untyped(options));
+          result = client.status();
           await client.close();
         } catch (thrown) {
-          came = thrown;
+          result = thrown;
         }
-        if (came instanceof Error) expect(came.name, kind).toBe("InvalidArgumentError");
-        expect(holdsSecret(shown(came)), kind).toBe(false);
+        if (result instanceof Error) expect(result.name, kind).toBe("InvalidArgumentError");
+        expect(holdsSecret(shown(result)), kind).toBe(false);
       }
     },
   );
@@ -589,7 +599,7 @@ describe("the options of a client", () => {
   ])("are rejected with an error that names the invalid option: %s", (option, options) => {
     let thrown: unknown;
     try {
-      createSessionClient(like(options));
+      createSessionClient(untyped(options));
     } catch (error) {
       thrown = error;
     }

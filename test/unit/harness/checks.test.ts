@@ -1,4 +1,4 @@
-// The checks of the fault harness, on histories that break a promise and on some that do not.
+// Tests the fault harness's checks on histories with and without violations.
 
 import type { Revision } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
@@ -29,7 +29,7 @@ function ticket(id: string, issued = rev(0)): Ticket {
 
 let calls = 0;
 
-/** A call that was sent at `atMs` and answered 5 ms later. */
+/** A call that was sent at `atMs` and returned 5 ms later. */
 function call(
   operation: Sent["operation"],
   atMs: number,
@@ -45,7 +45,7 @@ function call(
 
 const CREATED = call("create", 10, { subject: "ada", result: { ticket: ticket("t1") } });
 
-/** A revocation at the third place of the log, which the listener reads. */
+/** A revocation at sequence 3, which the listener also receives. */
 function revoked(atMs: number, result: Partial<Returned> = {}): Recorded[] {
   return [
     ...call("revoke", atMs, { ticket: ticket("t1"), result: { revision: rev(3), ...result } }),
@@ -53,8 +53,8 @@ function revoked(atMs: number, result: Partial<Returned> = {}): Recorded[] {
   ];
 }
 
-/** One answer to a token, asked at `atMs`. Memory has its answers from a while before. */
-function told(id: string, answer: string, atMs: number): Recorded<Validated> {
+/** One validation result at `atMs`. A cached result rests on an earlier response. */
+function validated(id: string, answer: string, atMs: number): Recorded<Validated> {
   const [outcome = "", from] = answer.split(" from ");
   const source = from === "memory" ? "cache" : "authority";
   return {
@@ -79,56 +79,56 @@ function episode(beganMs: number, wellMs: number, loses?: Fault["loses"]): Episo
   return { fault, hits: [], hasHit: true, beganMs, endedMs: wellMs, wellMs };
 }
 
-/** Nothing happens but that all is well every minute. */
+/** A history that has only a healthy mark every minute. */
 const QUIET = Array.from({ length: 20 }, (_, minute) =>
   episode(minute * MINUTE_MS, (minute + 1) * MINUTE_MS - 1),
 );
 
-/** The labels of the promises that a history breaks. */
-function broken(history: readonly Recorded[], episodes: readonly Episode[] = QUIET): string[] {
+/** The labels of the invariants that a history violates. */
+function violations(history: readonly Recorded[], episodes: readonly Episode[] = QUIET): string[] {
   const evidence = gatherEvidence(history, episodes, { maxStalenessMs: 1_000, maxLagMs: 3_000 });
   const found = CHECKS.flatMap((check) => check(evidence).violations);
   return [...new Set(found.map(({ label }) => label))];
 }
 
-describe("a history in which all is well", () => {
-  it("breaks no promise", () => {
+describe("a correct history", () => {
+  it("has no violation", () => {
     const history = [
       ...CREATED,
       ...call("rotate", 500, { ticket: ticket("t1"), result: { ticket: ticket("t2") } }),
       ...revoked(1_000, { effectiveWithinMs: 6_001 }),
-      told("t1", "valid from memory", 1_500),
-      told("t1", "revoked", 2_500),
-      told("t2", "revoked", 3 * MINUTE_MS),
+      validated("t1", "valid from memory", 1_500),
+      validated("t1", "revoked", 2_500),
+      validated("t2", "revoked", 3 * MINUTE_MS),
     ];
-    expect(broken(history)).toEqual([]);
+    expect(violations(history)).toEqual([]);
   });
 
-  it("breaks none where a login ends as one of those that a late call meant", () => {
+  it("has no violation if a call with an unknown outcome may have revoked a later login", () => {
     const unknown = { outcome: "unknown" } as const;
     const history = [
       ...call("revoke-subject", 10, { subject: "ada", result: unknown }),
       ...call("create", 1_000, { subject: "ada", result: { ticket: ticket("t1", rev(9)) } }),
-      told("t1", "revoked", 2_000),
+      validated("t1", "revoked", 2_000),
     ];
-    expect(broken(history)).toEqual([]);
+    expect(violations(history)).toEqual([]);
   });
 
-  it("breaks none where a Reset passed over an event", () => {
+  it("has no violation if a Reset skipped an event", () => {
     const history: Recorded[] = [
       ...CREATED,
       ...revoked(1_000).slice(0, 2),
       { by: "listener", kind: "reset", atMs: 5_000, from: rev(2), through: rev(7) },
     ];
-    expect(broken(history)).toEqual([]);
+    expect(violations(history)).toEqual([]);
   });
 
-  it("breaks none where Redis lost an end, until all is well again", () => {
+  it("may accept a session whose revocation Redis lost, until the system has recovered", () => {
     const lossy = [episode(0, 20_000, "unreplicated"), episode(20_000, MINUTE_MS)];
-    const late = [...CREATED, ...revoked(10_000), told("t1", "valid", 15_000)];
+    const late = [...CREATED, ...revoked(10_000), validated("t1", "valid", 15_000)];
 
-    expect(broken(late, lossy)).toEqual([]);
-    expect(broken([...late, told("t1", "valid", 22_000)], lossy)).toContain("I1");
+    expect(violations(late, lossy)).toEqual([]);
+    expect(violations([...late, validated("t1", "valid", 22_000)], lossy)).toContain("I1");
   });
 });
 
@@ -142,7 +142,7 @@ describe("when Redis loses writes", () => {
     const result = { revision: rev(3), atMs: 18_000 };
     const revocation = call("revoke-everywhere", given.sentMs, { ticket: ticket("t1"), result });
 
-    expect(broken([...CREATED, ...revocation], lossy)).toEqual(given.expected);
+    expect(violations([...CREATED, ...revocation], lossy)).toEqual(given.expected);
   });
 
   it.each([
@@ -154,51 +154,51 @@ describe("when Redis loses writes", () => {
     const history = [
       ...CREATED,
       ...call(given.operation, given.sentMs, about),
-      told("t1", "rotated", 12_000),
-      told("t1", "valid", 30_000),
+      validated("t1", "rotated", 12_000),
+      validated("t1", "valid", 30_000),
     ];
 
-    expect(broken(history, lossy)).toEqual(given.expected);
+    expect(violations(history, lossy)).toEqual(given.expected);
   });
 });
 
-describe("a broken promise is", () => {
+describe("the checks detect", () => {
   it("a stale acceptance", () => {
-    const history = [...CREATED, ...revoked(1_000), told("t1", "valid from memory", 9_000)];
+    const history = [...CREATED, ...revoked(1_000), validated("t1", "valid from memory", 9_000)];
 
-    expect(broken(history)).toContain("I1");
+    expect(violations(history)).toContain("I1");
   });
 
-  it("a login that dies of a “log out everywhere” from long before it", () => {
+  it("a login that is ended by a much earlier subject revocation", () => {
     const history = [
       ...call("revoke-subject", 10, { subject: "ada", exceptSessionId: OTHER_ID }),
       ...call("create", MINUTE_MS, { subject: "ada", result: { ticket: ticket("t1", rev(9)) } }),
-      told("t1", "revoked", MINUTE_MS + 1_000),
+      validated("t1", "revoked", MINUTE_MS + 1_000),
     ];
-    expect(broken(history)).toEqual(["F-29"]);
+    expect(violations(history)).toEqual(["F-29"]);
   });
 
-  it("a token in its grace that lives on after the login that had to end it", () => {
+  it("a grace-period token that survives a login rotation", () => {
     const history = [
       ...CREATED,
       ...call("rotate", 1_000, { ticket: ticket("t1"), result: { ticket: ticket("t2") } }),
       ...call("log-in", 2_000, { ticket: ticket("t2"), result: { ticket: ticket("t3") } }),
-      told("t1", "valid from memory", 20_000),
+      validated("t1", "valid from memory", 20_000),
     ];
-    expect(broken(history)).toContain("I1");
+    expect(violations(history)).toContain("I1");
   });
 
-  it("a followed connection that is never told of its session's end", () => {
+  it("a follower that is never notified of its session's end", () => {
     const history = [
       ...CREATED,
       ...call("follow", 500, { ticket: ticket("t1") }),
       ...revoked(1_000),
-      told("t1", "revoked", 10 * MINUTE_MS),
+      validated("t1", "revoked", 10 * MINUTE_MS),
     ];
-    expect(broken(history)).toEqual(["P-90"]);
+    expect(violations(history)).toEqual(["P-90"]);
   });
 
-  it("a followed connection that ends without a cause", () => {
+  it("a follower that is aborted without a cause", () => {
     const follow = call("follow", 500, { ticket: ticket("t1") });
     const [{ call: name } = { call: "" }] = follow.filter((record) => record.kind === "sent");
     const history: Recorded[] = [
@@ -206,27 +206,27 @@ describe("a broken promise is", () => {
       ...follow,
       { by: "a", kind: "unfollowed", call: name, atMs: 900, answer: "revoked" },
     ];
-    expect(broken(history)).toEqual(["F-29"]);
+    expect(violations(history)).toEqual(["F-29"]);
   });
 
-  it("an event that the stream left out, where a Reset for another cause came minutes later", () => {
+  it("an event that the stream omitted, even if an unrelated Reset follows minutes later", () => {
     const history: Recorded[] = [
       ...CREATED,
       ...revoked(1_000).slice(0, 2),
       { by: "listener", kind: "read", atMs: 30_000, revision: rev(4), sessionId: OTHER_ID },
       { by: "listener", kind: "reset", atMs: 5 * MINUTE_MS, from: rev(4), through: rev(9) },
     ];
-    expect(broken(history)).toEqual(["I6"]);
+    expect(violations(history)).toEqual(["I6"]);
   });
 
-  it("“valid” all through a restart of Redis, of a session revoked minutes before", () => {
+  it("a long-revoked session that is accepted throughout a Redis restart", () => {
     const restart = [...QUIET.slice(0, 3), episode(199_000, 211_000, "writes")];
     const history = [
       ...CREATED,
       ...revoked(1_000),
-      ...Array.from({ length: 100 }, (_, index) => told("t1", "valid", 200_000 + 100 * index)),
+      ...Array.from({ length: 100 }, (_, index) => validated("t1", "valid", 200_000 + 100 * index)),
     ];
-    expect(broken(history, restart)).toEqual(expect.arrayContaining(["I1", "R1"]));
+    expect(violations(history, restart)).toEqual(expect.arrayContaining(["I1", "R1"]));
   });
 
   it("an acceptance after EVERYWHERE", () => {
@@ -234,13 +234,13 @@ describe("a broken promise is", () => {
     const history = [
       ...CREATED,
       ...revoked(1_000, everywhere),
-      told("t1", "valid from memory", 1_300),
+      validated("t1", "valid from memory", 1_300),
     ];
 
-    expect(broken(history)).toContain("I13");
+    expect(violations(history)).toContain("I13");
   });
 
-  it("an acceptance by an answer that had to know better, or that passes over a condition", () => {
+  it("an acceptance that ignores a minimum revision or a condition", () => {
     const asked = { by: "b", ticket: "t1", atMs: 1_010, answer: "valid" };
     const history: Recorded[] = [
       ...CREATED,
@@ -248,11 +248,11 @@ describe("a broken promise is", () => {
       ...revoked(1_000),
       { ...asked, kind: "asked-since", revokedMs: 1_005 },
     ];
-    expect(broken(history).toSorted()).toEqual(["I10", "P-04"]);
+    expect(violations(history).toSorted()).toEqual(["I10", "P-04"]);
   });
 });
 
-it("an end that Redis may have lost is no trial of the promise", () => {
+it("a revocation that Redis may have lost does not count as a staleness trial", () => {
   const bounds = { maxStalenessMs: 1_000, maxLagMs: 3_000 };
   const history = [...CREATED, ...revoked(10_000)];
   function trials(episodes: readonly Episode[]): number {

@@ -68,7 +68,7 @@ describe("a new version", () => {
     }).toThrow(message);
   });
 
-  it("is not in step while a package asks for an older one", () => {
+  it("is rejected while a package depends on an older one", () => {
     const peerDependencies = { "@coatcheck/proto": "9.8.6" };
     writeJson(join(folder, "client/package.json"), { version: "9.8.7", peerDependencies });
 
@@ -90,11 +90,11 @@ describe("publishing", () => {
     { repository: undefined },
     { isInChangelog: false },
     { audit: "failed" },
-  ])("is refused, whatever is skipped, with %o", (flaw) => {
+  ])("is refused, even if the audit is skipped, with %o", (flaw) => {
     expect(obstaclesOf({ ...fit, ...flaw }, true)).toHaveLength(1);
   });
 
-  it("needs an audit unless told otherwise", () => {
+  it("needs an audit unless it is explicitly skipped", () => {
     expect(obstaclesOf(fit, false)).toEqual([]);
     expect(obstaclesOf({ ...fit, audit: "unavailable" }, false)).toHaveLength(1);
     expect(obstaclesOf({ ...fit, audit: "unavailable" }, true)).toEqual([]);
@@ -120,7 +120,7 @@ describe("publishing", () => {
   });
 
   it("never falls back to the default registry", async () => {
-    // Should the guard be gone, npm still publishes nothing.
+    // If the guard is removed, npm still publishes nothing.
     const env = { npm_config_dry_run: "true" };
     const child = startChild("scripts/release.ts", { args: ["--publish", "yes"], env });
 

@@ -21,70 +21,68 @@ import {
 import { ManualClock } from "../../../kit/time/manual-clock.js";
 import { StrictReader } from "../../../unit/server/revocations/strict-reader.js";
 import {
-  FailingStore,
   type Failover,
-  type Reassertion,
-  type Standing,
+  FailoverStore,
+  type Replay,
+  type SessionStatus,
   type Write,
 } from "./failover-store.js";
-import { describeState } from "./fingerprint.js";
+import { fingerprintState } from "./fingerprint.js";
 import type { ModelSession } from "./sessions.js";
+import { byPartition } from "../../../unit/server/revocations/scripted-log.js";
 
-/** Something that reaches the authority. `slot` names the question that is answered. */
+/** `slot` identifies a request, so that its response can be matched to it. */
 export type AuthorityInput =
   | { readonly kind: "write"; readonly write: Write }
   | Failover
-  | Reassertion
+  | Replay
   | { readonly kind: "validate"; readonly slot: number; readonly session: ModelSession }
   | { readonly kind: "sync"; readonly slot: number; readonly position: readonly Revision[] }
   | { readonly kind: "watch"; readonly position: readonly Revision[] }
   | { readonly kind: "pulled" }
-  | { readonly kind: "pass" };
+  | { readonly kind: "tick" };
 
-/** Something that the authority says, as the client reads it. */
+/** A message from the authority, decoded as the client would decode it. */
 export type AuthorityOutput =
-  | { readonly kind: "answer"; readonly slot: number; readonly reply: ValidationReply }
+  | { readonly kind: "response"; readonly slot: number; readonly reply: ValidationReply }
   | { readonly kind: "synced"; readonly slot: number; readonly reply: SyncReply }
   | { readonly kind: "message"; readonly message: WatchMessage }
-  /** The stream broke a promise of its own. */
-  | { readonly kind: "fault"; readonly fault: string };
+  | { readonly kind: "violation"; readonly violation: string };
 
-/** The truth, which no client knows. */
+/** The authority's actual state, which only the invariant checks can see. */
 export interface AuthorityView {
-  /** Every event that was ever committed, in that order. */
+  /** The revision of every event that was ever committed, in commit order. */
   readonly committed: readonly Revision[];
   /** In the order of the configuration's sessions. */
-  readonly standings: readonly Standing[];
-  /** The writes of each partition that a failover can lose. */
+  readonly statuses: readonly SessionStatus[];
+  /** For each partition, the number of writes that a failover can lose. */
   readonly writes: readonly number[];
-  /** The events of each partition that ended sessions and were lost. */
-  readonly lostEnds: readonly number[];
+  /** For each partition, the number of revocation events that failovers have lost. */
+  readonly lostRevocations: readonly number[];
   readonly generations: readonly number[];
   readonly heldPulls: number;
 }
 
-/** The options of the authority in one configuration. */
 interface AuthorityOptions {
   readonly sessions: readonly ModelSession[];
   readonly maxStalenessMs: number;
-  readonly stepMs: number;
-  /** The time for which a session lives, in ms. */
-  readonly lifeMs: number;
-  /** The events that the log of a partition keeps, and those that are in memory. */
+  readonly tickMs: number;
+  readonly lifetimeMs: number;
+  /** The number of events per partition in the log, and in the instance's ring buffer. */
   readonly retention: number;
   readonly ringCapacity: number;
   readonly arePullsSlow: boolean;
 }
 
-/** One replica as shipped, its tails, streams and answers, over a store that fails over. */
-export class AuthorityPart {
+/** One authority instance: the real log tails, streams and Sync code, on a `FailoverStore`. */
+export class AuthorityComponent {
   readonly #options: AuthorityOptions;
   readonly #clock = new ManualClock();
-  readonly #store: FailingStore;
+  readonly #store: FailoverStore;
   readonly #incidents: IncidentTracker;
   readonly #hub: RevocationHub;
   readonly #watchers: WatcherRegistry;
-  /** Syncs that wait, by slot, each with the number of pulls that have to be answered before. */
+  /** The pending Syncs by slot, each with the number of pulls that must complete first. */
   readonly #syncs = new Map<number, number>();
   #stream: { isCut: boolean } | undefined;
   #outputs: AuthorityOutput[] = [];
@@ -92,7 +90,7 @@ export class AuthorityPart {
   private constructor(options: AuthorityOptions) {
     const { maxStalenessMs, ringCapacity } = options;
     this.#options = options;
-    this.#store = new FailingStore(options);
+    this.#store = new FailoverStore(options);
     this.#incidents = new IncidentTracker(this.#clock, maxStalenessMs);
     const environment = {
       log: this.#incidents.observe(this.#store),
@@ -101,7 +99,7 @@ export class AuthorityPart {
       options: resolveWatchOptions({
         maxStalenessMs,
         ringCapacity,
-        // Time stands still here: nothing may wait for it.
+        // The instance's clock is frozen, so nothing may wait for a timer.
         streamsPerTurnMin: Infinity,
         syncPullSpacingMs: 0,
       }),
@@ -110,32 +108,27 @@ export class AuthorityPart {
     this.#watchers = new WatcherRegistry({ ...environment, hub: this.#hub });
   }
 
-  /** Starts a replica that follows a log with the sessions of the configuration. */
-  static async start(options: AuthorityOptions): Promise<AuthorityPart> {
-    const part = new AuthorityPart(options);
-    part.#hub.start();
-    await settle();
-    part.#store.isSlow = options.arePullsSlow;
-    return part;
+  static async start(options: AuthorityOptions): Promise<AuthorityComponent> {
+    const component = new AuthorityComponent(options);
+    component.#hub.start();
+    await flushPromises();
+    component.#store.isSlow = options.arePullsSlow;
+    return component;
   }
 
-  /**
-   * Takes something in, and returns what is said because of it.
-   *
-   * @public Called as a `Part`.
-   */
-  async take(input: AuthorityInput): Promise<readonly AuthorityOutput[]> {
+  /** @public Called as a `Component`. */
+  async handle(input: AuthorityInput): Promise<readonly AuthorityOutput[]> {
     this.#outputs = [];
     this.#begin(input);
-    await settle();
+    await flushPromises();
     return this.#outputs;
   }
 
-  /** @public Called as a `Part`. */
-  describe(): string {
+  /** @public Called as a `Component`. */
+  fingerprint(): string {
     const followed = this.#hub.tails.slice(0, this.#store.writes.length);
     const stream = this.#stream;
-    return describeState(
+    return fingerprintState(
       {
         store: this.#store.state,
         committed: this.#store.committed,
@@ -148,13 +141,13 @@ export class AuthorityPart {
     );
   }
 
-  /** @public Called as a `Part`. */
+  /** @public Called as a `Component`. */
   view(): AuthorityView {
     return {
       committed: [...this.#store.committed],
-      standings: this.#options.sessions.map((session) => this.#store.standingOf(session)),
+      statuses: this.#options.sessions.map((session) => this.#store.statusOf(session)),
       writes: this.#store.writes,
-      lostEnds: this.#store.lostEnds,
+      lostRevocations: this.#store.lostRevocations,
       generations: this.#store.generations,
       heldPulls: this.#store.heldPulls,
     };
@@ -168,14 +161,14 @@ export class AuthorityPart {
       case "fail-over":
         this.#store.failOver(input);
         return;
-      case "say-again":
-        this.#store.sayAgain(input);
+      case "replay":
+        this.#store.replay(input);
         return;
       case "validate":
         this.#outputs.push({
-          kind: "answer",
+          kind: "response",
           slot: input.slot,
-          reply: this.#answer(input.session),
+          reply: this.#respond(input.session),
         });
         return;
       case "sync":
@@ -188,12 +181,12 @@ export class AuthorityPart {
         for (const [slot, pulls] of this.#syncs) this.#syncs.set(slot, pulls - 1);
         this.#store.release();
         return;
-      case "pass":
-        this.#store.pass(this.#options.stepMs);
+      case "tick":
+        this.#store.advance(this.#options.tickMs);
     }
   }
 
-  #answer(session: ModelSession): ValidationReply {
+  #respond(session: ModelSession): ValidationReply {
     const { maxStalenessMs, allowsCaching } = this.#incidents;
     const reply = this.#store.validate(session);
     const bytes = encodeValidateReply(reply, { maxStalenessMs, cacheable: allowsCaching });
@@ -209,9 +202,9 @@ export class AuthorityPart {
     };
     this.#syncs.set(slot, 1 + this.#store.heldPulls);
     buildSyncResult({ hub: this.#hub, clock: this.#clock, maxStalenessMs }, request).then(
-      (answer) => {
+      (result) => {
         const grant = { deploymentId: "d", maxStalenessMs: this.#incidents.maxStalenessMs };
-        const response = SyncRevocationsResponse.decode(encodeSyncResponse(answer, grant));
+        const response = SyncRevocationsResponse.decode(encodeSyncResponse(result, grant));
         this.#syncs.delete(slot);
         this.#outputs.push({ kind: "synced", slot, reply: fromSyncResponse(response) });
       },
@@ -219,7 +212,7 @@ export class AuthorityPart {
     );
   }
 
-  /** Opens a stream. The one before is cut: a client has one, but for a moment. */
+  /** Opens a stream and cuts the previous one, because a client has two only briefly. */
   #watch(position: readonly Revision[]): void {
     if (this.#stream !== undefined) this.#stream.isCut = true;
     const stream = { isCut: false };
@@ -243,25 +236,20 @@ export class AuthorityPart {
   }
 }
 
-/** Reads a message as the client does, and holds it against what a stream promises (I5 to I8). */
+/** Decodes a message as the client does, and checks the stream invariants I5 to I8. */
 function readMessage(reader: StrictReader, bytes: Uint8Array): AuthorityOutput {
   const response = WatchRevocationsResponse.decode(bytes);
   try {
     reader.read(response);
   } catch (error) {
-    return { kind: "fault", fault: `R3: ${error instanceof Error ? error.message : "?"}` };
+    return { kind: "violation", violation: `R3: ${error instanceof Error ? error.message : "?"}` };
   }
   const message = fromWatchResponse(response);
   return message === undefined
-    ? { kind: "fault", fault: "R3: a message that says nothing" }
+    ? { kind: "violation", violation: "R3: an empty message" }
     : { kind: "message", message };
 }
 
-function byPartition(position: readonly Revision[]): ReadonlyMap<number, Revision> {
-  return new Map(position.map((revision) => [revision.partition, revision]));
-}
-
-/** Lets everything that waits only on promises run to its next real wait. */
-async function settle(): Promise<void> {
+async function flushPromises(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
 }

@@ -7,16 +7,20 @@ import {
   activeIncident,
   type MemoryPartition,
 } from "#server/store/memory/partition/memory-partition.js";
-import { validateSession } from "#server/store/memory/validate-session.js";
 import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 
 import { Primary } from "../../schedules/primary.js";
-import { change, creationOf, revoke, revokeMany } from "../../schedules/store-operations.js";
-import type { WorldTime } from "../../schedules/time.js";
+import {
+  change,
+  createCommand,
+  revoke,
+  revokeGroup,
+  validate,
+} from "../../schedules/store-operations.js";
+import type { SimulatedTime } from "../../schedules/time.js";
 import { type ModelSession, SUBJECTS, TENANT } from "./sessions.js";
 
-/** Something that is written into one partition. */
 export type Write =
   | { readonly kind: "create"; readonly session: ModelSession }
   | { readonly kind: "revoke"; readonly session: ModelSession }
@@ -28,74 +32,70 @@ export type Write =
     }
   | { readonly kind: "grant"; readonly maxStalenessMs: number };
 
-/** The state of a session in the history of a partition. One that has expired was not revoked. */
-export type Standing = "absent" | "live" | "revoked";
+/** A session's status on the partition's current timeline. An expired session counts as live. */
+export type SessionStatus = "absent" | "live" | "revoked";
 
-/** A failover of one partition. */
 export interface Failover {
   readonly kind: "fail-over";
   readonly partition: number;
-  /** The number of writes that the copy lacks. */
+  /** The number of latest writes that the new primary lacks. */
   readonly lost: number;
 }
 
-/** A replica says again what ended sessions and was lost since. */
-export interface Reassertion {
-  readonly kind: "say-again";
+/** An authority instance replays revocations that a failover lost. */
+export interface Replay {
+  readonly kind: "replay";
   readonly partition: number;
-  /** The number of events that it remembers, the oldest first: it went away after that. */
+  /** The number of lost events, oldest first, that the instance saw before it stopped. */
   readonly remembered: number;
 }
 
-/** A primary, and what was done to it. */
 interface Partition {
   primary: Primary;
-  /** Everything since the beginning, in words: the same words make the same partition. */
-  readonly done: string[];
-  /** The number of writes that a failover can lose. */
+  /** Every operation so far, serialized. Equal lists produce equal partitions. */
+  readonly operations: string[];
   writes: number;
 }
 
-/** The instant at which a store begins, by its clock. */
-const BEGINNING_MS = 1;
+const START_MS = 1;
 
-/** The first generation of a partition, as the memory store makes it. A failover adds one. */
-export const FIRST_GENERATION = BEGINNING_MS * 1_000;
+/** The memory store's first generation. Each failover adds one. */
+export const FIRST_GENERATION = START_MS * 1_000;
 
-/** A minute: longer than any run of the model. */
+/** Longer than any run of the model. */
 const FOREVER_MS = 60_000;
 
-const NOBODY = new StoreUnavailableError("This partition is not in the model", "no");
+const UNKNOWN_PARTITION = new StoreUnavailableError("This partition is not in the model", "no");
 
-/** The store of the model: partitions of the shipped memory store, which fail over. */
-export class FailingStore implements RevocationLog {
-  /** The place of every event that was ever committed, those that were lost too. */
+/** Partitions of the real memory store, with simulated failovers. */
+export class FailoverStore implements RevocationLog {
+  /** The revision of every event that was ever committed, including lost events. */
   readonly committed: Revision[] = [];
-  /** True: pulls read the log at once, and their answers wait for `release`. */
+  /** If true, a pull reads the log immediately but returns only after `release`. */
   isSlow = false;
-  readonly #time: WorldTime = { nowMs: BEGINNING_MS };
-  readonly #lifeMs: number;
+  readonly #time: SimulatedTime = { nowMs: START_MS };
+  readonly #lifetimeMs: number;
   readonly #partitions: readonly Partition[];
   readonly #listeners = new Set<(partition: number) => void>();
   #held: { readonly head: Revision; readonly release: () => void }[] = [];
   #events = 0;
 
-  /** Starts with sessions that live for `lifeMs`. A log keeps `retention` events. */
+  /** `retention` is the number of events that each partition's log retains. */
   constructor(options: {
     readonly sessions: readonly ModelSession[];
-    readonly lifeMs: number;
+    readonly lifetimeMs: number;
     readonly retention: number;
   }) {
-    this.#lifeMs = options.lifeMs;
+    this.#lifetimeMs = options.lifetimeMs;
     const start = {
       logRetention: options.retention,
       time: this.#time,
-      startedAtMs: BEGINNING_MS,
+      startedAtMs: START_MS,
     };
     const numbers = new Set(options.sessions.map(({ partition }) => partition));
     this.#partitions = [...numbers].map((partition) => ({
       primary: new Primary({ partition, ...start }),
-      done: [],
+      operations: [],
       writes: 0,
     }));
     for (const session of options.sessions) {
@@ -104,12 +104,10 @@ export class FailingStore implements RevocationLog {
     for (const partition of this.#partitions) partition.writes = 0;
   }
 
-  /** Moves the store's clock. */
-  pass(ms: number): void {
+  advance(ms: number): void {
     this.#time.nowMs += ms;
   }
 
-  /** Writes, and tells the replica of it. */
   write(write: Write): void {
     const number = partitionOf(write);
     const partition = this.#at(number);
@@ -117,13 +115,12 @@ export class FailingStore implements RevocationLog {
     const eventId = `e${this.#events}`;
     this.#change(number, JSON.stringify(write), () => {
       partition.primary.change((data) => {
-        perform(data, write, { eventId, lifeMs: this.#lifeMs });
+        perform(data, write, { eventId, lifetimeMs: this.#lifetimeMs });
       });
       partition.writes += 1;
     });
   }
 
-  /** Has another primary take over a partition. */
   failOver(failover: Failover): void {
     const partition = this.#at(failover.partition);
     this.#change(failover.partition, JSON.stringify(failover), () => {
@@ -132,58 +129,44 @@ export class FailingStore implements RevocationLog {
     });
   }
 
-  /** Says again what a partition lacks. */
-  sayAgain(reassertion: Reassertion): void {
-    const partition = this.#at(reassertion.partition);
-    this.#change(reassertion.partition, JSON.stringify(reassertion), () => {
-      const events = endsLostBy(partition.primary).slice(0, reassertion.remembered);
-      partition.primary.sayAgain(events);
+  replay(replay: Replay): void {
+    const partition = this.#at(replay.partition);
+    this.#change(replay.partition, JSON.stringify(replay), () => {
+      const events = lostRevocationsOf(partition.primary).slice(0, replay.remembered);
+      partition.primary.replay(events);
       partition.writes += events.length;
     });
   }
 
-  /** Everything that decides what the store will answer. */
+  /** All state that affects the store's future responses. */
   get state(): unknown {
-    const done = this.#partitions.map((partition) => partition.done);
-    return { done, nowMs: this.#time.nowMs, held: this.#held };
+    const operations = this.#partitions.map((partition) => partition.operations);
+    return { operations, nowMs: this.#time.nowMs, held: this.#held };
   }
 
-  /** The writes of each partition that a failover can lose. */
+  /** For each partition, the number of writes that a failover can lose. */
   get writes(): readonly number[] {
     return this.#partitions.map(({ writes }) => writes);
   }
 
-  /** The events of each partition that ended sessions and are in its history no more. */
-  get lostEnds(): readonly number[] {
-    return this.#partitions.map(({ primary }) => endsLostBy(primary).length);
+  /** For each partition, the number of revocation events that its current timeline lacks. */
+  get lostRevocations(): readonly number[] {
+    return this.#partitions.map(({ primary }) => lostRevocationsOf(primary).length);
   }
 
-  /** The generation of each partition. */
   get generations(): readonly number[] {
     return this.#partitions.map(({ primary }) => primary.data.log.head.generation);
   }
 
-  /** The pulls that wait for `release`. */
   get heldPulls(): number {
     return this.#held.length;
   }
 
-  /** Answers a token. */
   validate({ id, partition }: ModelSession): ValidateReply {
-    return validateSession(this.#at(partition).primary.data, {
-      sessionId: id,
-      tokenDigest: id,
-      tenantId: TENANT,
-      touch: false,
-      audienceClientIds: [],
-      binding: undefined,
-      requirements: undefined,
-      minRevision: undefined,
-    });
+    return validate(this.#at(partition).primary.data, id, TENANT);
   }
 
-  /** Tells what the history that there is knows of a session. */
-  standingOf(session: ModelSession): Standing {
+  statusOf(session: ModelSession): SessionStatus {
     const { outcome } = this.validate(session);
     if (outcome === "not-found") return "absent";
     return outcome === "revoked" ? "revoked" : "live";
@@ -191,7 +174,7 @@ export class FailingStore implements RevocationLog {
 
   async pull(partition: number, from: Revision | undefined, limit: number): Promise<PullResult> {
     const { primary } = this.#at(partition);
-    // Read when the pull starts: an answer that is held back is an old answer.
+    // Read before waiting, so that a delayed pull returns stale data.
     const result = primary.pull(from, limit);
     const incident = activeIncident(primary.data.incident, this.#time.nowMs);
     if (this.isSlow) {
@@ -202,8 +185,8 @@ export class FailingStore implements RevocationLog {
     return { ...result, incident };
   }
 
-  async pullHistory(...where: Parameters<RevocationLog["pull"]>): Promise<PullResult> {
-    return await this.pull(...where);
+  async pullHistory(...args: Parameters<RevocationLog["pull"]>): Promise<PullResult> {
+    return await this.pull(...args);
   }
 
   onNotification(listener: (partition: number) => void): () => void {
@@ -211,34 +194,33 @@ export class FailingStore implements RevocationLog {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Lets the pulls answer that were held back. */
   release(): void {
     const held = this.#held;
     this.#held = [];
     for (const { release } of held) release();
   }
 
-  /** Changes a partition, notes what was committed, and tells the replica. */
-  #change(number: number, words: string, work: () => void): void {
+  /** Changes a partition, records the committed events, and notifies the authority instance. */
+  #change(number: number, operation: string, work: () => void): void {
     const partition = this.#at(number);
-    // One list for all primaries of a partition.
+    // All primaries of a partition share this list.
     const { committed } = partition.primary;
     const before = committed.length;
     work();
-    partition.done.push(words);
+    partition.operations.push(operation);
     this.committed.push(...committed.slice(before).map(({ revision }) => revision));
     for (const listener of this.#listeners) listener(number);
   }
 
   #at(partition: number): Partition {
     const found = this.#partitions[partition];
-    if (found === undefined) throw NOBODY;
+    if (found === undefined) throw UNKNOWN_PARTITION;
     return found;
   }
 }
 
-/** Lists the events that ended sessions on a history that is gone, as they were said first. */
-function endsLostBy(primary: Primary): readonly RevocationEvent[] {
+/** Lists the revocation events that the current timeline lacks, each as first committed. */
+function lostRevocationsOf(primary: Primary): readonly RevocationEvent[] {
   const firsts = new Map<string, RevocationEvent>();
   for (const event of primary.committed) {
     const isLost = event.kind === "revoked" && !primary.has(event.eventId);
@@ -255,13 +237,13 @@ function partitionOf(write: Write): number {
 function perform(
   data: MemoryPartition,
   write: Write,
-  { eventId, lifeMs }: { readonly eventId: string; readonly lifeMs: number },
+  { eventId, lifetimeMs }: { readonly eventId: string; readonly lifetimeMs: number },
 ): void {
   const tenantIds = [TENANT];
   switch (write.kind) {
     case "create": {
-      const creation = creationOf(nameOf(write.session));
-      const policy = { ...creation.policy, absoluteTimeoutMs: lifeMs };
+      const creation = createCommand(nameOf(write.session));
+      const policy = { ...creation.policy, absoluteTimeoutMs: lifetimeMs };
       createSession(data, { ...creation, policy });
       return;
     }
@@ -274,7 +256,7 @@ function perform(
     case "logout": {
       const { subject, except } = write;
       const scope = { kind: "subject", tenantId: TENANT, subject, exceptSessionId: except?.id };
-      revokeMany(data, { ...scope, kind: "subject" }, eventId);
+      revokeGroup(data, { ...scope, kind: "subject" }, eventId);
       return;
     }
     case "grant":
@@ -282,11 +264,11 @@ function perform(
   }
 }
 
-function nameOf({ id, subject, partition }: ModelSession): Parameters<typeof creationOf>[0] {
+function nameOf({ id, subject, partition }: ModelSession): Parameters<typeof createCommand>[0] {
   return { sessionId: id, tenantId: TENANT, subject, partition };
 }
 
-/** Grants another L, as an operator does in an incident. */
+/** Changes the staleness bound L, as an operator does in an incident. */
 function grant(data: MemoryPartition, maxStalenessMs: number, eventId: string): void {
   const isNone = maxStalenessMs === 0;
   setIncident(data, {

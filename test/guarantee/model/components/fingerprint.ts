@@ -1,128 +1,126 @@
 /*
- * Writes a state as text. States with the same text have the same future: the text has every field
- * of every object that can be reached, private ones too, but those that are listed here.
+ * Serializes a state so that states with equal fingerprints behave identically. A fingerprint
+ * includes every reachable field, even private ones, except for those listed here.
  */
 
-/** The fields of shipped objects that decide nothing here. */
-const IGNORED = new Set<string>([
-  // Shown to operators.
+/** Fields of the real objects that do not affect behaviour in the model. */
+const IGNORED_FIELDS = new Set<string>([
+  // Diagnostics.
   ...["$lastHeardAt", "$lateAccepts", "lastHitWallMs", "counters", "identity"],
-  // The order in a cache that is never full, and an index that only the reading of tokens uses.
+  // The LRU order of a cache that never fills, and an index that only token parsing uses.
   ...["renewal", "$renewals", "$byDigest"],
-  // Names and instants that events and sessions carry along.
+  // Ids and timestamps that events and sessions only carry along.
   ...["eventId", "atMs", "revokedAtMs", "end", "ended", "reason", "initiatingEntity"],
-  // The same for a whole run, and the parts that the state is not in.
+  // Constants of a run, and dependencies that hold no state of the component.
   ...["$limits", "$environment", "$alarm", "$sink", "filter", "$deploymentId"],
-  // Instants of the replica, whose time stands still.
+  // Timestamps of the authority instance, whose clock is frozen.
   ...["$pulledAtMs", "lastCalledAtMs", "startedAtMs", "openedAtMs", "ageAtMs", "progressAtMs"],
-  // Syncs tell which pull they wait for, and messages made once are made again the same.
+  // The pending Syncs already record their pulls, and cached frames can be rebuilt identically.
   ...["pulls", "$waiters", "$frames", "$epoch", "bytes", "number", "$streaming"],
 ]);
 
-/** Numbers of a counter that only grows: their order counts, and not how far apart they are. */
-const ORDERED = new Set(["$tick", "$floorTick", "tick", "sentTick"]);
+/** Values of monotonic counters. Only their relative order matters. */
+const COUNTER_FIELDS = new Set(["$tick", "$floorTick", "tick", "sentTick"]);
 
-/** The capacity from which on a map of the model forgets nothing. */
-export const ROOMY = 100;
+/** A capacity at which the model never evicts anything. */
+export const UNLIMITED = 100;
 
-/** The instant of a description. */
-interface Present {
-  /** The present by the monotonic clock: an instant counts by its age. */
+interface TimeReference {
+  /** The current monotonic time. A timestamp is serialized as its age. */
   readonly nowMs: number;
-  /** Ages above it are alike, because nothing is allowed that long. */
+  /** Greater ages are equivalent, because they exceed every limit. */
   readonly ageMaxMs: number;
 }
 
-/** Objects that never change, and the numbers that stand for what they say. */
+/** Caches a short id for the content of each frozen object. */
 const FROZEN = new WeakMap<object, string>();
 const FROZEN_TEXTS = new Map<string, string>();
 
-/** See the head of this file. */
-export function describeState(state: unknown, present: Present): string {
-  const writer = new StateWriter(present);
+export function fingerprintState(state: unknown, time: TimeReference): string {
+  const writer = new StateWriter(time);
   writer.write(state, "");
   return writer.text();
 }
 
 class StateWriter {
-  readonly #present: Present;
-  /** Numbers stand for places in an order, which is known at the end. */
-  readonly #words: (string | number)[] = [];
+  readonly #time: TimeReference;
+  /** Numbers are counter values, which `text` replaces with their rank. */
+  readonly #tokens: (string | number)[] = [];
   readonly #seen = new Map<object, number>();
 
-  constructor(present: Present) {
-    this.#present = present;
+  constructor(time: TimeReference) {
+    this.#time = time;
   }
 
   text(): string {
-    const places = this.#words.filter((word) => typeof word === "number");
-    const order = [...new Set(places)].sort((one, other) => one - other);
-    return this.#words
-      .map((word) => (typeof word === "number" ? `#${order.indexOf(word)}` : word))
+    const counters = this.#tokens.filter((token) => typeof token === "number");
+    const order = [...new Set(counters)].sort((one, other) => one - other);
+    return this.#tokens
+      .map((token) => (typeof token === "number" ? `#${order.indexOf(token)}` : token))
       .join(" ");
   }
 
   write(value: unknown, name: string): void {
-    if (typeof value === "number" && ORDERED.has(name)) this.#words.push(value);
+    if (typeof value === "number" && COUNTER_FIELDS.has(name)) this.#tokens.push(value);
     else if (typeof value === "object" && value !== null) this.#writeObject(value);
     else if (value !== undefined && typeof value !== "function") {
-      this.#words.push(`${value as string | number | boolean}`);
+      this.#tokens.push(`${value as string | number | boolean}`);
     }
   }
 
   #writeObject(value: object): void {
     if ("sequence" in value && "generation" in value) {
       const partition = "partition" in value ? `p${String(value.partition)}:` : "";
-      this.#words.push(`${partition}${String(value.generation)}/${String(value.sequence)}`);
+      this.#tokens.push(`${partition}${String(value.generation)}/${String(value.sequence)}`);
     } else if ("monotonicMs" in value) {
-      const ageMs = this.#present.nowMs - Number(value.monotonicMs);
-      this.#words.push(`@${Math.min(ageMs, this.#present.ageMaxMs)}`);
+      const ageMs = this.#time.nowMs - Number(value.monotonicMs);
+      this.#tokens.push(`@${Math.min(ageMs, this.#time.ageMaxMs)}`);
     } else if (Object.isFrozen(value)) this.#writeFrozen(value);
-    else if (!this.#isKnown(value)) this.#writeContent(value);
+    else if (!this.#writeBackReference(value)) this.#writeContent(value);
   }
 
-  /** An object that several have is written once, and named by its place after that. */
-  #isKnown(value: object): boolean {
-    const place = this.#seen.get(value);
-    if (place === undefined) this.#seen.set(value, this.#seen.size);
-    else this.#words.push(`^${place}`);
-    return place !== undefined;
+  /** Writes a back-reference and returns true if the object has already been serialized. */
+  #writeBackReference(value: object): boolean {
+    const index = this.#seen.get(value);
+    if (index === undefined) this.#seen.set(value, this.#seen.size);
+    else this.#tokens.push(`^${index}`);
+    return index !== undefined;
   }
 
   #writeFrozen(value: object): void {
     let text = FROZEN.get(value);
     if (text === undefined) {
-      const writer = new StateWriter(this.#present);
+      const writer = new StateWriter(this.#time);
       writer.#writeContent(value);
-      const said = writer.text();
-      text = FROZEN_TEXTS.get(said) ?? `=${FROZEN_TEXTS.size}`;
-      FROZEN_TEXTS.set(said, text);
+      const content = writer.text();
+      text = FROZEN_TEXTS.get(content) ?? `=${FROZEN_TEXTS.size}`;
+      FROZEN_TEXTS.set(content, text);
       FROZEN.set(value, text);
     }
-    this.#words.push(text);
+    this.#tokens.push(text);
   }
 
   #writeContent(value: object): void {
     if (value instanceof Map) this.#writeMap(value, false);
     else if (Array.isArray(value) || value instanceof Set) {
-      this.#words.push("[");
+      this.#tokens.push("[");
       for (const each of value) this.write(each, "");
-      this.#words.push("]");
+      this.#tokens.push("]");
     } else if ("$capacity" in value && "$entries" in value && value.$entries instanceof Map) {
-      // The order tells who is forgotten first: where nothing is forgotten it is no difference.
-      this.#writeMap(value.$entries, Number(value.$capacity) < ROOMY);
+      // Insertion order decides eviction, so it matters only if the map can fill up.
+      this.#writeMap(value.$entries, Number(value.$capacity) < UNLIMITED);
     } else this.#writeFields(value);
   }
 
   #writeFields(value: object): void {
-    this.#words.push("{");
+    this.#tokens.push("{");
     for (const name in value) {
       const field = (value as Record<string, unknown>)[name];
-      if (field === undefined || typeof field === "function" || IGNORED.has(name)) continue;
-      this.#words.push(name);
+      if (field === undefined || typeof field === "function" || IGNORED_FIELDS.has(name)) continue;
+      this.#tokens.push(name);
       this.write(field, name);
     }
-    this.#words.push("}");
+    this.#tokens.push("}");
   }
 
   #writeMap(map: ReadonlyMap<unknown, unknown>, isOrdered: boolean): void {
@@ -130,12 +128,12 @@ class StateWriter {
     if (!isOrdered && entries.length > 1) {
       entries.sort(([one], [other]) => (String(one) < String(other) ? -1 : 1));
     }
-    this.#words.push("(");
+    this.#tokens.push("(");
     for (const [key, each] of entries) {
       this.write(key, "");
       // The ticks of completed mutations are the values of a map.
       this.write(each, "tick");
     }
-    this.#words.push(")");
+    this.#tokens.push(")");
   }
 }

@@ -1,20 +1,18 @@
-/** The tenant of all sessions of the model. */
 export const TENANT = "acme";
 
-/** The subject of each partition: one has all its sessions in one. */
+/** The subject of each partition. All of a subject's sessions are in one partition. */
 export const SUBJECTS = ["ada", "bob"];
 
-/** A session of the model. */
 export interface ModelSession {
   readonly name: string;
   readonly id: string;
   readonly partition: number;
   readonly subject: string;
-  /** True: it is created on the way, by a login, and not before the run begins. */
+  /** If true, a login creates the session during the run. Otherwise it exists from the start. */
   readonly isLate: boolean;
 }
 
-/** Makes a session. Steps are told by its name, the authority has its id. */
+/** `name` appears in traces, and the session id is derived from it. */
 export function modelSession(
   name: string,
   partition: number,
@@ -29,7 +27,6 @@ export function modelSession(
   };
 }
 
-/** The name of the session that an id names. */
 export function nameOf(id: string): string {
   return id.slice(2).replace(/x+$/, "");
 }

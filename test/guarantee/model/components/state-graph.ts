@@ -1,82 +1,82 @@
-/** A shipped part: something goes in, and comes out changed. */
-interface Part<Input, Output, View> {
-  take(input: Input): Output | Promise<Output>;
-  /** Equal texts mean equal futures. */
-  describe(): string;
-  /** The view that invariants look at. It is asked last, because asking a cache is using it. */
+/** A piece of real code, driven as a state machine. */
+interface Component<Input, Output, View> {
+  handle(input: Input): Output | Promise<Output>;
+  /** States with equal fingerprints must behave identically. */
+  fingerprint(): string;
+  /** The state that invariants check. Called last, because a cache lookup changes the cache. */
   view(): View;
 }
 
-/** The outcome of one input in one state. */
-export interface PartStep<Output> {
+export interface Transition<Output> {
   readonly state: number;
   readonly output: Output;
 }
 
-interface Reached<Input, View> {
-  /** The way here from the beginning. */
+interface StateNode<Input, View> {
+  /** The inputs that lead here from the initial state. */
   readonly inputs: readonly Input[];
   readonly view: View;
-  readonly steps: Map<string, PartStep<unknown>>;
+  readonly steps: Map<string, Transition<unknown>>;
 }
 
 /**
- * The states that one part was found in, and the steps between them.
+ * The discovered states of one component, and the transitions between them.
  *
- * A part cannot be copied, so a step is found by playing all inputs from the beginning. Each is
- * played once: the client meets the same answer in the same state in thousands of worlds, which
- * differ in what the authority does meanwhile.
+ * A component cannot be cloned, so a transition is computed by replaying all inputs from the
+ * initial state. Transitions are memoized, because thousands of system states that differ only in
+ * the authority deliver the same response to the same client state.
  */
-export class PartGraph<Input, Output, View> {
-  readonly #start: () => Part<Input, Output, View> | Promise<Part<Input, Output, View>>;
-  readonly #reached: Reached<Input, View>[] = [];
+export class StateGraph<Input, Output, View> {
+  readonly #start: () => Component<Input, Output, View> | Promise<Component<Input, Output, View>>;
+  readonly #nodes: StateNode<Input, View>[] = [];
   readonly #numbers = new Map<string, number>();
 
-  constructor(start: () => Part<Input, Output, View> | Promise<Part<Input, Output, View>>) {
+  constructor(
+    start: () => Component<Input, Output, View> | Promise<Component<Input, Output, View>>,
+  ) {
     this.#start = start;
   }
 
   get size(): number {
-    return this.#reached.length;
+    return this.#nodes.length;
   }
 
-  /** Finds the state in which the part begins. */
   async begin(): Promise<number> {
-    return this.#enter(await this.#start(), []);
+    return this.#intern(await this.#start(), []);
   }
 
   view(state: number): View {
     return this.#at(state).view;
   }
 
-  /** The step that was taken before; undefined where it has to be played. */
-  known(state: number, key: string): PartStep<Output> | undefined {
-    return this.#at(state).steps.get(key) as PartStep<Output> | undefined;
+  /** Returns a memoized transition, or undefined if it has not been computed yet. */
+  known(state: number, key: string): Transition<Output> | undefined {
+    return this.#at(state).steps.get(key) as Transition<Output> | undefined;
   }
 
-  /** Plays an input in a state. `key` stands for it among all inputs. */
-  async play(state: number, key: string, input: Input): Promise<PartStep<Output>> {
+  /** Computes and memoizes a transition. `key` uniquely identifies the input. */
+  async compute(state: number, key: string, input: Input): Promise<Transition<Output>> {
     const { inputs, steps } = this.#at(state);
-    const part = await this.#start();
-    for (const before of inputs) await part.take(before);
-    const output = await part.take(input);
-    const step = { state: this.#enter(part, [...inputs, input]), output };
+    const component = await this.#start();
+    for (const before of inputs) await component.handle(before);
+    const output = await component.handle(input);
+    const step = { state: this.#intern(component, [...inputs, input]), output };
     steps.set(key, step);
     return step;
   }
 
-  #enter(part: Part<Input, Output, View>, inputs: readonly Input[]): number {
-    const text = part.describe();
+  #intern(component: Component<Input, Output, View>, inputs: readonly Input[]): number {
+    const text = component.fingerprint();
     const known = this.#numbers.get(text);
     if (known !== undefined) return known;
-    const number = this.#reached.length;
+    const number = this.#nodes.length;
     this.#numbers.set(text, number);
-    this.#reached.push({ inputs, view: part.view(), steps: new Map() });
+    this.#nodes.push({ inputs, view: component.view(), steps: new Map() });
     return number;
   }
 
-  #at(state: number): Reached<Input, View> {
-    const found = this.#reached[state];
+  #at(state: number): StateNode<Input, View> {
+    const found = this.#nodes[state];
     if (found === undefined) throw new RangeError(`No state has the number ${state}`);
     return found;
   }

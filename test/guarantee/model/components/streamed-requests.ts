@@ -1,18 +1,14 @@
-import type { Clock } from "#client/base/clock.js";
 import type { PendingValidation } from "#client/cache/verdict.js";
-import { ValidationBacklog, type PendingItem } from "#client/transport/validation-backlog.js";
+import { type PendingItem, ValidationBacklog } from "#client/transport/validation-backlog.js";
 import { ValidationStream } from "#client/transport/validation-stream.js";
 import { ValidateSessionResponse, ValidationOutcome } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 
 import { FakeValidationChannel } from "../../../unit/client/support/fake-validation-streams.js";
+import { createClock } from "../../schedules/time.js";
 
 /** Deadlines never pass in the model: a late response is checked like any other. */
-const STILL: Clock = {
-  monotonicMs: () => 0,
-  wallMs: () => 0,
-  setTimer: () => ({ cancel: () => undefined }),
-};
+const FROZEN_CLOCK = createClock(() => 0);
 
 /** Stands for the response, whose content the model passes to the cache directly. */
 const RESULT = {
@@ -21,7 +17,7 @@ const RESULT = {
 } as const;
 
 /**
- * The shipped validation stream, between the model's requests and their responses. The stream
+ * The real validation stream, between the model's requests and their responses. The stream
  * decides when a request is captured, and which capture a response is paired with (P-112).
  */
 export class StreamedRequests {
@@ -35,11 +31,15 @@ export class StreamedRequests {
 
   /** Writes a slot's request. If its previous stream was cut, the same item is written again. */
   write(slot: number, capture: () => PendingValidation): void {
-    this.#stream ??= new ValidationStream(this.#channel.context(STILL), {
-      onFailure: fail,
-      onResponse: () => undefined,
-      onEnd: () => (this.#stream = undefined),
-    });
+    this.#stream ??= new ValidationStream(
+      this.#channel.context(FROZEN_CLOCK),
+      {
+        onFailure: fail,
+        onResponse: () => undefined,
+        onEnd: () => (this.#stream = undefined),
+      },
+      undefined,
+    );
     const item = this.#items.get(slot) ?? this.#newItem(slot, capture);
     this.#items.set(slot, item);
     this.#backlog.add(item);

@@ -19,8 +19,11 @@ async function ask(
   return await world.validate({ sessionId, tokenDigest: "" }, { tokenFamily, ...overrides });
 }
 
-async function familyOf(world: World, ticket: SessionCredential): Promise<Revision | undefined> {
-  return (await world.validate(ticket)).tokenFamily;
+async function familyOf(
+  world: World,
+  credential: SessionCredential,
+): Promise<Revision | undefined> {
+  return (await world.validate(credential)).tokenFamily;
 }
 
 /**
@@ -96,7 +99,7 @@ export function describeFollow(test: ContractCase): void {
     test("a batch validation returns the same token family for the current and the grace-period token", async (world) => {
       const session = await world.create();
       const next = await world.rotate(session, "periodic");
-      const commands = [session, next].map((ticket) => world.validateCommand(ticket));
+      const commands = [session, next].map((credential) => world.validateCommand(credential));
 
       const replies = await world.validateTogether(commands);
 

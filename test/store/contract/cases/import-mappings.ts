@@ -2,31 +2,31 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, PARTITION } from "../world.js";
 
-const PLACE = { partition: PARTITION, mappingKey: "ticket" };
+const MAPPING = { partition: PARTITION, mappingKey: "ticket" };
 const HOUR_MS = 3_600_000;
 
-/** Tests import mappings (`ticket` in the code), which map an imported id to its session. */
-export function describeTickets(test: ContractCase): void {
+/** Tests import mappings, which map an imported id to its session. */
+export function describeImportMappings(test: ContractCase): void {
   describe("import mappings", () => {
     test("an import mapping keeps its first value for the longest retention that was requested", async (world) => {
       const { sessions } = world.store;
-      expect(await sessions.upsertImportMapping({ ...PLACE, keepMs: HOUR_MS })).toBeUndefined();
-      expect(await sessions.upsertImportMapping({ ...PLACE, keepMs: HOUR_MS, sessionId: "" })).toBe(
-        "",
-      );
+      expect(await sessions.upsertImportMapping({ ...MAPPING, keepMs: HOUR_MS })).toBeUndefined();
       expect(
-        await sessions.upsertImportMapping({ ...PLACE, keepMs: 2 * HOUR_MS, sessionId: "b" }),
+        await sessions.upsertImportMapping({ ...MAPPING, keepMs: HOUR_MS, sessionId: "" }),
       ).toBe("");
-      await sessions.upsertImportMapping({ ...PLACE, keepMs: 1 });
+      expect(
+        await sessions.upsertImportMapping({ ...MAPPING, keepMs: 2 * HOUR_MS, sessionId: "b" }),
+      ).toBe("");
+      await sessions.upsertImportMapping({ ...MAPPING, keepMs: 1 });
 
       await world.setTime(2 * HOUR_MS - 1);
-      expect(await sessions.upsertImportMapping(PLACE)).toBe("");
+      expect(await sessions.upsertImportMapping(MAPPING)).toBe("");
       await world.setTime(2 * HOUR_MS);
-      expect(await sessions.upsertImportMapping(PLACE)).toBeUndefined();
+      expect(await sessions.upsertImportMapping(MAPPING)).toBeUndefined();
     });
 
     test("an import mapping blocks a second import even after the first session's record is deleted", async (world) => {
-      const imported = { mappingKey: PLACE.mappingKey, keepMs: 48 * HOUR_MS, unusedMs: 0 };
+      const imported = { mappingKey: MAPPING.mappingKey, keepMs: 48 * HOUR_MS, unusedMs: 0 };
       const { sessionId } = await world.create({ imported });
       await world.setTime(24 * HOUR_MS);
       await world.store.sessions.reap(PARTITION, 10);
@@ -36,7 +36,7 @@ export function describeTickets(test: ContractCase): void {
     });
 
     test("an imported session's idle timeout includes the time it was idle in the source store", async (world) => {
-      const imported = { mappingKey: PLACE.mappingKey, keepMs: HOUR_MS, unusedMs: 40_000 };
+      const imported = { mappingKey: MAPPING.mappingKey, keepMs: HOUR_MS, unusedMs: 40_000 };
       const created = await world.create({ imported, policy: { idleTimeoutMs: 60_000 } });
 
       await world.setTime(19_999);

@@ -24,7 +24,7 @@ const ABSOLUTE_MS = 400_000;
 const SUBJECTS = ["alice", ""];
 
 interface ModelSession {
-  ticket: SessionCredential;
+  credential: SessionCredential;
   readonly subject: string;
   readonly createdAtMs: number;
   lastSeenAtMs: number;
@@ -120,7 +120,7 @@ class Run {
   /** Compares the model with the store for every session. */
   async compare(): Promise<void> {
     const replies = await this.#world.validateTogether(
-      this.#sessions.map(({ ticket }) => this.#world.validateCommand(ticket)),
+      this.#sessions.map(({ credential }) => this.#world.validateCommand(credential)),
     );
     expect(replies.map(({ outcome }) => outcome === "valid")).toEqual(
       this.#sessions.map((session) => this.#isLive(session)),
@@ -135,49 +135,49 @@ class Run {
     session: ModelSession,
     next: Extract<Step, { readonly pick: number }>,
   ): Promise<void> {
-    const { ticket } = session;
+    const { credential } = session;
     const wasLive = this.#isLive(session);
     switch (next.kind) {
       case "use":
-        await this.#world.touch(ticket);
+        await this.#world.touch(credential);
         this.#use(session);
         return;
       case "report":
-        await this.#world.store.sessions.touch(PARTITION, [{ ...ticket, idleForMs: 0 }]);
+        await this.#world.store.sessions.touch(PARTITION, [{ ...credential, idleForMs: 0 }]);
         this.#use(session);
         return;
       case "update":
-        await this.#world.update(ticket);
+        await this.#world.update(credential);
         return;
       case "guess":
-        await this.#world.touch({ ...ticket, tokenDigest: freshDigest() });
-        await this.#world.tryRotate({ ...ticket, tokenDigest: freshDigest() }, "login");
-        await this.#world.revoke(ticket, { presentedDigest: freshDigest() });
+        await this.#world.touch({ ...credential, tokenDigest: freshDigest() });
+        await this.#world.tryRotate({ ...credential, tokenDigest: freshDigest() }, "login");
+        await this.#world.revoke(credential, { presentedDigest: freshDigest() });
         return;
       case "revoke":
-        await this.#world.revoke(ticket);
+        await this.#world.revoke(credential);
         session.revoked = true;
         return;
       case "replace":
         await this.#world.store.sessions.replace({
-          sessionId: ticket.sessionId,
-          presentedDigest: ticket.tokenDigest,
+          sessionId: credential.sessionId,
+          presentedDigest: credential.tokenDigest,
           successorId: "successor",
-          eventId: `replace-${ticket.sessionId}`,
+          eventId: `replace-${credential.sessionId}`,
         });
         session.revoked ||= wasLive;
         return;
       case "revoke-others":
-        await this.#world.revokeSubject({ exceptSessionId: ticket.sessionId });
+        await this.#world.revokeSubject({ exceptSessionId: credential.sessionId });
         if (wasLive && session.subject === "alice") {
           this.#end((other) => other.subject === "alice" && other !== session);
         }
         return;
       case "rotate": {
-        const result = await this.#world.tryRotate(ticket, next.trigger);
+        const result = await this.#world.tryRotate(credential, next.trigger);
         expect(result.kind === "rotated").toBe(wasLive);
         if (result.kind === "rotated") {
-          session.ticket = { ...ticket, tokenDigest: result.successorDigest };
+          session.credential = { ...credential, tokenDigest: result.successorDigest };
         }
       }
     }
@@ -197,14 +197,14 @@ class Run {
     });
     const expected = this.#sessions
       .filter((session) => session.subject === "alice" && this.#isLive(session))
-      .map(({ ticket }) => ticket.sessionId);
+      .map(({ credential }) => credential.sessionId);
     expect(created.evicted.every((sessionId) => expected.includes(sessionId))).toBe(true);
     const excess = subject === "alice" ? Math.max(expected.length - 2, 0) : 0;
     expect(created.evicted).toHaveLength(excess);
-    this.#end(({ ticket }) => created.evicted.includes(ticket.sessionId));
+    this.#end(({ credential }) => created.evicted.includes(credential.sessionId));
     const { sessionId, tokenDigest } = created;
     this.#sessions.push({
-      ticket: { sessionId, tokenDigest },
+      credential: { sessionId, tokenDigest },
       subject,
       createdAtMs: this.#nowMs,
       lastSeenAtMs: this.#nowMs,

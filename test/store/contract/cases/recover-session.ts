@@ -172,7 +172,7 @@ export function describeRecover(test: ContractCase): void {
     for (const [name, revoke] of [
       [
         "the original session",
-        async (world: World, ticket: SessionCredential) => await world.revoke(ticket),
+        async (world: World, credential: SessionCredential) => await world.revoke(credential),
       ],
       ["the session's subject", async (world: World) => await world.revokeSubject()],
       [

@@ -14,12 +14,12 @@ import {
 export function describeReplace(test: ContractCase): void {
   async function replace(
     world: World,
-    ticket: SessionCredential,
+    credential: SessionCredential,
     successorId: string,
   ): Promise<ReplaceResult> {
     return await world.store.sessions.replace({
-      sessionId: ticket.sessionId,
-      presentedDigest: ticket.tokenDigest,
+      sessionId: credential.sessionId,
+      presentedDigest: credential.tokenDigest,
       successorId,
       eventId: "the replacement",
     });

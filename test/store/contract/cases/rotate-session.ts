@@ -353,31 +353,37 @@ function describeReuse(test: ContractCase): void {
     });
 
     test('the last four retired tokens validate as "rotated", and an older one as "not-found"', async (world) => {
-      const tickets: SessionCredential[] = [await world.create()];
+      const credentials: SessionCredential[] = [await world.create()];
       for (let count = 0; count < 5; count += 1) {
-        tickets.push(await world.rotate(tickets.at(-1) ?? expect.fail("no ticket"), "login"));
+        credentials.push(
+          await world.rotate(credentials.at(-1) ?? expect.fail("no credential"), "login"),
+        );
       }
 
       const outcomes = [];
-      for (const ticket of tickets) {
-        outcomes.push(await world.outcome(ticket));
+      for (const credential of credentials) {
+        outcomes.push(await world.outcome(credential));
       }
 
       expect(outcomes).toEqual(["not-found", "rotated", "rotated", "rotated", "rotated", "valid"]);
     });
 
     test("rotating with a token older than the last four retired ones does not revoke the session", async (world) => {
-      const tickets: SessionCredential[] = [await world.create()];
+      const credentials: SessionCredential[] = [await world.create()];
       for (let count = 0; count < 5; count += 1) {
-        tickets.push(await world.rotate(tickets.at(-1) ?? expect.fail("no ticket"), "login"));
+        credentials.push(
+          await world.rotate(credentials.at(-1) ?? expect.fail("no credential"), "login"),
+        );
       }
       await world.setTime(60_000);
 
-      expect(await world.tryRotate(tickets[0] ?? expect.fail("no ticket"), "login")).toMatchObject({
+      expect(
+        await world.tryRotate(credentials[0] ?? expect.fail("no credential"), "login"),
+      ).toMatchObject({
         kind: "refused",
         outcome: "not-found",
       });
-      expect(await world.outcome(tickets.at(-1) ?? expect.fail("no ticket"))).toBe("valid");
+      expect(await world.outcome(credentials.at(-1) ?? expect.fail("no credential"))).toBe("valid");
     });
   });
 }

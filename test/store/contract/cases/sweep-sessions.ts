@@ -11,7 +11,7 @@ const UNLIMITED = { maxSessionsPerSubject: 0 };
  * Tests the sweep (`sweep`) that marks the sessions covered by a cutoff as revoked, so that they
  * stop counting as active long before their deadlines.
  */
-export function describeSettle(test: ContractCase): void {
+export function describeSweep(test: ContractCase): void {
   describe("sweeping sessions after a group revocation", () => {
     test("the sweep does nothing if there was no group revocation", async (world) => {
       await world.create();

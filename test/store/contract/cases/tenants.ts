@@ -77,8 +77,8 @@ export function describeTenants(test: ContractCase): void {
       // By now, reusing the retired token would revoke the session if the tenant check came second.
       await world.setTime(31_000);
 
-      for (const ticket of [first, second]) {
-        expect(await world.tryRotate(ticket, "periodic", { precondition: FOREIGN })).toEqual({
+      for (const credential of [first, second]) {
+        expect(await world.tryRotate(credential, "periodic", { precondition: FOREIGN })).toEqual({
           kind: "refused",
           outcome: "not-found",
           end: undefined,

@@ -16,16 +16,16 @@ import {
 export function describeTouch(test: ContractCase): void {
   async function report(
     world: World,
-    ticket: SessionCredential,
+    credential: SessionCredential,
     idleForMs = 0,
   ): Promise<ValidationOutcome | undefined> {
-    const { sessionId, tokenDigest } = ticket;
+    const { sessionId, tokenDigest } = credential;
     const uses = [{ sessionId, tokenDigest, idleForMs }];
     return (await world.store.sessions.touch(PARTITION, uses))[0];
   }
 
-  async function lastSeenMs(world: World, ticket: SessionCredential): Promise<number> {
-    const record = await world.store.sessions.read(ticket.sessionId);
+  async function lastSeenMs(world: World, credential: SessionCredential): Promise<number> {
+    const record = await world.store.sessions.read(credential.sessionId);
     return (record?.lastSeenAtMs ?? Number.NaN) - START_MS;
   }
 

@@ -16,13 +16,17 @@ interface Comparison extends BindingRules {
 
 const DEVICE = { id: "laptop", ipAddress: "192.0.2.7", userAgent: "Firefox" };
 const UNKNOWN_DEVICE = { id: "", ipAddress: "", userAgent: "" };
-const HOME: PresentedDevice = {
+const SAME_DEVICE: PresentedDevice = {
   ipAddress: "192.0.2.7",
   userAgent: "Firefox",
   deviceId: "laptop",
 };
-const AWAY: PresentedDevice = { ipAddress: "198.51.100.1", userAgent: "Safari", deviceId: "" };
-const NOTHING: PresentedDevice = { ipAddress: "", userAgent: "", deviceId: "" };
+const OTHER_DEVICE: PresentedDevice = {
+  ipAddress: "198.51.100.1",
+  userAgent: "Safari",
+  deviceId: "",
+};
+const EMPTY_DEVICE: PresentedDevice = { ipAddress: "", userAgent: "", deviceId: "" };
 
 /** Builds the binding modes for the IP address, the user agent and the device id. */
 function modes(
@@ -40,43 +44,43 @@ const ENFORCE = modes("enforce", "enforce", "enforce");
 const bindingRows: readonly Row<Comparison, string>[] = [
   [
     "the same device is accepted when binding is off",
-    { presented: HOME, device: DEVICE, modes: OFF },
+    { presented: SAME_DEVICE, device: DEVICE, modes: OFF },
     "fine",
   ],
   [
     "the same device is accepted without warnings in warn mode",
-    { presented: HOME, device: DEVICE, modes: WARN },
+    { presented: SAME_DEVICE, device: DEVICE, modes: WARN },
     "fine",
   ],
   [
     "the same device is accepted in enforce mode",
-    { presented: HOME, device: DEVICE, modes: ENFORCE },
+    { presented: SAME_DEVICE, device: DEVICE, modes: ENFORCE },
     "fine",
   ],
   [
     "a different device is accepted when binding is off",
-    { presented: AWAY, device: DEVICE, modes: OFF },
+    { presented: OTHER_DEVICE, device: DEVICE, modes: OFF },
     "fine",
   ],
   [
     "warn mode reports all three device fields if all differ",
-    { presented: AWAY, device: DEVICE, modes: WARN },
+    { presented: OTHER_DEVICE, device: DEVICE, modes: WARN },
     "fine ip_address user_agent device_id",
   ],
   [
     "warn mode reports only the device field that differs",
-    { presented: { ...HOME, userAgent: "Safari" }, device: DEVICE, modes: WARN },
+    { presented: { ...SAME_DEVICE, userAgent: "Safari" }, device: DEVICE, modes: WARN },
     "fine user_agent",
   ],
   [
     "one enforced device field rejects the request while the other fields only warn",
-    { presented: AWAY, device: DEVICE, modes: modes("warn", "warn", "enforce") },
+    { presented: OTHER_DEVICE, device: DEVICE, modes: modes("warn", "warn", "enforce") },
     "refused ip_address user_agent",
   ],
   [
     "a different IP address is rejected in enforce mode",
     {
-      presented: { ...HOME, ipAddress: "192.0.2.8" },
+      presented: { ...SAME_DEVICE, ipAddress: "192.0.2.8" },
       device: DEVICE,
       modes: modes("enforce", "off", "off"),
     },
@@ -85,7 +89,7 @@ const bindingRows: readonly Row<Comparison, string>[] = [
   [
     "a different user agent is rejected in enforce mode",
     {
-      presented: { ...HOME, userAgent: "Safari" },
+      presented: { ...SAME_DEVICE, userAgent: "Safari" },
       device: DEVICE,
       modes: modes("off", "enforce", "off"),
     },
@@ -93,17 +97,17 @@ const bindingRows: readonly Row<Comparison, string>[] = [
   ],
   [
     "device fields that are empty on both sides are rejected in enforce mode, S-11",
-    { presented: NOTHING, device: UNKNOWN_DEVICE, modes: ENFORCE },
+    { presented: EMPTY_DEVICE, device: UNKNOWN_DEVICE, modes: ENFORCE },
     "refused",
   ],
   [
     "device fields that are empty on both sides each cause a warning in warn mode, S-11",
-    { presented: NOTHING, device: UNKNOWN_DEVICE, modes: WARN },
+    { presented: EMPTY_DEVICE, device: UNKNOWN_DEVICE, modes: WARN },
     "fine ip_address user_agent device_id",
   ],
   [
     "a session without device details rejects any device in enforce mode, S-11",
-    { presented: HOME, device: UNKNOWN_DEVICE, modes: ENFORCE },
+    { presented: SAME_DEVICE, device: UNKNOWN_DEVICE, modes: ENFORCE },
     "refused",
   ],
 ];
@@ -111,7 +115,7 @@ const bindingRows: readonly Row<Comparison, string>[] = [
 /** Compares the device that presented a token with the session's device. */
 export const BINDING = rule({
   title: "device binding",
-  stem: "checks",
+  fileName: "checks",
   after: ["address"],
   rows: bindingRows,
   typescript: ({ presented, ...rules }) => {
@@ -143,73 +147,89 @@ export const BINDING = rule({
   return table.concat(told, ' ')`,
 });
 
-interface Demand {
+interface RequirementCheck {
   readonly asked: AuthenticationRequirements;
   readonly facts: StoredAuthentication;
   readonly nowMs: number;
 }
 
-const FACTS: StoredAuthentication = { aal: 2, amr: ["pwd", "otp"], authenticatedAtMs: 1_000 };
-const NO_FACTS: StoredAuthentication = { aal: 0, amr: [], authenticatedAtMs: undefined };
-const NO_DEMAND: AuthenticationRequirements = {
+const AUTHENTICATED: StoredAuthentication = {
+  aal: 2,
+  amr: ["pwd", "otp"],
+  authenticatedAtMs: 1_000,
+};
+const UNAUTHENTICATED: StoredAuthentication = { aal: 0, amr: [], authenticatedAtMs: undefined };
+const NO_REQUIREMENTS: AuthenticationRequirements = {
   minAal: 0,
   maxAuthAgeMs: undefined,
   requiredAmr: [],
 };
 
-function ask(asked: Partial<AuthenticationRequirements>, facts = FACTS, nowMs = 5_000): Demand {
-  return { asked: { ...NO_DEMAND, ...asked }, facts, nowMs };
+function requiring(
+  asked: Partial<AuthenticationRequirements>,
+  facts = AUTHENTICATED,
+  nowMs = 5_000,
+): RequirementCheck {
+  return { asked: { ...NO_REQUIREMENTS, ...asked }, facts, nowMs };
 }
 
-const requirementRows: readonly Row<Demand, string>[] = [
-  ["a session without authentication data passes empty requirements", ask({}, NO_FACTS), "hold"],
-  ["a session above the minimum assurance level passes", ask({ minAal: 1 }), "hold"],
-  ["a session exactly at the minimum assurance level passes", ask({ minAal: 2 }), "hold"],
-  ["a session below the minimum assurance level fails", ask({ minAal: 3 }), "insufficient-aal"],
+const requirementRows: readonly Row<RequirementCheck, string>[] = [
+  [
+    "a session without authentication data passes empty requirements",
+    requiring({}, UNAUTHENTICATED),
+    "hold",
+  ],
+  ["a session above the minimum assurance level passes", requiring({ minAal: 1 }), "hold"],
+  ["a session exactly at the minimum assurance level passes", requiring({ minAal: 2 }), "hold"],
+  [
+    "a session below the minimum assurance level fails",
+    requiring({ minAal: 3 }),
+    "insufficient-aal",
+  ],
   [
     "a session without an assurance level fails a minimum level",
-    ask({ minAal: 1 }, NO_FACTS),
+    requiring({ minAal: 1 }, UNAUTHENTICATED),
     "insufficient-aal",
   ],
   [
     "a session that used the required authentication method passes",
-    ask({ requiredAmr: ["otp"] }),
+    requiring({ requiredAmr: ["otp"] }),
     "hold",
   ],
   [
     "a session that used all required authentication methods passes",
-    ask({ requiredAmr: ["otp", "pwd"] }),
+    requiring({ requiredAmr: ["otp", "pwd"] }),
     "hold",
   ],
   [
     "a session that lacks one of the required authentication methods fails",
-    ask({ requiredAmr: ["otp", "hwk"] }),
+    requiring({ requiredAmr: ["otp", "hwk"] }),
     "insufficient-aal",
   ],
   [
     "a session without authentication methods fails a required method",
-    ask({ requiredAmr: ["otp"] }, NO_FACTS),
+    requiring({ requiredAmr: ["otp"] }, UNAUTHENTICATED),
     "insufficient-aal",
   ],
   ...around(
     (when, result) =>
       `${when} the maximum authentication age, a session ${result === "hold" ? "passes" : "fails"}`,
-    (offset) => ask({ maxAuthAgeMs: 4_000 }, FACTS, 5_000 + offset),
+    (offset) => requiring({ maxAuthAgeMs: 4_000 }, AUTHENTICATED, 5_000 + offset),
     ["hold", "hold", "authentication-too-old"],
   ),
   [
     "a session without an authentication time fails any maximum age, S-11",
-    ask({ maxAuthAgeMs: 1_000_000 }, { ...FACTS, authenticatedAtMs: undefined }),
+    requiring({ maxAuthAgeMs: 1_000_000 }, { ...AUTHENTICATED, authenticatedAtMs: undefined }),
     "authentication-too-old",
   ],
   [
     "a low assurance level is reported before an old authentication",
-    ask({ minAal: 3, maxAuthAgeMs: 0 }),
+    requiring({ minAal: 3, maxAuthAgeMs: 0 }),
     "insufficient-aal",
   ],
   [
     "a missing authentication method is reported before an old authentication",
-    ask({ requiredAmr: ["hwk"], maxAuthAgeMs: 0 }),
+    requiring({ requiredAmr: ["hwk"], maxAuthAgeMs: 0 }),
     "insufficient-aal",
   ],
 ];
@@ -217,7 +237,7 @@ const requirementRows: readonly Row<Demand, string>[] = [
 /** Checks a session against a request's authentication requirements. */
 export const REQUIREMENTS = rule({
   title: "authentication requirements",
-  stem: "checks",
+  fileName: "checks",
   rows: requirementRows,
   typescript: ({ asked, facts, nowMs }) => evaluateRequirements(asked, facts, nowMs) ?? "hold",
   lua: `

@@ -119,7 +119,7 @@ const coveredRows: readonly Row<CoveredSession, string>[] = [
 /** Finds the cutoff (group revocation) that revoked a session. */
 export const FIRST_CUTOFF = rule({
   title: "which cutoff (group revocation) revokes a session",
-  stem: "cutoff",
+  fileName: "cutoff",
   rows: coveredRows,
   typescript: ({ cutoffs, createdAtMs, first = Infinity, ...place }) => {
     const issued = revisionOf(place);
@@ -142,26 +142,26 @@ export const FIRST_CUTOFF = rule({
   return e and e.revision or 'none'`,
 });
 
-interface Rivals {
+interface CutoffPair {
   readonly existing?: GivenCutoff;
   readonly added: GivenCutoff;
 }
 
-function byRevision(sequence: number, generation = GENERATION): Rivals {
+function byRevision(sequence: number, generation = GENERATION): CutoffPair {
   return {
     existing: { generation: GENERATION, sequence: 5 },
     added: { generation, sequence },
   };
 }
 
-function byInstant(createdBeforeMs: number, sequence: number): Rivals {
+function byInstant(createdBeforeMs: number, sequence: number): CutoffPair {
   return {
     existing: { generation: GENERATION, sequence: 5, createdBeforeMs: 1_000 },
     added: { generation: GENERATION, sequence, createdBeforeMs },
   };
 }
 
-const strongerRows: readonly Row<Rivals, "added" | "existing">[] = [
+const strongerRows: readonly Row<CutoffPair, "added" | "existing">[] = [
   [
     "a new cutoff is stored if the scope has none",
     { added: { generation: GENERATION, sequence: 1 } },
@@ -204,11 +204,11 @@ const strongerRows: readonly Row<Rivals, "added" | "existing">[] = [
 /** Decides which of two cutoffs for the same scope is stored. */
 export const STRONGER_CUTOFF = rule({
   title: "which of two cutoffs (group revocations) for one scope is kept",
-  stem: "cutoff",
+  fileName: "cutoff",
   rows: strongerRows,
   typescript: ({ existing, added }) => {
-    const rival = existing && cutoffOf(existing);
-    return strongerCutoff(rival, cutoffOf(added)) === rival ? "existing" : "added";
+    const stored = existing && cutoffOf(existing);
+    return strongerCutoff(stored, cutoffOf(added)) === stored ? "existing" : "added";
   },
   lua: `${FIELD}
   local added = {

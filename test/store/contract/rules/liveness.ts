@@ -57,7 +57,7 @@ const expiryRows: readonly Row<Lifetime & { readonly nowMs: number }, string>[] 
 /** Decides whether a session has expired, and at which deadline. */
 export const EXPIRY = rule({
   title: "session expiry",
-  stem: "liveness",
+  fileName: "liveness",
   rows: expiryRows,
   typescript: ({ nowMs, ...lifetime }) => {
     const expiry = findExpiry(lifetime, nowMs);
@@ -82,7 +82,7 @@ const deadlineRows: readonly Row<Lifetime, number>[] = [
 /** Computes the earliest time at which a session can expire. */
 export const NEXT_DEADLINE = rule({
   title: "a session's next deadline",
-  stem: "liveness",
+  fileName: "liveness",
   rows: deadlineRows,
   typescript: nextDeadlineMs,
   lua: `${SESSION}
@@ -126,7 +126,7 @@ const touchRows: readonly Row<Use, boolean>[] = [
 /** Decides whether session activity is written to the store (S-17). */
 export const TOUCH = rule({
   title: "whether session activity is recorded",
-  stem: "liveness",
+  fileName: "liveness",
   rows: touchRows,
   typescript: ({ usedAtMs, ...lifetime }) => isTouchDue(lifetime, usedAtMs),
   lua: `${SESSION}

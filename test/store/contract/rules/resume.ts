@@ -53,7 +53,7 @@ const TRIMMED: LogHistory = { ...HISTORY, trimmedThrough: at(30, 2) };
 /** A log with a single generation and nothing trimmed. */
 const ONE: LogHistory = { head: at(30, 7), trimmedThrough: at(30, 0), forks: [] };
 /** A log with sixteen generation changes and no events. */
-const RESTLESS: LogHistory = {
+const MANY_FORKS: LogHistory = {
   head: at(17, 0),
   trimmedThrough: at(1, 0),
   forks: Array.from({ length: 16 }, (_, index) => ({
@@ -93,7 +93,7 @@ const rows: readonly Row<Resumption, Verdict>[] = [
   ],
   [
     "a log without events resumes from its newest revision",
-    resume(at(17, 0), RESTLESS),
+    resume(at(17, 0), MANY_FORKS),
     "continue",
   ],
   [
@@ -121,7 +121,7 @@ const rows: readonly Row<Resumption, Verdict>[] = [
     resume(at(10, 9), HISTORY),
     "history-forked",
   ],
-  ["the log resumes from sixteen generations back", resume(at(1, 0), RESTLESS), "continue"],
+  ["the log resumes from sixteen generations back", resume(at(1, 0), MANY_FORKS), "continue"],
   [
     "the log resumes across a generation without events",
     resume(at(10, 8), EMPTY_BETWEEN),
@@ -184,7 +184,7 @@ const rows: readonly Row<Resumption, Verdict>[] = [
 /** Decides whether the log can be resumed from a position. */
 export const RESUME = rule({
   title: "resuming the revocation log",
-  stem: "resume",
+  fileName: "resume",
   after: ["log"],
   rows,
   typescript: ({ position, history }) => decideResume(position, history),

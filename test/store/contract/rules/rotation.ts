@@ -26,7 +26,7 @@ const CURRENT: TokenStanding = { kind: "current" };
 const PREVIOUS: TokenStanding = { kind: "previous", graceLeftMs: 1 };
 const UNKNOWN: TokenStanding = { kind: "unknown" };
 
-function whateverTheTrigger(trigger: RotationTrigger): Row<Presented, RotationDecision>[] {
+function rowsForAnyTrigger(trigger: RotationTrigger): Row<Presented, RotationDecision>[] {
   return [
     [
       `a ${trigger} rotation rejects an unknown token`,
@@ -69,13 +69,13 @@ const decisionRows: readonly Row<Presented, RotationDecision>[] = [
       "install-at-once",
     ],
   ]),
-  ...(["periodic", ...FIXATION_DEFENCE] as const).flatMap(whateverTheTrigger),
+  ...(["periodic", ...FIXATION_DEFENCE] as const).flatMap(rowsForAnyTrigger),
 ];
 
 /** Decides what a rotation does to an active session. */
 export const ROTATION = rule({
   title: "token rotation",
-  stem: "rotation",
+  fileName: "rotation",
   after: ["token_reuse"],
   rows: decisionRows,
   typescript: ({ standing, trigger, nowMs }) => decideRotation(standing, trigger, nowMs),
@@ -84,7 +84,7 @@ export const ROTATION = rule({
   return decide_rotation(given.standing.kind, given.standing.endedAtMs, given.trigger)`,
 });
 
-interface Succession {
+interface RotationInput {
   readonly slots: TokenSlots;
   /** If unset, the current token is retired immediately. */
   readonly graceMs?: number;
@@ -105,7 +105,7 @@ const FULL: TokenSlots = {
   retired: ["w", "x", "y", "z"].map((digest, index) => ({ digest, endedAtMs: index })),
 };
 
-const retiredRows: readonly Row<Succession, string>[] = [
+const retiredRows: readonly Row<RotationInput, string>[] = [
   [
     "a first rotation with a grace period retires no token",
     { slots: FRESH, graceMs: 30_000, nowMs: NOW_MS },
@@ -142,7 +142,7 @@ const retiredRows: readonly Row<Succession, string>[] = [
 /** Computes the list of retired tokens after a rotation, oldest first. */
 export const RETIRED_TOKENS = rule({
   title: "the retired tokens after a rotation",
-  stem: "rotation",
+  fileName: "rotation",
   after: ["token_reuse"],
   rows: retiredRows,
   typescript: ({ slots, graceMs, nowMs }) => {

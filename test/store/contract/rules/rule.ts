@@ -11,7 +11,7 @@ interface RuleTable<Given, Expected> {
   /** The title of the group of tests. */
   readonly title: string;
   /** The TypeScript file's base name. The Lua library has the same name with underscores. */
-  readonly stem: string;
+  readonly fileName: string;
   /** The other Lua libraries that this rule needs besides `base`, in load order. */
   readonly after?: readonly string[];
   readonly rows: readonly Row<Given, Expected>[];
@@ -37,10 +37,10 @@ export interface Rule {
 
 /** Converts a typed table to a `Rule`. */
 export function rule<Given, Expected>(table: RuleTable<Given, Expected>): Rule {
-  const { title, stem, after = [], lua, typescript } = table;
+  const { title, fileName, after = [], lua, typescript } = table;
   return {
     title,
-    libraries: ["base", ...after, stem.replaceAll("-", "_")],
+    libraries: ["base", ...after, fileName.replaceAll("-", "_")],
     lua,
     rows: table.rows.map(([name, given, expected]) => ({
       name,

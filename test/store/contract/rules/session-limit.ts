@@ -130,7 +130,7 @@ const deniedRows: readonly Row<Creation, string>[] = [
 /** Decides whether a new session is admitted, and which sessions it evicts. */
 export const SESSION_LIMIT = rule({
   title: "session limits",
-  stem: "session-limit",
+  fileName: "session-limit",
   rows: [...rows, ...stepRows, ...deviceRows, ...deniedRows],
   typescript: ({ live, isStep, device, ...limit }) => {
     if (isStep === true) {

@@ -26,7 +26,7 @@ const rows: readonly Row<Retired, boolean>[] = [
 /** Decides whether presenting a retired token counts as reuse. */
 export const TOKEN_REUSE = rule({
   title: "whether a retired token counts as reused",
-  stem: "token-reuse",
+  fileName: "token-reuse",
   rows,
   typescript: ({ endedAtMs, nowMs }) => isReuse(endedAtMs, nowMs),
   lua: `

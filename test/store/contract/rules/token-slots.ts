@@ -73,7 +73,7 @@ const rows: readonly Row<Presented, TokenStanding>[] = [
 /** Classifies a presented token as current, previous, retired or unknown. */
 export const TOKEN_STANDING = rule({
   title: "classifying a presented token",
-  stem: "token-slots",
+  fileName: "token-slots",
   rows,
   typescript: ({ slots, digest, nowMs }) => findToken(slots, digest, nowMs),
   lua: `

@@ -38,7 +38,7 @@ const ADVANCES_MS = [1, 999, 5_000, 10_000, 19_999, 20_000, 30_000, 60_000, 400_
 const RECOVERS_AFTER_MS = [0, 19_999, 20_000, 20_000, 20_000, 50_000];
 
 /** A session that the run created, with all of its tokens, oldest first. */
-interface MadeSession {
+interface CreatedSession {
   readonly sessionId: string;
   readonly subject: string;
   readonly tenantId: string;
@@ -46,7 +46,7 @@ interface MadeSession {
   /** The digest of its recovery token. */
   recoveryDigest: string | undefined;
   /** The session's cursor in the listing of its subject's sessions. */
-  readonly place: ListCursor;
+  readonly cursor: ListCursor;
 }
 
 /** Assigns session ids. The two runs of a sequence share one instance. */
@@ -65,7 +65,7 @@ export class SequenceRun {
   readonly #harness: StoreHarness;
   readonly #names: SessionNames;
   readonly #normal = new NormalForm();
-  readonly #made: MadeSession[] = [];
+  readonly #sessions: CreatedSession[] = [];
   readonly #revisions: Revision[] = [];
   /** The token families that validations have returned. */
   readonly #families: Revision[] = [];
@@ -78,20 +78,20 @@ export class SequenceRun {
   }
 
   /** Runs one step and returns its normalized result. */
-  async take(step: Step): Promise<unknown> {
+  async run(step: Step): Promise<unknown> {
     this.#count += 1;
-    let answer: unknown;
+    let result: unknown;
     try {
-      answer = await this.#take(step);
+      result = await this.#execute(step);
     } catch (error) {
-      answer = { threw: error instanceof Error ? error.name : typeof error };
+      result = { threw: error instanceof Error ? error.name : typeof error };
     }
-    return this.#normal.of(answer);
+    return this.#normal.of(result);
   }
 
-  async #take(step: Step): Promise<unknown> {
+  async #execute(step: Step): Promise<unknown> {
     const { sessions, log, audit } = this.#harness.store;
-    const session = this.#made.at(-1 - step.session);
+    const session = this.#sessions.at(-1 - step.session);
     switch (step.kind) {
       case "create":
         return await this.#create(step, undefined);
@@ -100,7 +100,7 @@ export class SequenceRun {
         // recoverable.
         await this.#advance(pick(RECOVERS_AFTER_MS, step.time));
         const recent = { ...step, session: step.session % 2 };
-        return await this.#create(recent, this.#made.at(-1 - recent.session));
+        return await this.#create(recent, this.#sessions.at(-1 - recent.session));
       }
       case "validate":
         return await this.#validate(step);
@@ -118,7 +118,7 @@ export class SequenceRun {
       }
       case "touch": {
         const uses = [0, 1].map((offset) => ({
-          ...this.#ticket({ ...step, session: step.session + offset }),
+          ...this.#credential({ ...step, session: step.session + offset }),
           idleForMs: pick([0, 1, 5_000, 30_000], step.time),
         }));
         return await sessions.touch(
@@ -128,18 +128,18 @@ export class SequenceRun {
         );
       }
       case "read":
-        return await sessions.read(this.#ticket(step).sessionId, preconditionOf(step), {
+        return await sessions.read(this.#credential(step).sessionId, preconditionOf(step), {
           history: step.variant % 2 === 0,
         });
       case "history":
         return await this.#growHistory({ ...step, session: step.session % 2 });
       case "rewrite":
         return await sessions.rewrite({
-          sessionId: this.#ticket(step).sessionId,
+          sessionId: this.#credential(step).sessionId,
           expectedVersion: pick([1, 1, 2, 3], step.time),
-          data: storedFacts(step),
+          data: storedData(step),
           history: pick(
-            [[], [{ version: 1, updatedAtMs: START_MS, data: storedFacts(step) }]],
+            [[], [{ version: 1, updatedAtMs: START_MS, data: storedData(step) }]],
             step.token,
           ),
         });
@@ -148,14 +148,14 @@ export class SequenceRun {
           tenantId: TENANT,
           subject: pick(SUBJECTS, step.variant),
           limit: pick([1, 2, 50], step.time),
-          after: pick([undefined, session?.place], step.variant >> 2),
+          after: pick([undefined, session?.cursor], step.variant >> 2),
         });
       case "find":
         return await this.#find(step);
       case "update":
-        return this.#keep(
+        return this.#recordRevision(
           await sessions.update({
-            sessionId: this.#ticket(step).sessionId,
+            sessionId: this.#credential(step).sessionId,
             data: pick([Buffer.from(`facts ${step.variant}`), undefined], step.variant),
             expectedVersion: pick([1, 1, 2, 3], step.time),
             precondition: preconditionOf(step),
@@ -170,10 +170,10 @@ export class SequenceRun {
       case "rotate":
         return await this.#rotate(step, session);
       case "replace":
-        return this.#keep(
+        return this.#recordRevision(
           await sessions.replace({
-            sessionId: this.#ticket(step).sessionId,
-            presentedDigest: this.#ticket(step).tokenDigest,
+            sessionId: this.#credential(step).sessionId,
+            presentedDigest: this.#credential(step).tokenDigest,
             successorId: this.#names.id(step.variant % 4),
             eventId: this.#eventId(),
             audit: AUDIT,
@@ -181,10 +181,11 @@ export class SequenceRun {
           "revision",
         );
       case "revoke":
-        return this.#keep(
+        return this.#recordRevision(
           await sessions.revoke({
-            sessionId: this.#ticket(step).sessionId,
-            presentedDigest: step.variant % 2 === 0 ? undefined : this.#ticket(step).tokenDigest,
+            sessionId: this.#credential(step).sessionId,
+            presentedDigest:
+              step.variant % 2 === 0 ? undefined : this.#credential(step).tokenDigest,
             precondition: preconditionOf(step),
             notifiesCaches: step.variant % 3 === 0,
             cause: causeOf(step),
@@ -197,7 +198,7 @@ export class SequenceRun {
       case "revoke-subject":
       case "revoke-tenant":
       case "revoke-all":
-        return this.#keep(
+        return this.#recordRevision(
           await sessions.revokeScope({
             partition: PARTITION,
             scope: this.#scope(step, session),
@@ -233,7 +234,7 @@ export class SequenceRun {
         await this.#harness.openGeneration(PARTITION, { lostEvents: step.variant % 3 });
         return "forked";
       case "pull":
-        return this.#keep(
+        return this.#recordRevision(
           await log.pull(
             PARTITION,
             this.#revisions.at(-1 - (step.variant % 8)),
@@ -254,7 +255,7 @@ export class SequenceRun {
             ...AUDIT,
             eventId: this.#eventId(),
             tenantId: TENANT,
-            sessionId: this.#ticket(step).sessionId,
+            sessionId: this.#credential(step).sessionId,
             reasonAdmin: "CALLER_NOT_ALLOWED",
             statusCode: 7,
           },
@@ -270,12 +271,12 @@ export class SequenceRun {
    */
   async #growHistory(step: Step): Promise<unknown> {
     const { sessions } = this.#harness.store;
-    const { sessionId } = this.#ticket(step);
+    const { sessionId } = this.#credential(step);
     const version = (await sessions.read(sessionId))?.version ?? 1;
     for (let more = 0; more <= step.time % 3; more += 1) {
       await sessions.update({
         sessionId,
-        data: storedFacts({ ...step, variant: step.variant + more }),
+        data: storedData({ ...step, variant: step.variant + more }),
         expectedVersion: version + more,
         historyVersions: pick([2, 1, 3, 10, 0], step.token),
         invalidateCaches: false,
@@ -295,7 +296,7 @@ export class SequenceRun {
   async #validate(step: Step): Promise<unknown> {
     const reply = await this.#harness.store.sessions.validate(this.#validation(step));
     if (reply.tokenFamily !== undefined) this.#families.push(reply.tokenFamily);
-    return this.#keep(reply, "asOf");
+    return this.#recordRevision(reply, "asOf");
   }
 
   /**
@@ -316,7 +317,7 @@ export class SequenceRun {
   }
 
   /** Creates a session. A recovery usually reuses the tenant and subject of the former session. */
-  async #create(step: Step, former: MadeSession | undefined): Promise<unknown> {
+  async #create(step: Step, former: CreatedSession | undefined): Promise<unknown> {
     const sessionId = this.#names.id(this.#count);
     const { subject, tenantId } = (step.time % 8 > 0 ? former : undefined) ?? {
       subject: pick(SUBJECTS, step.variant),
@@ -351,15 +352,15 @@ export class SequenceRun {
       audit: AUDIT,
     });
     if (result.kind === "created" && !result.repeated) {
-      const place = { sessionId, createdAtMs: result.record.createdAtMs };
+      const cursor = { sessionId, createdAtMs: result.record.createdAtMs };
       const tokens = [tokenDigest];
-      this.#made.push({ sessionId, subject, tenantId, tokens, recoveryDigest, place });
+      this.#sessions.push({ sessionId, subject, tenantId, tokens, recoveryDigest, cursor });
     }
-    return this.#keep(result, "revision");
+    return this.#recordRevision(result, "revision");
   }
 
-  async #rotate(step: Step, session: MadeSession | undefined): Promise<unknown> {
-    const { sessionId, tokenDigest } = this.#ticket(step);
+  async #rotate(step: Step, session: CreatedSession | undefined): Promise<unknown> {
+    const { sessionId, tokenDigest } = this.#credential(step);
     const trigger = pick(TRIGGERS, step.variant);
     const isRaised = trigger !== "periodic" && step.variant % 2 === 0;
     const recoveryDigest = step.variant % 3 === 0 ? undefined : digest(`recovery ${this.#count}`);
@@ -390,7 +391,7 @@ export class SequenceRun {
       session.tokens.push(result.successorDigest);
       session.recoveryDigest = recoveryDigest;
     }
-    return this.#keep(result, "revision");
+    return this.#recordRevision(result, "revision");
   }
 
   async #revokeDevice(step: Step): Promise<unknown> {
@@ -416,7 +417,7 @@ export class SequenceRun {
     return [first, second];
   }
 
-  #scope(step: Step, session: MadeSession | undefined): RevocationScope {
+  #scope(step: Step, session: CreatedSession | undefined): RevocationScope {
     const tenantId = pick(TENANTS, step.variant >> 3);
     if (step.kind === "revoke-all") return { kind: "all" };
     if (step.kind === "revoke-subject") {
@@ -438,7 +439,7 @@ export class SequenceRun {
 
   #validation(step: Step): ValidateCommand {
     return {
-      ...this.#ticket(step),
+      ...this.#credential(step),
       tenantId: pick(TENANTS, step.variant >> 1),
       touch: step.variant % 2 === 0,
       audienceClientIds: pick([[], [], ["web"], ["mobile", "web"]], step.time),
@@ -478,8 +479,8 @@ export class SequenceRun {
     return { ofTenant, records: inOrder.map(([, record]) => record) };
   }
 
-  #ticket(step: Step): { readonly sessionId: string; readonly tokenDigest: string } {
-    const session = this.#made.at(-1 - step.session);
+  #credential(step: Step): { readonly sessionId: string; readonly tokenDigest: string } {
+    const session = this.#sessions.at(-1 - step.session);
     return {
       sessionId: session?.sessionId ?? this.#names.id(10_000),
       tokenDigest: session?.tokens.at(-1 - step.token) ?? digest(`a guess ${step.token}`),
@@ -488,7 +489,7 @@ export class SequenceRun {
 
   #request(step: Step): IdempotentRequest | undefined {
     if (step.request === 0) return undefined;
-    const { sessionId, tokenDigest } = this.#ticket(step);
+    const { sessionId, tokenDigest } = this.#credential(step);
     return {
       key: digest(`${step.kind} ${sessionId} ${tokenDigest} ${step.request}`).slice(0, 32),
       argumentsDigest: pick(["arguments", "arguments", "others"], step.variant),
@@ -496,11 +497,11 @@ export class SequenceRun {
   }
 
   /** Records a result's revision, so that a later step can require it or resume from it. */
-  #keep<Answer extends object>(answer: Answer, field: string): Answer {
-    const revision: unknown = Reflect.get(answer, field);
+  #recordRevision<Result extends object>(result: Result, field: string): Result {
+    const revision: unknown = Reflect.get(result, field);
     if (typeof revision === "object" && revision !== null)
       this.#revisions.push(revision as Revision);
-    return answer;
+    return result;
   }
 
   #eventId(): string {
@@ -509,7 +510,7 @@ export class SequenceRun {
 }
 
 /** Builds session data. Every second variant starts with the prefix of encrypted data. */
-function storedFacts({ variant }: Step): Buffer {
+function storedData({ variant }: Step): Buffer {
   return Buffer.from(`${pick(["", "\xc2\x3e"], variant)}facts ${variant}`, "latin1");
 }
 

@@ -36,7 +36,7 @@ describe("the error for a number out of bounds", () => {
     expect(() => bench.client.peek(TOKEN, options)).toThrow(RangeError);
   });
 
-  it("changes no other result of instanceof", () => {
+  it("does not affect other instanceof checks", () => {
     class OwnError extends RangeError {}
     const error = errorFor({ deadlineMs: 0 });
 

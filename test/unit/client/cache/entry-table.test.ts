@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { at, L_MS, reply, rev, session } from "../support/fixtures.js";
 
 function entry(name: string, { digest = name, tenantId = "acme" } = {}): CacheEntry {
-  const facts = {
+  const snapshot = {
     ...reply(),
     session: session({ sessionId: `00${name}`, tenantId }),
     asOf: rev(0),
@@ -12,7 +12,7 @@ function entry(name: string, { digest = name, tenantId = "acme" } = {}): CacheEn
   };
   return {
     digest,
-    snapshot: facts,
+    snapshot,
     sentAt: at(0),
     sentTick: 0,
     grantedMs: L_MS,
@@ -21,7 +21,7 @@ function entry(name: string, { digest = name, tenantId = "acme" } = {}): CacheEn
   };
 }
 
-describe("the table of entries", () => {
+describe("EntryTable", () => {
   it("finds an entry by its whole digest, until it is replaced", () => {
     const table = new EntryTable(8);
     const first = entry("a", { digest: "same start" });
@@ -41,7 +41,7 @@ describe("the table of entries", () => {
     expect(table.ofSubject("acme", "alice")).toEqual([b]);
   });
 
-  it("keeps an entry that is used while many others come and go", () => {
+  it("does not evict an entry that is in use", () => {
     const table = new EntryTable(16);
     const used = entry("used");
     table.put(used);

@@ -2,11 +2,10 @@ import { describe, expect, it } from "vitest";
 
 import {
   at,
-  createCache,
   DIGEST,
   hit,
   L_MS,
-  open,
+  openedCache,
   push,
   range,
   reply,
@@ -17,38 +16,33 @@ import {
   subjectRevoked,
   sync,
   warm,
+  warmedCache,
 } from "../support/fixtures.js";
 
-// The lines of the algorithm in docs/protocol on the revocation log: how it is followed, and which
-// sessions an event ends. `promise.test.ts` says where the others are.
+// Tests how the cache follows the revocation log, and which sessions an event ends.
+// `guarantee.test.ts` lists the related files.
 
 const TENANT_TARGET = { kind: "tenant", clientId: "", createdBeforeMs: undefined } as const;
 
 describe("the log", () => {
-  it("ignores what was applied before", () => {
-    const cache = createCache();
-    open(cache, rev(5));
-    warm(cache, { reply: reply({ asOf: rev(5), issued: rev(0) }) });
+  it("ignores events that were already applied", () => {
+    const cache = warmedCache(5);
     push(cache, range(2, 5), revoked(rev(4)));
 
     expect(hit(cache, at(0))).toBe("hit");
     expect(cache.position()).toEqual([rev(5)]);
   });
 
-  it("applies the new part of a stretch that overlaps", () => {
-    const cache = createCache();
-    open(cache, rev(2));
-    warm(cache, { reply: reply({ asOf: rev(2) }) });
+  it("applies the new part of an overlapping range", () => {
+    const cache = warmedCache(2);
     push(cache, range(0, 3), revoked(rev(3)));
 
     expect(hit(cache, at(0))).toBe("denied");
     expect(cache.position()).toEqual([rev(3)]);
   });
 
-  it("takes a hole for a reset", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
+  it("treats a gap as a reset", () => {
+    const cache = warmedCache();
     push(cache, range(3, 4));
     sync(cache, rev(4), at(1_000));
 
@@ -57,10 +51,8 @@ describe("the log", () => {
     expect(hit(cache, at(L_MS + 1))).toBe("miss");
   });
 
-  it("takes a new generation for a reset, although nothing was missed", () => {
-    const cache = createCache();
-    open(cache, rev(5));
-    warm(cache, { reply: reply({ asOf: rev(5) }) });
+  it("treats a new generation as a reset, even if no event was missed", () => {
+    const cache = warmedCache(5);
     const other = "00bbbbbbbbbbbbbbbbbbbbbb";
     const event = revoked(rev(1, 2), { target: { kind: "session", sessionId: other } });
     const ranges = [{ fromExclusive: rev(5), through: rev(1, 2) }];
@@ -76,19 +68,15 @@ describe("the log", () => {
     expect(hit(cache, at(L_MS + 1))).toBe("miss");
   });
 
-  it("denies by an event from behind a hole", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
+  it("applies a revocation that arrives after a gap", () => {
+    const cache = warmedCache();
     push(cache, range(3, 4), revoked(rev(4)));
 
     expect(hit(cache, at(0))).toBe("denied");
   });
 
-  it("never goes back: a reset below what was applied changes nothing", () => {
-    const cache = createCache();
-    open(cache, rev(5));
-    warm(cache, { reply: reply({ asOf: rev(5) }) });
+  it("ignores a reset below the applied revision", () => {
+    const cache = warmedCache(5);
     cache.applyMessage({ kind: "reset", reset: { at: [rev(3)], reason: "too-old" } }, at(0));
     sync(cache, rev(5), at(1_000));
 
@@ -96,11 +84,10 @@ describe("the log", () => {
     expect(hit(cache, at(1_000 + L_MS))).toBe("hit");
   });
 
-  it("keeps the floor of a forgotten revocation through a reset below it", () => {
-    const cache = createCache({ tombstonesMax: 0 });
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
-    // Forgotten at 9, which this client knew from its own call before the log brought it.
+  it("keeps the floor of an evicted tombstone after a reset below it", () => {
+    const cache = openedCache(0, { tombstonesMax: 0 });
+    const request = cache.beginValidation(SESSION_ID, at(0));
+    // The client learns of revision 9 from its own call, before the log delivers it, and evicts it.
     cache.applyOwnMutation({
       kind: "revoked",
       sessionId: "00bbbbbbbbbbbbbbbbbbbbbb",
@@ -109,36 +96,32 @@ describe("the log", () => {
     });
     cache.applyMessage({ kind: "reset", reset: { at: [rev(3)], reason: "too-old" } }, at(0));
 
-    const refusal = cache.fill(question, { digest: DIGEST, reply: reply({ asOf: rev(5) }) }, at(1));
+    const refusal = cache.fill(request, { digest: DIGEST, reply: reply({ asOf: rev(5) }) }, at(1));
 
     expect(refusal).toBe("below-floor");
   });
 });
 
-describe("a cache without room for what events leave behind", () => {
+describe("a cache without capacity for tombstones, marks or cutoffs", () => {
   it.each([
-    ["a session's end", revoked(rev(1))],
+    ["a session's revocation", revoked(rev(1))],
     ["a session's change", revoked(rev(1), { kind: "changed" })],
-    ["the end of a subject's sessions", subjectRevoked(rev(1))],
-    ["the end of a tenant's", revoked(rev(1), { target: TENANT_TARGET })],
-    ["the end of all", revoked(rev(1), { target: { kind: "all" }, tenantId: "" })],
-  ])("accepts nobody by an answer from before %s", (_, event) => {
-    const cache = createCache({ tombstonesMax: 0, marksMax: 0, cutoffsMax: 0 });
-    open(cache, rev(0));
-    warm(cache);
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    ["a subject revocation", subjectRevoked(rev(1))],
+    ["a tenant revocation", revoked(rev(1), { target: TENANT_TARGET })],
+    ["a revocation of all sessions", revoked(rev(1), { target: { kind: "all" }, tenantId: "" })],
+  ])("does not serve a response from before %s", (_, event) => {
+    const cache = warmedCache(0, { tombstonesMax: 0, marksMax: 0, cutoffsMax: 0 });
+    const request = cache.beginValidation(SESSION_ID, at(0));
 
     push(cache, range(0, 1), event);
-    cache.fill(question, { digest: DIGEST, reply: reply() }, at(1));
+    cache.fill(request, { digest: DIGEST, reply: reply() }, at(1));
     sync(cache, rev(1), at(1_000));
 
     expect(hit(cache, at(1_000))).toBe("miss");
   });
 
-  it("goes on with the sessions that a cutoff is not about", () => {
-    const cache = createCache({ cutoffsMax: 0 });
-    open(cache, rev(0));
-    warm(cache);
+  it("still serves the sessions that a cutoff does not cover", () => {
+    const cache = warmedCache(0, { cutoffsMax: 0 });
     push(cache, range(0, 1), revoked(rev(1), { target: TENANT_TARGET, tenantId: "globex" }));
 
     expect(hit(cache, at(0))).toBe("hit");
@@ -146,9 +129,8 @@ describe("a cache without room for what events leave behind", () => {
 });
 
 describe("a cutoff", () => {
-  it("drops what was issued before it and spares what was issued at or after it (I11)", () => {
-    const cache = createCache();
-    open(cache, rev(2));
+  it("drops sessions issued before it, and keeps those issued at or after it (I11)", () => {
+    const cache = openedCache(2);
     warm(cache, { reply: reply({ asOf: rev(2), issued: rev(1) }) });
     push(cache, range(2, 3), subjectRevoked(rev(3)));
     expect(hit(cache, at(0))).toBe("miss");
@@ -157,97 +139,87 @@ describe("a cutoff", () => {
     expect(hit(cache, at(0))).toBe("hit");
   });
 
-  it("denies an answer that was issued before it (F-09)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("denies a response about a session that was issued before it (F-09)", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), subjectRevoked(rev(1)));
 
-    expect(cache.checkResponse(question, reply(), at(1))).toMatchObject({
+    expect(cache.checkResponse(request, reply(), at(1))).toMatchObject({
       kind: "deny",
       outcome: "revoked",
     });
   });
 
-  it("spares the excepted, whose older answers are used and not kept", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("uses an exempted session's older response, but does not cache it", () => {
+    const cache = warmedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), subjectRevoked(rev(1), [SESSION_ID]));
 
     expect(hit(cache, at(0))).toBe("hit");
-    expect(cache.checkResponse(question, reply(), at(1)).kind).toBe("accept");
-    expect(cache.fill(question, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-cutoff");
+    expect(cache.checkResponse(request, reply(), at(1)).kind).toBe("accept");
+    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-cutoff");
   });
 
-  it("does not spare by one event whom an earlier one ended (I2)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("does not exempt a session that an earlier cutoff ended (I2)", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), subjectRevoked(rev(1)));
-    // As after a failover that lost the first: the store spares what the client saw end.
+    // After a failover that lost the first event, the store exempts a session that it had ended.
     push(cache, range(1, 2), subjectRevoked(rev(2), [SESSION_ID]));
 
     const older = reply({ asOf: rev(1), issued: rev(0) });
     const stamped = reply({ asOf: rev(2), issued: rev(2) });
 
-    expect(cache.checkResponse(question, older, at(1)).kind).toBe("deny");
-    expect(cache.checkResponse(question, stamped, at(1)).kind).toBe("accept");
+    expect(cache.checkResponse(request, older, at(1)).kind).toBe("deny");
+    expect(cache.checkResponse(request, stamped, at(1)).kind).toBe("accept");
   });
 
-  it("keeps the larger of two, whichever comes last", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("is not replaced by a lower cutoff that arrives later", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 5), subjectRevoked(rev(5)));
-    // Asserted again after a failover: a later event with its original, lower cutoff.
+    // A replay after a failover: a later event with its original, lower cutoff.
     push(cache, range(5, 6), { ...subjectRevoked(rev(6)), cutoff: rev(2) });
 
-    const verdict = cache.checkResponse(question, reply({ asOf: rev(4), issued: rev(4) }), at(1));
+    const verdict = cache.checkResponse(request, reply({ asOf: rev(4), issued: rev(4) }), at(1));
 
     expect(verdict).toMatchObject({ kind: "deny", outcome: "revoked" });
   });
 
-  it("ends a tenant's sessions created before its instant, and no others", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("ends only the tenant's sessions that were created before its time", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     const target = { kind: "tenant", clientId: "", createdBeforeMs: 2_000 } as const;
     push(cache, range(0, 1), revoked(rev(1), { target }));
 
     const older = reply({ session: session({ createdAtMs: 1_999 }), asOf: rev(1), issued: rev(0) });
     const younger = reply({ session: session({ createdAtMs: 2_000 }), asOf: rev(1) });
 
-    expect(cache.checkResponse(question, older, at(1)).kind).toBe("deny");
-    expect(cache.checkResponse(question, younger, at(1)).kind).toBe("accept");
+    expect(cache.checkResponse(request, older, at(1)).kind).toBe("deny");
+    expect(cache.checkResponse(request, younger, at(1)).kind).toBe("accept");
   });
 
-  it("of one client leaves the tenant's other clients alone", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("for one client id does not affect the tenant's other client ids", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     const target = { kind: "tenant", clientId: "app", createdBeforeMs: undefined } as const;
     push(cache, range(0, 1), revoked(rev(1), { target }));
 
     const app = reply({ session: session({ clientId: "app" }) });
 
-    expect(cache.checkResponse(question, app, at(1)).kind).toBe("deny");
-    expect(cache.checkResponse(question, reply(), at(1)).kind).toBe("accept");
+    expect(cache.checkResponse(request, app, at(1)).kind).toBe("deny");
+    expect(cache.checkResponse(request, reply(), at(1)).kind).toBe("accept");
   });
 
-  it("of everything leaves nobody", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
+  it("for all tenants ends every session", () => {
+    const cache = warmedCache();
     push(cache, range(0, 1), revoked(rev(1), { target: { kind: "all" }, tenantId: "" }));
 
     expect(hit(cache, at(0))).toBe("miss");
   });
 
-  it("of a subject does not reach a subject whose name is spelt together (INC-05)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
+  it("does not confuse subjects whose tenant and name concatenate to the same string (INC-05)", () => {
+    const cache = openedCache();
     warm(cache, { reply: reply({ session: session({ tenantId: "acme:5", subject: "alice" }) }) });
     push(
       cache,

@@ -7,6 +7,7 @@ import {
   hit,
   L_MS,
   open,
+  openedCache,
   push,
   range,
   reply,
@@ -17,98 +18,91 @@ import {
   subjectRevoked,
   sync,
   warm,
+  warmedCache,
 } from "../support/fixtures.js";
 
-// The lines of the algorithm in docs/protocol on an answer of the authority: when it is used,
-// when it is kept, and what overtakes it. `promise.test.ts` says where the others are.
+// Tests when the cache uses and stores a validation response, and which events supersede it.
+// `guarantee.test.ts` lists the related files.
 
-describe("an answer of the authority", () => {
-  it("is kept with the age of its question, not of its arrival (F-08)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
-    cache.fill(question, { digest: DIGEST, reply: reply() }, at(2_000));
+describe("a validation response", () => {
+  it("ages from when its request was sent, not from its arrival (F-08)", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
+    cache.fill(request, { digest: DIGEST, reply: reply() }, at(2_000));
 
     expect(hit(cache, at(L_MS))).toBe("hit");
     expect(hit(cache, at(L_MS + 1))).toBe("miss");
   });
 
-  it("without a lease is discarded when it is older than the usual L", () => {
+  it("that grants no lease is discarded once it is older than the default L", () => {
     const cache = createCache({ maxStalenessMs: 60_000 });
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    const request = cache.beginValidation(SESSION_ID, at(0));
     const ungranted = reply({ maxStalenessMs: 0 });
 
-    expect(cache.checkResponse(question, ungranted, at(3_000)).kind).toBe("accept");
-    expect(cache.checkResponse(question, ungranted, at(3_001))).toEqual({
+    expect(cache.checkResponse(request, ungranted, at(3_000)).kind).toBe("accept");
+    expect(cache.checkResponse(request, ungranted, at(3_001))).toEqual({
       kind: "discard",
       cause: "too-old",
     });
   });
 
-  it("to a question of minimum revision of another partition is never memory's", () => {
-    const cache = createCache();
-    open(cache, rev(5));
-    warm(cache, { reply: reply({ asOf: rev(5) }) });
-    const asked = { sessionId: SESSION_ID, digest: DIGEST, minRevision: rev(1, 1, 3) };
+  it("is not served from the cache for a minimum revision in another partition", () => {
+    const cache = warmedCache(5);
+    const input = { sessionId: SESSION_ID, digest: DIGEST, minRevision: rev(1, 1, 3) };
 
-    expect(cache.lookup(asked, at(0)).kind).toBe("miss");
+    expect(cache.lookup(input, at(0)).kind).toBe("miss");
   });
 
-  it("is discarded when it is older than L, by whoever asked or joined", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("is discarded if it is older than L, even for a caller that joined later", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
 
-    expect(cache.checkResponse(question, reply(), at(L_MS)).kind).toBe("accept");
-    expect(cache.checkResponse(question, reply(), at(L_MS + 1))).toEqual({
+    expect(cache.checkResponse(request, reply(), at(L_MS)).kind).toBe("accept");
+    expect(cache.checkResponse(request, reply(), at(L_MS + 1))).toEqual({
       kind: "discard",
       cause: "too-old",
     });
   });
 
-  it("is discarded when it is older than what had been applied when it was asked for (I10)", () => {
-    const cache = createCache();
-    open(cache, rev(5));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("is discarded if it is older than the revision applied when its request was sent (I10)", () => {
+    const cache = openedCache(5);
+    const request = cache.beginValidation(SESSION_ID, at(0));
 
-    expect(cache.checkResponse(question, reply({ asOf: rev(4) }), at(1))).toEqual({
+    expect(cache.checkResponse(request, reply({ asOf: rev(4) }), at(1))).toEqual({
       kind: "discard",
       cause: "behind",
     });
-    expect(cache.checkResponse(question, reply({ asOf: rev(5) }), at(1)).kind).toBe("accept");
-    expect(cache.checkResponse(question, reply({ asOf: rev(0, 2) }), at(1)).kind).toBe("accept");
+    expect(cache.checkResponse(request, reply({ asOf: rev(5) }), at(1)).kind).toBe("accept");
+    expect(cache.checkResponse(request, reply({ asOf: rev(0, 2) }), at(1)).kind).toBe("accept");
   });
 
   it("is discarded when it is about another session (S-19)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     const other = reply({ session: session({ sessionId: "00bbbbbbbbbbbbbbbbbbbbbb" }) });
 
-    expect(cache.checkResponse(question, other, at(0))).toEqual({
+    expect(cache.checkResponse(request, other, at(0))).toEqual({
       kind: "discard",
       cause: "unusable",
     });
   });
 
-  it("is discarded when it lacks what it takes to check it", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("is discarded if it lacks a field that is needed to check it", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
 
     for (const lacking of [{ session: undefined }, { asOf: undefined }, { issued: undefined }]) {
-      expect(cache.checkResponse(question, reply(lacking), at(0)).kind).toBe("discard");
+      expect(cache.checkResponse(request, reply(lacking), at(0)).kind).toBe("discard");
     }
   });
 
   it("does not undo a revocation that overtook it (I2, J-14)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), revoked(rev(1)));
-    cache.fill(question, { digest: DIGEST, reply: reply() }, at(1));
+    cache.fill(request, { digest: DIGEST, reply: reply() }, at(1));
 
-    expect(cache.checkResponse(question, reply(), at(1))).toMatchObject({
+    expect(cache.checkResponse(request, reply(), at(1))).toMatchObject({
       kind: "deny",
       outcome: "revoked",
     });
@@ -116,20 +110,18 @@ describe("an answer of the authority", () => {
   });
 
   it("does not revive a session in a later generation either (I2)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
+    const cache = openedCache();
     push(cache, range(0, 1), revoked(rev(1)));
     open(cache, rev(0, 2));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    const request = cache.beginValidation(SESSION_ID, at(0));
 
-    const verdict = cache.checkResponse(question, reply({ asOf: rev(0, 2) }), at(0));
+    const verdict = cache.checkResponse(request, reply({ asOf: rev(0, 2) }), at(0));
 
     expect(verdict).toMatchObject({ kind: "deny", outcome: "revoked" });
   });
 
-  it("is denied as rotated where another session took over", () => {
-    const cache = createCache();
-    open(cache, rev(0));
+  it("is denied as rotated if another session replaced its session", () => {
+    const cache = openedCache();
     push(cache, range(0, 1), revoked(rev(1), { reason: "replaced" }));
 
     expect(cache.lookup({ sessionId: SESSION_ID, digest: DIGEST }, at(0))).toMatchObject({
@@ -139,19 +131,18 @@ describe("an answer of the authority", () => {
     });
   });
 
-  it("is not kept below a mark", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("is not cached if it is older than a change event", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), revoked(rev(1), { kind: "changed", trigger: "login" }));
 
-    expect(cache.fill(question, { digest: DIGEST, reply: reply() }, at(1))).toBe("marked");
+    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("marked");
     expect(hit(cache, at(1))).toBe("miss");
     warm(cache, { reply: reply({ asOf: rev(1) }) });
     expect(hit(cache, at(1))).toBe("hit");
   });
 
-  it("is not kept before the first position, nor from another generation", () => {
+  it("is not cached before the first position, or from another generation", () => {
     const cache = createCache();
     const early = cache.beginValidation(SESSION_ID, at(0));
     expect(cache.fill(early, { digest: DIGEST, reply: reply() }, at(0))).toBe("no-position");
@@ -163,26 +154,22 @@ describe("an answer of the authority", () => {
     expect(hit(cache, at(0))).toBe("miss");
   });
 
-  it("is not kept where the authority says so", () => {
-    const cache = createCache();
-    open(cache, rev(0));
+  it("is not cached if the authority marks it as not cacheable", () => {
+    const cache = openedCache();
     warm(cache, { reply: reply({ cacheable: false }) });
 
     expect(hit(cache, at(0))).toBe("miss");
   });
 
-  it("drops what was kept when it is a no", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
+  it("drops the cached entry if it is a rejection", () => {
+    const cache = warmedCache();
     warm(cache, { reply: reply({ outcome: "expired-idle", session: undefined }) });
 
     expect(cache.size).toBe(0);
   });
 
-  it("does not replace one to a later question", () => {
-    const cache = createCache();
-    open(cache, rev(0));
+  it("does not replace the response to a later request", () => {
+    const cache = openedCache();
     const earlier = cache.beginValidation(SESSION_ID, at(0));
     warm(cache, { now: at(1_000) });
 
@@ -191,10 +178,9 @@ describe("an answer of the authority", () => {
   });
 });
 
-describe("two answers on their way", () => {
-  it("leave the one that knows more, whichever was asked for first (I10)", () => {
-    const cache = createCache();
-    open(cache, rev(0));
+describe("two concurrent responses", () => {
+  it("leave the one with the later revision cached, whichever was requested first (I10)", () => {
+    const cache = openedCache();
     const [first, second] = [
       cache.beginValidation(SESSION_ID, at(0)),
       cache.beginValidation(SESSION_ID, at(0)),
@@ -207,11 +193,10 @@ describe("two answers on their way", () => {
   });
 });
 
-describe("a forgotten revocation", () => {
-  it("leaves a floor below which no answer is kept (F-08)", () => {
-    const cache = createCache({ tombstonesMax: 1 });
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+describe("an evicted revocation record", () => {
+  it("leaves a floor below which no response is cached (F-08)", () => {
+    const cache = openedCache(0, { tombstonesMax: 1 });
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(
       cache,
       range(0, 2),
@@ -219,35 +204,31 @@ describe("a forgotten revocation", () => {
       revoked(rev(2), { target: { kind: "session", sessionId: "00bbbbbbbbbbbbbbbbbbbbbb" } }),
     );
 
-    expect(cache.fill(question, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
     sync(cache, rev(2), at(1_000));
     expect(hit(cache, at(2_000))).toBe("miss");
   });
 
   it("leaves a floor when it was a mark", () => {
-    const cache = createCache({ marksMax: 0 });
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    const cache = openedCache(0, { marksMax: 0 });
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), revoked(rev(1), { kind: "changed", trigger: "login" }));
 
-    expect(cache.fill(question, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
   });
 
   it("leaves a floor when it was a cutoff", () => {
-    const cache = createCache({ cutoffsMax: 0 });
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    const cache = openedCache(0, { cutoffsMax: 0 });
+    const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), subjectRevoked(rev(1)));
 
-    expect(cache.fill(question, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
   });
 });
 
-describe("an own mutation", () => {
-  it("ends the session here before its event arrives", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
+describe("the client's own mutation", () => {
+  it("ends the session locally before its event arrives", () => {
+    const cache = warmedCache();
     cache.applyOwnMutation({
       kind: "revoked",
       sessionId: SESSION_ID,
@@ -258,43 +239,37 @@ describe("an own mutation", () => {
     expect(hit(cache, at(1))).toBe("denied");
   });
 
-  it("keeps no answer to a question that was sent before it completed", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("prevents caching the response to a request that was sent before it completed", () => {
+    const cache = openedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     cache.applyOwnMutation({ kind: "changed", sessionId: SESSION_ID, revision: rev(0) });
 
-    expect(cache.isJoinable(question)).toBe(false);
-    expect(cache.fill(question, { digest: DIGEST, reply: reply() }, at(1))).toBe("own-mutation");
+    expect(cache.isJoinable(request)).toBe(false);
+    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("own-mutation");
     expect(hit(cache, at(1))).toBe("miss");
     warm(cache);
     expect(hit(cache, at(1))).toBe("hit");
   });
 
-  it("of unknown effect drops what is kept", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
+  it("with an unknown outcome drops the cached entry", () => {
+    const cache = warmedCache();
     cache.applyOwnMutation({ kind: "uncertain", sessionId: SESSION_ID });
 
     expect(hit(cache, at(1))).toBe("miss");
   });
 
-  it("that was forgotten is assumed of every session", () => {
-    const cache = createCache({ ownMutationsMax: 0 });
-    open(cache, rev(0));
-    const question = cache.beginValidation(SESSION_ID, at(0));
+  it("whose record was evicted is assumed to affect every session", () => {
+    const cache = openedCache(0, { ownMutationsMax: 0 });
+    const request = cache.beginValidation(SESSION_ID, at(0));
     cache.applyOwnMutation({ kind: "uncertain", sessionId: "00bbbbbbbbbbbbbbbbbbbbbb" });
 
-    expect(cache.isJoinable(question)).toBe(false);
+    expect(cache.isJoinable(request)).toBe(false);
     expect(cache.isJoinable(cache.beginValidation(SESSION_ID, at(1)))).toBe(true);
   });
 
   it("on some sessions of a subject drops all of them", () => {
-    const cache = createCache();
-    open(cache, rev(0));
-    warm(cache);
-    const question = cache.beginValidation(SESSION_ID, at(0));
+    const cache = warmedCache();
+    const request = cache.beginValidation(SESSION_ID, at(0));
     cache.applyOwnMutation({
       kind: "subject-uncertain",
       tenantId: "acme",
@@ -303,7 +278,7 @@ describe("an own mutation", () => {
     });
 
     expect(hit(cache, at(1))).toBe("miss");
-    expect(cache.isJoinable(question)).toBe(false);
-    expect(cache.fill(question, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.isJoinable(request)).toBe(false);
+    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
   });
 });

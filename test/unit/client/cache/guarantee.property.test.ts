@@ -4,17 +4,17 @@ import { runBatch } from "../../../guarantee/schedules/batch.js";
 import { SEED } from "../../../kit/random/seed.js";
 
 const SCHEDULES = Number(process.env["COATCHECK_TEST_SCHEDULES"] ?? 10_000);
-/** The part of the schedules in which each thing has to have happened. The rarest is in 5 %. */
+/** The minimum share of schedules in which each feature must occur. The rarest has 5 %. */
 const SHARE_MIN = 0.02;
 
-describe("the promise", () => {
-  // I1, I2, I3, I4, I10, I11, I12, and S-28 for what a client is told.
+describe("the staleness guarantee", () => {
+  // I1, I2, I3, I4, I10, I11, I12, and S-28 for the events that a client receives.
   it("holds under every schedule", { timeout: 900_000 }, async () => {
     const { violation, tally } = await runBatch({ seed: SEED, schedules: SCHEDULES });
 
     process.stdout.write(`seed ${SEED}, ${SCHEDULES} schedules: ${JSON.stringify(tally)}\n`);
     if (violation !== undefined) throw new Error(`${violation.error}\n${violation.schedule}`);
-    // The world is not empty: all of this happened.
+    // Guards against a vacuous pass.
     for (const count of Object.values(tally)) expect(count).toBeGreaterThan(SCHEDULES * SHARE_MIN);
   });
 });

@@ -6,8 +6,8 @@ import { createBench, yes } from "../support/client-harness.js";
 import { authorityError } from "../support/fake-transport.js";
 import { createCache, reply, session } from "../support/fixtures.js";
 
-describe("the ends of sessions", () => {
-  it("cost nothing before the first listener and after the last", async () => {
+describe("expiry tracking", () => {
+  it("tracks no session before the first listener or after the last", async () => {
     await using bench = await createBench();
     const answer = bench.ask();
     bench.transport.lastValidation.reply.resolve(yes({ validForMs: 1_000 }));
@@ -25,42 +25,42 @@ describe("the ends of sessions", () => {
     expect(bench.transport.validations).toHaveLength(1);
   });
 
-  it("are expiries where the record went with the time for a recovery", async () => {
+  it("reports an expiry if the record disappears when its recovery window ends", async () => {
     await using bench = await createBench();
-    const told: unknown[] = [];
+    const events: unknown[] = [];
     const ended = {
       reason: "unspecified",
       atMs: 7,
       initiatingEntity: "unspecified",
       reasonUser: "",
     } as const;
-    bench.client.onEnded((end) => told.push(end));
+    bench.client.onEnded((end) => events.push(end));
     const answer = bench.ask();
-    for (const said of [
+    for (const response of [
       yes({ validForMs: 1_000 }),
       yes({ outcome: "expired-idle", ended, recoverableForMs: 1_000 }),
       yes({ outcome: "not-found" }),
     ]) {
-      expect(told).toEqual([]);
-      bench.transport.lastValidation.reply.resolve(said);
+      expect(events).toEqual([]);
+      bench.transport.lastValidation.reply.resolve(response);
       await answer;
       await bench.clock.advanceAsync(0);
       await bench.clock.advanceAsync(1_100);
     }
 
-    expect(told).toMatchObject([{ cause: "expired-idle", ended }]);
+    expect(events).toMatchObject([{ cause: "expired-idle", ended }]);
   });
 
-  it("are awaited up to a bound, and asked about 16 at a time with the pause that is asked for", async () => {
+  it("tracks a limited number of sessions, checks 16 at a time, and honours retry-after", async () => {
     const clock = new ManualClock();
     const cache = createCache();
-    let questions = 0;
+    let requests = 0;
     const ends = new AwaitedEnds({
       clock,
       cache,
       sessionsMax: 20,
       peek: () => {
-        questions += 1;
+        requests += 1;
         return Promise.reject(authorityError("overloaded", 1_000));
       },
       notify: () => undefined,
@@ -76,9 +76,9 @@ describe("the ends of sessions", () => {
     }
 
     await clock.advanceAsync(1_000);
-    expect(questions).toBe(16);
+    expect(requests).toBe(16);
     await clock.advanceAsync(2_000);
-    expect(questions).toBe(20);
+    expect(requests).toBe(20);
     expect(ends.counts).toEqual({ sessions: 20, dropped: 5 });
   });
 });

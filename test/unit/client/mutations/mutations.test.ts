@@ -12,15 +12,22 @@ import {
 import { authorityError } from "../support/fake-transport.js";
 import { L_MS, rev, session } from "../support/fixtures.js";
 
-const HEIR_ID = "07aaaaaaaaaaaaaaaaaaaaaa";
+const RECOVERED_ID = "07aaaaaaaaaaaaaaaaaaaaaa";
+const REVOKED = {
+  found: true,
+  alreadyRevoked: false,
+  revision: rev(1, 1, PARTITION),
+  achieved: "committed",
+  effectiveWithinMs: 3_000,
+} as const;
 
 describe("a recovery", () => {
-  it("hands out a session and ends the old one here, whose token then answers rotated", async () => {
+  it("returns a new session, and the old token is then reported as rotated locally", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.recoverReply = {
       outcome: "valid",
-      session: session({ sessionId: HEIR_ID }),
+      session: session({ sessionId: RECOVERED_ID }),
       token: "cc1_new",
       recoveryToken: "ccr1_new",
       evicted: [],
@@ -31,7 +38,7 @@ describe("a recovery", () => {
     const recovery = await bench.client.recover(RECOVERY_TOKEN);
 
     if (recovery.kind !== "recovered") throw new Error(recovery.kind);
-    expect(recovery.session.sessionId).toBe(HEIR_ID);
+    expect(recovery.session.sessionId).toBe(RECOVERED_ID);
     expect(recovery.recoveryToken?.reveal()).toBe("ccr1_new");
     expect(JSON.stringify(recovery)).not.toContain("1_new");
     expect(bench.transport.recoveries).toEqual([
@@ -40,7 +47,7 @@ describe("a recovery", () => {
     expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });
 
-  it("that is refused is an answer", async () => {
+  it("that is refused returns a result instead of throwing", async () => {
     await using bench = await createBench();
     const { client, transport } = bench;
     const refused = { token: "", recoveryToken: "", evicted: [], session: undefined };
@@ -61,7 +68,7 @@ describe("a recovery", () => {
   });
 
   it.each(["", TOKEN, RECOVERY_TOKEN.slice(1), RECOVERY_TOKEN.replace("_0", "_1")])(
-    "is not sent for what is no recovery token: %j",
+    "is not sent for a malformed recovery token: %j",
     async (text) => {
       await using bench = await createBench();
 
@@ -70,45 +77,32 @@ describe("a recovery", () => {
     },
   );
 
-  it("is followed by a revocation of the old id, which ends the new session here too", async () => {
+  it("also ends the new session locally if the old id is then revoked", async () => {
     await using bench = await createBench();
     await bench.warm();
-    bench.transport.revokeReply = {
-      found: true,
-      alreadyRevoked: false,
-      revision: rev(1, 1, PARTITION),
-      achieved: "committed",
-      effectiveWithinMs: 3_000,
-      recoveredAs: SESSION_ID,
-    };
+    bench.transport.revokeReply = { ...REVOKED, recoveredAs: SESSION_ID };
 
-    await bench.client.revoke({ sessionId: HEIR_ID }, { reason: "admin" });
+    await bench.client.revoke({ sessionId: RECOVERED_ID }, { reason: "admin" });
 
     expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "revoked" });
   });
 });
 
-describe("own mutations", () => {
-  it("end a session here before revoke resolves", async () => {
+describe("the client's own mutations", () => {
+  it("end a session locally before revoke resolves", async () => {
     await using bench = await createBench();
     await bench.warm();
-    const heard: string[] = [];
-    bench.client.onRevoked(({ target }) => heard.push(target.kind));
-    bench.transport.revokeReply = {
-      found: true,
-      alreadyRevoked: false,
-      revision: rev(1, 1, PARTITION),
-      achieved: "committed",
-      effectiveWithinMs: 3_000,
-    };
+    const events: string[] = [];
+    bench.client.onRevoked(({ target }) => events.push(target.kind));
+    bench.transport.revokeReply = REVOKED;
     await bench.client.revoke({ token: TOKEN }, { reason: "user-logout" });
 
     expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "revoked" });
     bench.transport.emit(batch(0, 1, ended(1)));
-    expect(heard).toEqual(["session"]);
+    expect(events).toEqual(["session"]);
   });
 
-  it("read no session of another owner from an authority that does not compare", async () => {
+  it("return no session of another owner, even if the authority does not check ownership", async () => {
     await using bench = await createBench();
     const { client, transport } = bench;
     transport.storedSession = session({ sessionId: SESSION_ID, subject: "alice" });
@@ -121,7 +115,7 @@ describe("own mutations", () => {
     await expect(client.get(SESSION_ID)).rejects.toMatchObject(notFound);
   });
 
-  it("of unknown outcome make memory ask again", async () => {
+  it("with an unknown outcome drop the cached entry", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.revokeReply = authorityError("timeout");
@@ -133,24 +127,24 @@ describe("own mutations", () => {
     expect(bench.client.peek(TOKEN)).toBeUndefined();
   });
 
-  it("have as long for EVERYWHERE as the authority says it takes", async () => {
+  it("extend the deadline of EVERYWHERE to the propagation time that the authority reports", async () => {
     await using bench = await createBench();
     const { client, transport } = bench;
-    const reply = { found: true, alreadyRevoked: false, revision: rev(1, 1, PARTITION) };
-    transport.revokeReply = { ...reply, achieved: "committed", effectiveWithinMs: 40_000 };
+    transport.revokeReply = { ...REVOKED, effectiveWithinMs: 40_000 };
 
     await client.revoke({ token: TOKEN }, { propagation: "everywhere" });
     await client.revoke({ token: TOKEN }, { propagation: "everywhere" });
     await client.revoke({ token: TOKEN });
 
     const [first = 0, second = 0, committed = 0] = transport.revokeDeadlines;
-    // Redis as docs/operations/redis.md has it: L, and 5 s in which a replaced primary may answer.
+    // With the setup in docs/operations/redis.md: L, plus 5 s in which a replaced primary may
+    // respond.
     expect(first).toBeGreaterThan(L_MS + 5_000);
     expect(second).toBeGreaterThan(40_000);
     expect(committed).toBe(1_000);
   });
 
-  it("send no token that cannot be one", async () => {
+  it("do not send a malformed token", async () => {
     await using bench = await createBench();
 
     expect(await bench.client.revoke({ token: "x" })).toMatchObject({ found: false });
@@ -161,7 +155,7 @@ describe("own mutations", () => {
     expect(bench.transport.revokes).toEqual([]);
   });
 
-  it("answer the old token of a bound session as rotated", async () => {
+  it("report the old token of a session that was bound to a subject as rotated", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.rotateReply = {
@@ -180,7 +174,7 @@ describe("own mutations", () => {
     expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });
 
-  it("end what a creation evicted", async () => {
+  it("end the sessions that a creation evicted", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.createReply = {
@@ -197,11 +191,11 @@ describe("own mutations", () => {
     expect(await bench.ask()).toMatchObject({ ended: { reason: "limit-exceeded" } });
   });
 
-  it("log a tenant out, and know it before the log brings it", async () => {
+  it("apply a tenant revocation locally before its event arrives", async () => {
     await using bench = await createBench();
     await bench.warm();
-    const told: string[] = [];
-    bench.client.onRevoked(({ target }) => told.push(target.kind));
+    const events: string[] = [];
+    bench.client.onRevoked(({ target }) => events.push(target.kind));
     const reply = {
       matchedEstimate: 1,
       sampled: false,
@@ -218,13 +212,13 @@ describe("own mutations", () => {
     await bench.client.revokeTenant();
 
     expect(bench.client.peek(TOKEN)).toBeUndefined();
-    expect(told).toEqual(["tenant", "tenant"]);
+    expect(events).toEqual(["tenant", "tenant"]);
   });
 
   it.each([
-    ["of an instant, which the authority may have brought forward", { createdBeforeMs: 1 }],
-    ["whose effect is not known", {}],
-  ])("ask again about every session after a revocation %s", async (_, options) => {
+    ["by creation time, which the authority may have lowered", { createdBeforeMs: 1 }],
+    ["with an unknown outcome", {}],
+  ])("drop every cached session after a tenant revocation %s", async (_, options) => {
     await using bench = await createBench();
     await bench.warm();
     const isKnown = "createdBeforeMs" in options;
@@ -242,7 +236,7 @@ describe("own mutations", () => {
     expect(bench.client.peek(TOKEN)).toBeUndefined();
   });
 
-  it("log a subject out everywhere but here", async () => {
+  it("revoke a subject's sessions except the exempted one", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.revokeSubjectReply = {

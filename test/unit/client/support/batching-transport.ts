@@ -1,12 +1,12 @@
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";
-import type { BatchReply, ValidateCall, CallOptions } from "#client/transport/transport.js";
+import type { BatchReply, CallOptions, ValidateCall } from "#client/transport/transport.js";
 
 import { fakeToken } from "./fake-token.js";
 import { deferred, FakeTransport } from "./fake-transport.js";
 import { reply, rev, session } from "./fixtures.js";
 
-/** An authority that a test plays, and that takes batches. */
+/** A `FakeTransport` that also supports batch validation. */
 export class BatchingTransport extends FakeTransport {
   readonly batches: {
     calls: readonly ValidateCall[];
@@ -25,12 +25,12 @@ export class BatchingTransport extends FakeTransport {
   }
 }
 
-/** A token of a partition; one for each index. */
+/** Returns a different token in the partition for each index. */
 export function tokenInPartition(partition: number, index: number): string {
   return fakeToken(16 * index + partition).token;
 }
 
-/** The answer that a token of partition 0 is valid, computed at a sequence. */
+/** A VALID response for a token in partition 0, as of a log sequence. */
 export function yesTo({ token }: Pick<ValidateCall, "token">, sequence = 0): ValidationReply {
   return reply({ session: session({ sessionId: sessionIdOf(token) ?? "" }), asOf: rev(sequence) });
 }

@@ -1,41 +1,37 @@
-import { readFileSync } from "node:fs";
-
 import type { RevocationEvent, WatchMessage } from "#client/base/event.js";
 import type { ValidationReply } from "#client/base/session.js";
 import type { SessionClientOptions } from "#client/options/client-options.js";
 import { createSessionClient, type SessionClient } from "#client/session-client.js";
 import type { ValidateOptions } from "#client/validation/validate-options.js";
 import type { Validation } from "#client/validation/validation.js";
+import { onTestFinished } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
 import { FakeTransport } from "./fake-transport.js";
 import { reply, rev, revoked, session } from "./fixtures.js";
+import { TOKEN_VECTORS } from "../../token-vectors.js";
 
-const PUBLISHED = new URL("../../../../proto/vectors/tokens.json", import.meta.url);
-const [, VECTOR] = (
-  JSON.parse(readFileSync(PUBLISHED, "utf8")) as { tokens: { session_id: string; token: string }[] }
-).tokens;
-/** A published token, which every test of a client is about. */
+const [, VECTOR] = TOKEN_VECTORS.tokens;
+/** A published test vector, which the client tests use as their token. */
 export const TOKEN = VECTOR?.token ?? "";
-/** The session that it names. */
 export const SESSION_ID = VECTOR?.session_id ?? "";
-/** A text of the shape of that session's recovery token. */
+/** A well-formed recovery token for that session. */
 export const RECOVERY_TOKEN = `ccr1_${SESSION_ID}${"0".repeat(49)}`;
-/** The partition of that session. */
 export const PARTITION = 7;
 
-/** A client, and the clock and authority that a test plays. */
 interface Bench extends AsyncDisposable {
   readonly client: SessionClient;
   readonly transport: FakeTransport;
   readonly clock: ManualClock;
-  /** Starts a validation whose question has been sent when this returns. */
+  /** Starts a validation. Its request has been sent when this returns. */
   ask(options?: ValidateOptions): Promise<Validation>;
-  /** Validates, with the authority saying yes. */
+  /** Caches the token by validating it with a VALID response. */
   warm(): Promise<void>;
+  /** Resolves the latest validation, and lets the client process the response. */
+  respond(response: ValidationReply): Promise<void>;
 }
 
-/** Creates a client that is ready, with its stream open at the beginning of the log. */
+/** Creates a ready client on a fake transport and clock, with its stream open at sequence 0. */
 export async function createBench(
   options: Partial<SessionClientOptions> = {},
   transport = new FakeTransport(),
@@ -68,11 +64,26 @@ export async function createBench(
       transport.lastValidation.reply.resolve(yes());
       await answer;
     },
+    respond: async (response) => {
+      transport.lastValidation.reply.resolve(response);
+      await clock.advanceAsync(0);
+    },
     [Symbol.asyncDispose]: () => client.close(),
   };
 }
 
-/** The authority's answer that the token is valid. */
+/** Creates a client that has not been used yet, whose Syncs stay pending. */
+export function createColdClient(): Pick<Bench, "client" | "transport" | "clock"> {
+  const transport = new FakeTransport();
+  transport.syncAt = undefined;
+  const clock = new ManualClock();
+  const options = { target: "", tenantId: "acme", clientName: "test", transport, clock };
+  const client = createSessionClient(options);
+  onTestFinished(() => client.close());
+  return { client, transport, clock };
+}
+
+/** A VALID response for `TOKEN`. */
 export function yes(overrides: Partial<ValidationReply> = {}): ValidationReply {
   return reply({
     session: session({ sessionId: SESSION_ID }),
@@ -82,18 +93,18 @@ export function yes(overrides: Partial<ValidationReply> = {}): ValidationReply {
   });
 }
 
-/** The authority's answer, at a sequence, that the token was rotated. */
+/** A ROTATED response for `TOKEN`, as of a log sequence. */
 export function rotated(sequence: number): ValidationReply {
   return yes({ outcome: "rotated", session: undefined, asOf: rev(sequence, 1, PARTITION) });
 }
 
-/** The event, at a sequence, that ends the session. */
+/** The event that revokes the session at a log sequence. */
 export function ended(sequence: number): RevocationEvent {
   const target = { kind: "session", sessionId: SESSION_ID } as const;
   return revoked(rev(sequence, 1, PARTITION), { target });
 }
 
-/** The message of the stream that brings a stretch of the session's partition. */
+/** A stream message that covers a range of the session's partition. */
 export function batch(
   from: number,
   through: number,

@@ -1,14 +1,12 @@
-import { SessionAuthorityError, type FailureReason } from "#client/base/errors.js";
+import { type FailureReason, SessionAuthorityError } from "#client/base/errors.js";
 import type { SyncReply, WatchMessage } from "#client/base/event.js";
 import type { Revision } from "#client/base/revision.js";
 import type { Session, ValidationOutcome, ValidationReply } from "#client/base/session.js";
 import type {
-  ValidateCall,
   CallOptions,
   CreateCall,
   CreateReply,
   GetCall,
-  WatchCall,
   ListReply,
   RecoverCall,
   RecoverReply,
@@ -22,27 +20,26 @@ import type {
   SyncCall,
   Transport,
   UpdateReply,
+  ValidateCall,
+  WatchCall,
   WatchListener,
   WatchStream,
 } from "#client/transport/transport.js";
 
 import { L_MS, rev, session } from "./fixtures.js";
 
-/** A promise that a test settles. */
 interface Pending<T> {
   readonly promise: Promise<T>;
   resolve(value: T): void;
   reject(error: Error): void;
 }
 
-/** A stream that a test speaks on. */
 interface FakeStream {
   readonly call: WatchCall;
   readonly listener: WatchListener;
   isCancelled: boolean;
 }
 
-/** A failure as the transport would report it. */
 export function authorityError(
   reason: FailureReason,
   retryAfterMs?: number,
@@ -50,22 +47,20 @@ export function authorityError(
   return new SessionAuthorityError({ reason, applied: "unknown", message: reason, retryAfterMs });
 }
 
-/** A promise and its ends. */
 export function deferred<T>(): Pending<T> {
-  let ends: Omit<Pending<T>, "promise"> | undefined;
+  let resolvers: Omit<Pending<T>, "promise"> | undefined;
   const promise = new Promise<T>((resolve, reject) => {
-    ends = { resolve, reject };
+    resolvers = { resolve, reject };
   });
-  if (ends === undefined) throw new Error("A promise runs its executor at once");
-  return { promise, ...ends };
+  if (resolvers === undefined) throw new Error("A promise runs its executor at once");
+  return { promise, ...resolvers };
 }
 
-/** Every partition at a sequence of one generation. */
 export function allPartitionsAt(sequence: number, generation = 1): Revision[] {
   return Array.from({ length: 16 }, (_, partition) => rev(sequence, generation, partition));
 }
 
-/** An authority of which a test plays the part. What it is not told to do is left waiting. */
+/** A fake authority. Validations stay pending until the test settles them. */
 export class FakeTransport implements Transport {
   readonly validations: {
     call: ValidateCall;
@@ -76,11 +71,10 @@ export class FakeTransport implements Transport {
   readonly streams: FakeStream[] = [];
   readonly touches: SessionUse[][] = [];
   readonly reports: ReportCall[] = [];
-  /** An error: reports are refused with it. */
+  /** If set, refusal reports fail with this error. */
   reportOutcome: Error | undefined;
   readonly creates: CreateCall[] = [];
   readonly revokes: RevokeCall[] = [];
-  /** The deadlines of the revocations, in ms. */
   readonly revokeDeadlines: number[] = [];
   isClosed = false;
   touchOutcome: ValidationOutcome | Error = "valid";
@@ -94,7 +88,7 @@ export class FakeTransport implements Transport {
   updateReply: UpdateReply | Error = authorityError("internal");
   storedSession: Session | Error = session();
   readonly reads: string[] = [];
-  /** Answers Syncs by itself, at this position. */
+  /** If set, each Sync immediately gets a response with these heads. */
   syncAt: Revision[] | undefined = allPartitionsAt(0);
 
   async validate(call: ValidateCall, options: CallOptions): Promise<ValidationReply> {
@@ -105,35 +99,35 @@ export class FakeTransport implements Transport {
 
   async touch(uses: readonly SessionUse[]): Promise<readonly ValidationOutcome[]> {
     this.touches.push([...uses]);
-    const outcome = await settle(this.touchOutcome);
+    const outcome = await resolveOrReject(this.touchOutcome);
     return uses.map(() => outcome);
   }
 
   async reportRefusals(call: ReportCall): Promise<void> {
     this.reports.push(call);
-    await settle(this.reportOutcome);
+    await resolveOrReject(this.reportOutcome);
   }
 
   async create(call: CreateCall): Promise<CreateReply> {
     this.creates.push(call);
-    return await settle<CreateReply>(this.createReply ?? authorityError("internal"));
+    return await resolveOrReject<CreateReply>(this.createReply ?? authorityError("internal"));
   }
 
   async get({ sessionId }: GetCall): Promise<Session> {
     this.reads.push(sessionId);
-    return await settle(this.storedSession);
+    return await resolveOrReject(this.storedSession);
   }
 
   async list(): Promise<ListReply> {
-    return { sessions: [await settle(this.storedSession)], nextPageToken: "" };
+    return { sessions: [await resolveOrReject(this.storedSession)], nextPageToken: "" };
   }
 
   async update(): Promise<UpdateReply> {
-    return await settle(this.updateReply);
+    return await resolveOrReject(this.updateReply);
   }
 
   async rotate(): Promise<RotateReply> {
-    return await settle(this.rotateReply);
+    return await resolveOrReject(this.rotateReply);
   }
 
   async exchange(): Promise<undefined> {
@@ -150,21 +144,21 @@ export class FakeTransport implements Transport {
 
   async recover(call: RecoverCall): Promise<RecoverReply> {
     this.recoveries.push(call);
-    return await settle(this.recoverReply);
+    return await resolveOrReject(this.recoverReply);
   }
 
   async revoke(call: RevokeCall, { deadlineMs }: CallOptions): Promise<RevokeReply> {
     this.revokes.push(call);
     this.revokeDeadlines.push(deadlineMs);
-    return await settle(this.revokeReply);
+    return await resolveOrReject(this.revokeReply);
   }
 
   async revokeSubject(): Promise<RevokeSubjectReply> {
-    return await settle(this.revokeSubjectReply);
+    return await resolveOrReject(this.revokeSubjectReply);
   }
 
   async revokeTenant(): Promise<RevokeTenantReply> {
-    return await settle(this.revokeTenantReply);
+    return await resolveOrReject(this.revokeTenantReply);
   }
 
   async sync(call: SyncCall, options: CallOptions): Promise<SyncReply> {
@@ -188,38 +182,34 @@ export class FakeTransport implements Transport {
     this.isClosed = true;
   }
 
-  /** The latest validation. */
   get lastValidation(): FakeTransport["validations"][number] {
     return latest(this.validations, "validation");
   }
 
-  /** The latest Sync. */
   get lastSync(): FakeTransport["syncs"][number] {
     return latest(this.syncs, "Sync");
   }
 
-  /** The latest stream. */
   get lastStream(): FakeStream {
     return latest(this.streams, "stream");
   }
 
-  /** Says something on the latest stream. Syncs that are answered by themselves are at that place, too. */
+  /** Emits a message on the latest stream. A batch also moves the heads in `syncAt`. */
   emit(message: WatchMessage): void {
-    const told = message.kind === "batch" ? message.ranges.map(({ through }) => through) : [];
+    const heads = message.kind === "batch" ? message.ranges.map(({ through }) => through) : [];
     this.syncAt = this.syncAt?.map(
-      (head) => told.find(({ partition }) => partition === head.partition) ?? head,
+      (head) => heads.find(({ partition }) => partition === head.partition) ?? head,
     );
     this.lastStream.listener.onMessage(message);
   }
 
-  /** Opens the latest stream where every partition is at a sequence. */
+  /** Emits Opened on the latest stream, with every partition at this sequence. */
   emitOpened(sequence = 0, deploymentId = "d"): void {
     const position = allPartitionsAt(sequence);
     this.emit({ kind: "opened", position, deploymentId, maxStalenessMs: L_MS });
   }
 }
 
-/** A Sync with nothing new. */
 export function emptySync(heads: readonly Revision[], deploymentId = "d"): SyncReply {
   return { ranges: [], events: [], heads, resets: [], maxStalenessMs: L_MS, deploymentId };
 }
@@ -230,7 +220,7 @@ function latest<T>(all: readonly T[], what: string): T {
   return last;
 }
 
-async function settle<T>(value: T | Error): Promise<T> {
+async function resolveOrReject<T>(value: T | Error): Promise<T> {
   if (value instanceof Error) return await Promise.reject(value);
   return await Promise.resolve(value);
 }

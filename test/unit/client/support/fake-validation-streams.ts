@@ -4,16 +4,15 @@ import type { Clock } from "#client/base/clock.js";
 import { RetryBudget } from "#client/transport/retry.js";
 import { type CallContext, OpenCalls } from "#client/transport/unary-call.js";
 import {
-  StreamValidationsRequest,
   type SessionServiceClient,
+  StreamValidationsRequest,
   type StreamValidationsResponse,
 } from "@coatcheck/proto";
 import { Metadata, type status } from "@grpc/grpc-js";
 
-/** An item as the authority receives it. */
 export type WrittenItem = StreamValidationsRequest["items"][number];
 
-/** A StreamValidations call whose authority is played by a test. */
+/** A StreamValidations call on which the test acts as the authority. */
 export class FakeValidationCall extends EventEmitter {
   readonly messages: WrittenItem[][] = [];
   bytes = 0;

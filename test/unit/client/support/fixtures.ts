@@ -2,19 +2,17 @@ import type { RevocationEvent, SyncReply } from "#client/base/event.js";
 import type { Instant } from "#client/base/instant.js";
 import type { Revision, RevisionRange } from "#client/base/revision.js";
 import type { Session, ValidationReply } from "#client/base/session.js";
-import { ValidationCache, type CacheLimits } from "#client/cache/validation-cache.js";
+import { type CacheLimits, ValidationCache } from "#client/cache/validation-cache.js";
 import type { PendingValidation } from "#client/cache/verdict.js";
 
-/** The bound L that the fixtures grant, in ms. */
 export const L_MS = 3_000;
 
-/** The session that most tests are about. It is in partition 0. */
+/** The default session, in partition 0. */
 export const SESSION_ID = "00aaaaaaaaaaaaaaaaaaaaaa";
 
-/** The digest of its token. */
 export const DIGEST = "d1";
 
-const ROOMY: CacheLimits = {
+const LARGE_LIMITS: CacheLimits = {
   entriesMax: 100,
   tombstonesMax: 100,
   marksMax: 100,
@@ -23,9 +21,9 @@ const ROOMY: CacheLimits = {
   maxStalenessMs: L_MS,
 };
 
-/** A cache with room, unless a test takes some away. */
+/** Creates a cache whose limits are large by default. */
 export function createCache(limits: Partial<CacheLimits> = {}): ValidationCache {
-  return new ValidationCache({ ...ROOMY, ...limits });
+  return new ValidationCache({ ...LARGE_LIMITS, ...limits });
 }
 
 /** `ms` after an arbitrary start, on both clocks. */
@@ -33,17 +31,15 @@ export function at(ms: number): Instant {
   return { monotonicMs: 1_000 + ms, wallMs: 1_700_000_000_000 + ms };
 }
 
-/** A revision of partition 0, generation 1. */
 export function rev(sequence: number, generation = 1, partition = 0): Revision {
   return { partition, generation, sequence };
 }
 
-/** The stretch after `from` up to and including `through`, in partition 0, generation 1. */
+/** The revisions after `from`, up to and including `through`, in partition 0 and generation 1. */
 export function range(from: number, through: number): RevisionRange {
   return { fromExclusive: rev(from), through: rev(through) };
 }
 
-/** A session with nothing special about it. */
 export function session(overrides: Partial<Session> = {}): Session {
   return {
     sessionId: SESSION_ID,
@@ -72,7 +68,7 @@ export function session(overrides: Partial<Session> = {}): Session {
   };
 }
 
-/** A VALID answer, computed at revision 0 and issued there. */
+/** A VALID response for a session that was issued and validated at sequence 0. */
 export function reply(overrides: Partial<ValidationReply> = {}): ValidationReply {
   return {
     outcome: "valid",
@@ -90,7 +86,7 @@ export function reply(overrides: Partial<ValidationReply> = {}): ValidationReply
   };
 }
 
-/** The end of `SESSION_ID`, or of whatever the overrides say. */
+/** An event that revokes `SESSION_ID` by default. */
 export function revoked(
   revision: Revision,
   overrides: Partial<RevocationEvent> = {},
@@ -110,7 +106,7 @@ export function revoked(
   };
 }
 
-/** The end of all of alice's sessions but the excepted. */
+/** An event that revokes all of alice's sessions except the listed ones. */
 export function subjectRevoked(
   revision: Revision,
   except: readonly string[] = [],
@@ -121,7 +117,7 @@ export function subjectRevoked(
   });
 }
 
-/** A Sync that says where partition 0 is. */
+/** A Sync response with one head and no events. */
 export function syncReply(head: Revision, overrides: Partial<SyncReply> = {}): SyncReply {
   return {
     ranges: [],
@@ -134,7 +130,7 @@ export function syncReply(head: Revision, overrides: Partial<SyncReply> = {}): S
   };
 }
 
-/** Opens the stream without a position, at a revision of partition 0. */
+/** Applies Opened at a revision of partition 0. */
 export function open(cache: ValidationCache, position: Revision, now = at(0)): void {
   cache.applyMessage(
     { kind: "opened", position: [position], deploymentId: "d", maxStalenessMs: L_MS },
@@ -142,32 +138,46 @@ export function open(cache: ValidationCache, position: Revision, now = at(0)): v
   );
 }
 
-/** Hands events of partition 0 to the cache as the stream would. */
+/** Applies a stream batch of partition 0. */
 export function push(
   cache: ValidationCache,
-  stretch: RevisionRange,
+  covered: RevisionRange,
   ...events: readonly RevocationEvent[]
 ): void {
-  cache.applyMessage({ kind: "batch", ranges: [stretch], events }, at(0));
+  cache.applyMessage({ kind: "batch", ranges: [covered], events }, at(0));
 }
 
-/** Asks and answers at one instant, so that the answer is kept if it may be. */
+/** Sends a validation and applies its response at the same instant, to fill the cache. */
 export function warm(
   cache: ValidationCache,
   given: { readonly now?: Instant; readonly reply?: ValidationReply } = {},
 ): PendingValidation {
   const now = given.now ?? at(0);
-  const question = cache.beginValidation(SESSION_ID, now);
-  cache.fill(question, { digest: DIGEST, reply: given.reply ?? reply() }, now);
-  return question;
+  const request = cache.beginValidation(SESSION_ID, now);
+  cache.fill(request, { digest: DIGEST, reply: given.reply ?? reply() }, now);
+  return request;
 }
 
-/** Syncs, sent and answered at one instant, with nothing new. */
+/** Sends a Sync and applies an empty response at the same instant. */
 export function sync(cache: ValidationCache, head: Revision, now: Instant): void {
   cache.applySync(cache.beginSync(now), syncReply(head), now);
 }
 
-/** Asks memory for the session at an instant. */
+/** Looks up the session in the cache, and returns the kind of result. */
 export function hit(cache: ValidationCache, now: Instant, digest = DIGEST): string {
   return cache.lookup({ sessionId: SESSION_ID, digest }, now).kind;
+}
+
+/** Creates a cache whose stream has opened at a sequence of partition 0. */
+export function openedCache(sequence = 0, limits: Partial<CacheLimits> = {}): ValidationCache {
+  const cache = createCache(limits);
+  open(cache, rev(sequence));
+  return cache;
+}
+
+/** Like `openedCache`, with the session cached as of that sequence. */
+export function warmedCache(sequence = 0, limits: Partial<CacheLimits> = {}): ValidationCache {
+  const cache = openedCache(sequence, limits);
+  warm(cache, { reply: reply({ asOf: rev(sequence) }) });
+  return cache;
 }

@@ -6,9 +6,9 @@ import { ValidationQueue } from "#client/transport/validation-queue.js";
 import { toDuration, toRevision } from "#client/transport/wire-values.js";
 import {
   SessionState,
+  type StreamValidationsResponse,
   ValidateSessionResponse,
   ValidationOutcome,
-  type StreamValidationsResponse,
 } from "@coatcheck/proto";
 
 import { createBench } from "./client-harness.js";
@@ -16,10 +16,9 @@ import { FakeTransport } from "./fake-transport.js";
 import { FakeValidationChannel, type WrittenItem } from "./fake-validation-streams.js";
 import { L_MS, rev } from "./fixtures.js";
 
-/** The result of one item. */
 export type ItemResult = StreamValidationsResponse["items"][number];
 
-/** Creates a client whose misses take the real queue and streams, on a channel that a test plays. */
+/** Creates a client whose cache misses use the real queue and streams, on a fake channel. */
 export async function createStreamBench(
   options: Partial<SessionClientOptions> = {},
   fake = new FakeTransport(),
@@ -38,7 +37,7 @@ export async function createStreamBench(
   return { ...bench, channel, budget: parts.retries.budget };
 }
 
-/** The result for an item, computed at a log sequence. */
+/** The result for an item, as of a log sequence. */
 export function resultOf(
   { id, request }: WrittenItem,
   sequence = 0,
@@ -58,7 +57,6 @@ export function resultOf(
   return { id, result: { $case: "response", value } };
 }
 
-/** The result for an item that failed. */
 export function failureOf({ id }: WrittenItem, code: number): ItemResult {
   return { id, result: { $case: "status", value: { code, message: "failed", details: [] } } };
 }

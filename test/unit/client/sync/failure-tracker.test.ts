@@ -1,15 +1,10 @@
 import { SessionAuthorityError } from "#client/base/errors.js";
-import { createSessionClient } from "#client/session-client.js";
 import { FailureReport } from "#client/sync/failure-tracker.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import {
-  allPartitionsAt,
-  authorityError,
-  emptySync,
-  FakeTransport,
-} from "../support/fake-transport.js";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
+import { createColdClient } from "../support/client-harness.js";
 
 const FAILING =
   "cannot receive revocations from the authority; retrying. Cached sessions are " +
@@ -98,11 +93,7 @@ describe("the SDK's report of Sync and stream failures", () => {
 
 describe("a client that waits until it is ready", () => {
   function createWaiting() {
-    const transport = new FakeTransport();
-    transport.syncAt = undefined;
-    const clock = new ManualClock();
-    const names = { target: "", tenantId: "acme", clientName: "test" };
-    const client = createSessionClient({ ...names, clock, transport });
+    const { client, transport, clock } = createColdClient();
     return {
       client,
       refuse: async (times: number): Promise<void> => {
@@ -131,18 +122,16 @@ describe("a client that waits until it is ready", () => {
       state: "fresh",
       lastFailure: { call: "sync", cause: "caller-unknown", ageMs: 1_000 },
     });
-    await client.close();
   });
 
   it("gets an error after three rejected Syncs, and can wait again once the cause is fixed", async () => {
     const { client, refuse, accept } = createWaiting();
-    const vain = client.ready().catch((error: unknown) => error);
+    const failed = client.ready().catch((error: unknown) => error);
     await refuse(3);
-    expect(await vain).toMatchObject({ reason: "caller-unknown", applied: "no" });
+    expect(await failed).toMatchObject({ reason: "caller-unknown", applied: "no" });
 
     const ready = client.ready();
     await accept();
     await expect(ready).resolves.toBeUndefined();
-    await client.close();
   });
 });

@@ -5,7 +5,7 @@ import { authorityError } from "../support/fake-transport.js";
 import { rev } from "../support/fixtures.js";
 
 describe("the stream", () => {
-  it("is opened again from the position reached, through any end", async () => {
+  it("reopens from the last position, whatever error ended it", async () => {
     await using bench = await createBench();
     bench.transport.emit(batch(0, 3));
     for (const reason of ["unreachable", "watcher-too-slow", "cancelled", "internal"] as const) {
@@ -33,7 +33,7 @@ describe("the stream", () => {
     expect(transport.streams.length).toBe(streams + 1);
   });
 
-  it("waits as long as the authority asks, and a random time on top", async () => {
+  it("waits for the authority's retry-after plus jitter", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     transport.lastStream.listener.onEnd(authorityError("too-many-watchers", 1_000));
@@ -44,7 +44,7 @@ describe("the stream", () => {
     expect(transport.streams.length).toBe(2);
   });
 
-  it("is replaced within the window of a goodbye before the old one is let go", async () => {
+  it("is replaced within the GoAway window before the old stream is cancelled", async () => {
     await using bench = await createBench();
     const old = bench.transport.lastStream;
     bench.transport.emit({ kind: "goaway", reconnectWithinMs: 1_000 });
@@ -59,7 +59,7 @@ describe("the stream", () => {
     expect(bench.client.status().isStreaming).toBe(true);
   });
 
-  it("is kept after a goodbye until another one is open, however many attempts fail", async () => {
+  it("stays open after GoAway until its replacement opens, however many attempts fail", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     const old = transport.lastStream;
@@ -80,7 +80,7 @@ describe("the stream", () => {
     expect(old.isCancelled).toBe(true);
   });
 
-  it("is heard no more once it was given up", async () => {
+  it("is ignored after it has ended", async () => {
     await using bench = await createBench();
     const old = bench.transport.lastStream;
     old.listener.onEnd(authorityError("unreachable"));

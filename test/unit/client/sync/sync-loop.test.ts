@@ -1,20 +1,20 @@
 import { RETRY_AFTER_MAX_MS } from "#client/base/errors.js";
 import { SDK_VERSION } from "#client/options/client-options.js";
-import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
-import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { batch, createBench, PARTITION, TOKEN, yes } from "../support/client-harness.js";
 import {
-  allPartitionsAt,
-  authorityError,
-  emptySync,
-  FakeTransport,
-} from "../support/fake-transport.js";
+  batch,
+  createBench,
+  createColdClient,
+  PARTITION,
+  TOKEN,
+  yes,
+} from "../support/client-harness.js";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
 import { L_MS } from "../support/fixtures.js";
 
 describe("the Sync loop", () => {
-  it("asks every third of the bound, one at a time, with its own deadline", async () => {
+  it("sends one Sync at a time, every third of the staleness bound, with its own deadline", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     await clock.advanceAsync(999);
@@ -36,7 +36,7 @@ describe("the Sync loop", () => {
     expect(transport.lastSync.call.position.length).toBe(16);
   });
 
-  it("asks at most 33 times a second, and waits for answers, however little is granted", async () => {
+  it("sends at most 33 Syncs a second and waits for responses, however short the lease", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     const granted = { ...emptySync(allPartitionsAt(0)), maxStalenessMs: 0.000_001 };
@@ -57,17 +57,17 @@ describe("the Sync loop", () => {
     expect(bench.client.status()).toMatchObject({ state: "fresh", maxStalenessMs: L_MS });
   });
 
-  it("waits as long as the authority asks, and not for ever", async () => {
+  it("honours the authority's retry-after, up to a maximum", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     transport.syncAt = undefined;
     await clock.advanceAsync(1_000);
-    for (const [toldMs, waitedMs] of [
+    for (const [retryAfterMs, waitedMs] of [
       [1_700, 1_700],
       [600_000, RETRY_AFTER_MAX_MS],
     ] as const) {
       const before = transport.syncs.length;
-      transport.lastSync.reply.reject(authorityError("overloaded", toldMs));
+      transport.lastSync.reply.reject(authorityError("overloaded", retryAfterMs));
       await clock.advanceAsync(waitedMs - 1);
       expect(transport.syncs.length).toBe(before);
       await clock.advanceAsync(1);
@@ -99,7 +99,7 @@ describe("the Sync loop", () => {
     expect(bench.client.peek(TOKEN)).toMatchObject({ source: "cache" });
   });
 
-  it("lets the lease lapse without Sync, stream or no stream (F-07)", async () => {
+  it("lets the lease expire without Sync, even if the stream is healthy (F-07)", async () => {
     await using bench = await createBench();
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(L_MS / 2);
@@ -116,17 +116,8 @@ describe("the Sync loop", () => {
     expect(bench.client.status().state).toBe("fresh");
   });
 
-  it("is not needed: without it an answer lives on its own lease (F-28)", async () => {
-    const clock = new ManualClock();
-    const transport = new FakeTransport();
-    transport.syncAt = undefined;
-    await using client = createSessionClient({
-      target: "",
-      tenantId: "acme",
-      clientName: "test",
-      clock,
-      transport,
-    });
+  it("is optional: without it, each response is cached under its own lease (F-28)", async () => {
+    const { client, transport, clock } = createColdClient();
     const first = client.validate(TOKEN);
     await clock.advanceAsync(0);
     transport.lastSync.reply.reject(authorityError("not-implemented"));
@@ -134,7 +125,7 @@ describe("the Sync loop", () => {
     transport.lastValidation.reply.resolve(yes());
     await first;
     const sentAt = clock.monotonicMs();
-    // It goes on asking for one, as the authority may be upgraded.
+    // The client keeps trying Sync, because the authority may be upgraded.
     for (let elapsed = 0; elapsed < L_MS; elapsed += 100) {
       expect(client.peek(TOKEN)?.kind).toBe("valid");
       await clock.advanceAsync(100);
@@ -149,7 +140,7 @@ describe("the Sync loop", () => {
     expect(transport.syncs.length).toBeGreaterThan(2);
   });
 
-  it("asks again at once while there is more", async () => {
+  it("sends the next Sync immediately while more events remain", async () => {
     await using bench = await createBench();
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(1_000);
@@ -158,14 +149,14 @@ describe("the Sync loop", () => {
       ...emptySync(
         allPartitionsAt(0).map((at) => (at.partition === PARTITION ? { ...at, sequence: 9 } : at)),
       ),
-      ranges: [batch(0, 4).ranges[0]].flatMap((stretch) => stretch ?? []),
+      ranges: [batch(0, 4).ranges[0]].flatMap((range) => range ?? []),
     });
     await bench.clock.advanceAsync(0);
 
     expect(bench.transport.syncs.length).toBe(asked + 1);
   });
 
-  it("starts over where another deployment answers", async () => {
+  it("clears the client's state if another deployment responds", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.syncAt = undefined;
@@ -181,7 +172,7 @@ describe("the Sync loop", () => {
     expect(bench.client.status().state).toBe("fresh");
   });
 
-  it("starts over where its position is refused, and not where it had none (S-24)", async () => {
+  it("clears the client's state if its position is refused, unless it had none (S-24)", async () => {
     await using bench = await createBench();
     bench.transport.syncAt = undefined;
     await bench.clock.advanceAsync(1_000);

@@ -12,8 +12,8 @@ describe("the addresses of a binding, as the SDK compares them", () => {
     expect(isSameAddress(other, one, { v4, v6 }) ? "same" : "other").toBe(expected);
   });
 
-  // Two texts that differ in nothing but their zone are the same where both are addresses.
-  it("are those that Node takes for addresses, whatever else is tried", () => {
+  // Two strings that differ only in their zone match if both are valid addresses.
+  it("are parsed as IPv6 exactly if Node's isIP accepts them", () => {
     const part = fc.constantFrom("", "0", "1", "7", "007", "255", "256", "ffff", "g", "12345");
     const text = fc
       .array(fc.tuple(part, fc.constantFrom(":", "::", ".", "")), { maxLength: 10 })

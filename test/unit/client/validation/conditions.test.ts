@@ -13,7 +13,7 @@ const NOTHING: ResolvedConditions = {
   requiredAmr: [],
 };
 
-function facts(overrides: Partial<SessionSnapshot> = {}): SessionSnapshot {
+function snapshot(overrides: Partial<SessionSnapshot> = {}): SessionSnapshot {
   return {
     session: session({ aal: 2, amr: ["pwd", "otp"], clientId: "web" }),
     asOf: rev(0),
@@ -26,13 +26,13 @@ function facts(overrides: Partial<SessionSnapshot> = {}): SessionSnapshot {
   };
 }
 
-function verdict(asked: Partial<ResolvedConditions>, given = facts(), ageMs = 0): string {
+function verdict(asked: Partial<ResolvedConditions>, given = snapshot(), ageMs = 0): string {
   const result = checkConditions(given, { ...NOTHING, ...asked }, ageMs);
   return result.kind === "met" ? "met" : result.outcome;
 }
 
 describe("conditions", () => {
-  it("are a pure AND: every combination is met exactly where each part is (S-11)", () => {
+  it("are met in combination exactly if each one is met (S-11)", () => {
     const parts = [
       { met: { minAal: 2 }, unmet: { minAal: 3 } },
       { met: { requiredAmr: ["otp"] }, unmet: { requiredAmr: ["otp", "hwk"] } },
@@ -56,19 +56,19 @@ describe("conditions", () => {
     }
   });
 
-  it("age the authentication by the time the facts were kept", () => {
-    expect(verdict({ maxAuthAgeMs: 1_500 }, facts(), 500)).toBe("met");
-    expect(verdict({ maxAuthAgeMs: 1_500 }, facts(), 501)).toBe("authentication-too-old");
+  it("add the time in the cache to the authentication age", () => {
+    expect(verdict({ maxAuthAgeMs: 1_500 }, snapshot(), 500)).toBe("met");
+    expect(verdict({ maxAuthAgeMs: 1_500 }, snapshot(), 501)).toBe("authentication-too-old");
   });
 
   it("are not met by an authentication of unknown age", () => {
-    const unknown = facts({ authenticationAgeMs: undefined });
+    const unknown = snapshot({ authenticationAgeMs: undefined });
 
     expect(verdict({ maxAuthAgeMs: 1_000_000 }, unknown)).toBe("authentication-too-old");
     expect(verdict({}, unknown)).toBe("met");
   });
 
-  it("answer in the authority's order", () => {
+  it("are checked in the same order as in the authority", () => {
     const everything = { audienceClientIds: ["app"], minAal: 3, maxAuthAgeMs: 0 };
 
     expect(verdict(everything)).toBe("not-found");
@@ -82,7 +82,7 @@ describe("conditions", () => {
     ["enforce", "10.0.0.1", "met"],
     ["enforce", "", "binding-mismatch"],
   ])("compare an address under %s: %s is %s", (mode, ipAddress, outcome) => {
-    const bound = facts({
+    const bound = snapshot({
       session: session({
         device: { id: "", name: "", ipAddress: "10.0.0.1", userAgent: "" },
         bindingPolicy: { ipAddress: mode, userAgent: "off", deviceId: "off" },
@@ -92,8 +92,8 @@ describe("conditions", () => {
     expect(verdict({ binding: { ipAddress, userAgent: "", deviceId: "" } }, bound)).toBe(outcome);
   });
 
-  it("name the fields that differ where the policy only warns", () => {
-    const bound = facts({
+  it("name the fields that differ if the policy only warns", () => {
+    const bound = snapshot({
       session: session({
         bindingPolicy: { ipAddress: "warn", userAgent: "off", deviceId: "warn" },
       }),
@@ -107,8 +107,8 @@ describe("conditions", () => {
     expect(checkConditions(bound, NOTHING, 0)).toEqual({ kind: "met", bindingWarnings: [] });
   });
 
-  it("take two unknowns for the same in no field (S-11)", () => {
-    const unknown = facts({
+  it("treat a field that is empty on both sides as a mismatch (S-11)", () => {
+    const unknown = snapshot({
       session: session({
         device: { id: "", name: "", ipAddress: "", userAgent: "" },
         bindingPolicy: { ipAddress: "warn", userAgent: "warn", deviceId: "warn" },

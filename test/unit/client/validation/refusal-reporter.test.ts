@@ -22,8 +22,8 @@ function createReporter() {
   return { clock, transport, counters, reporter };
 }
 
-describe("refusals found here", () => {
-  it("are one item for each session, with their number and all fields that differed", async () => {
+describe("local refusals", () => {
+  it("are reported as one item per session, with a count and all fields that differed", async () => {
     const { clock, transport, counters, reporter } = createReporter();
     for (let seen = 0; seen < 5; seen += 1) reporter.noteMismatch("a", ["ip_address"]);
     reporter.noteMismatch("a", ["device_id"]);
@@ -47,7 +47,7 @@ describe("refusals found here", () => {
     expect(clock.timerCount).toBe(0);
   });
 
-  it("of more than 64 sessions are a number", async () => {
+  it("beyond 64 sessions are reported only as a count", async () => {
     const { clock, transport, reporter } = createReporter();
     for (let session = 0; session < 1_000; session += 1) {
       reporter.noteMismatch(`session-${session}`, ["ip_address"]);
@@ -58,7 +58,7 @@ describe("refusals found here", () => {
     expect(transport.reports[0]?.refusals).toHaveLength(64);
   });
 
-  it("wait for the next report where one failed, as long as the authority asks", async () => {
+  it("are retried in the next report after a failure", async () => {
     const { clock, transport, reporter } = createReporter();
     transport.reportOutcome = authorityError("overloaded", 60_000);
     reporter.noteMismatch("a", ["ip_address"]);
@@ -73,7 +73,7 @@ describe("refusals found here", () => {
   });
 
   it.each(["not-implemented", "caller-not-allowed"] as const)(
-    "are not sent for ten minutes after %s, and none of them waits",
+    "are dropped after %s, and reporting pauses for ten minutes",
     async (reason) => {
       const { clock, transport, counters, reporter } = createReporter();
       transport.reportOutcome = authorityError(reason);
@@ -90,7 +90,7 @@ describe("refusals found here", () => {
     },
   );
 
-  it("are reported at the close, and nothing after it", async () => {
+  it("are flushed on close, and not reported afterwards", async () => {
     const { clock, transport, reporter } = createReporter();
     reporter.noteMismatch("a", ["ip_address"]);
     await reporter.close();
@@ -101,7 +101,7 @@ describe("refusals found here", () => {
     expect(clock.timerCount).toBe(0);
   });
 
-  it("that are routine are numbers by their outcome, and wait with the others", async () => {
+  it("that are routine are counted by outcome, and retried with the others", async () => {
     const { clock, transport, counters, reporter } = createReporter();
     for (const outcome of ["revoked", "not-found", "revoked"] as const) {
       reporter.noteRoutine(outcome);
@@ -121,7 +121,7 @@ describe("refusals found here", () => {
     expect(counters).toMatchObject({ refusalsReported: 4, refusalsDropped: 0 });
   });
 
-  it("are counted as dropped where the authority is away at the close", async () => {
+  it("are counted as dropped if the authority is unreachable on close", async () => {
     const { transport, counters, reporter } = createReporter();
     transport.reportOutcome = authorityError("unreachable");
     for (let seen = 0; seen < 3; seen += 1) reporter.noteMismatch("a", ["ip_address"]);
@@ -132,7 +132,7 @@ describe("refusals found here", () => {
     expect(counters).toMatchObject({ refusalsReported: 0, refusalsDropped: 4 });
   });
 
-  it("on their way at the close are waited for, and sent again where that failed", async () => {
+  it("in flight on close are awaited, and resent if that call fails", async () => {
     const { clock, transport, counters, reporter } = createReporter();
     const answers: ((error: Error) => void)[] = [];
     const reportRefusals = transport.reportRefusals.bind(transport);

@@ -6,11 +6,10 @@ import { fakeToken } from "../support/fake-token.js";
 import { authorityError } from "../support/fake-transport.js";
 import { L_MS } from "../support/fixtures.js";
 
-/** A token of a session that nobody made. */
 const OTHER = fakeToken(0).token;
 
 describe("validate", () => {
-  it("asks nothing more about a token that was refused until the authority may be asked", async () => {
+  it("sends no request for a shed token until its retry-after has elapsed", async () => {
     await using bench = await createBench();
     const { validations } = bench.transport;
     const refused = bench.ask();
@@ -40,7 +39,7 @@ describe("validate", () => {
     await bounded;
   });
 
-  it("answers what memory knows and what a call site opted into, although it may not ask", async () => {
+  it("still serves known revocations and opted-in stale results during retry-after", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.transport.syncAt = undefined;
@@ -58,7 +57,7 @@ describe("validate", () => {
     expect(await bench.ask(opted)).toMatchObject({ kind: "invalid", outcome: "revoked" });
   });
 
-  it("asks again at once after a failure that names no time, or is no refusal", async () => {
+  it("retries immediately if the failure has no retry-after or is not load shedding", async () => {
     await using bench = await createBench();
     const away = authorityError("store-unavailable", 100);
     for (const error of [authorityError("overloaded"), away, away]) {

@@ -5,13 +5,12 @@ import { fakeToken } from "../support/fake-token.js";
 import { authorityError } from "../support/fake-transport.js";
 import { rev, session } from "../support/fixtures.js";
 
-/** Well-formed tokens of sessions that nobody made. */
 const MANY = Array.from({ length: 1_500 }, (_, index) => fakeToken(index));
-/** A use that is reported, because the question itself is none. */
+/** Sends its request with `touch: false`, so the activity is reported separately. */
 const PEEKED = { requirements: { minAal: 1 } };
 
 describe("touches", () => {
-  it("coalesce hits into one report an interval", async () => {
+  it("coalesce cache hits into one report per interval", async () => {
     await using bench = await createBench();
     await bench.warm();
     for (let hits = 0; hits < 10; hits += 1) bench.client.peek(TOKEN);
@@ -36,7 +35,7 @@ describe("touches", () => {
     expect(idleForMs).toEqual([500, 5_000]);
   });
 
-  it("wait for the next report when one fails", async () => {
+  it("are retried in the next report after a failure", async () => {
     await using bench = await createBench();
     await bench.warm();
     bench.client.peek(TOKEN);
@@ -48,7 +47,7 @@ describe("touches", () => {
     expect(bench.transport.touches.map((uses) => uses[0]?.idleForMs)).toEqual([5_000, 10_000]);
   });
 
-  it("wait as long as the authority asks, however near an idle deadline is", async () => {
+  it("honour the authority's retry-after, even near an idle deadline", async () => {
     await using bench = await createBench();
     const { transport, clock } = bench;
     transport.touchOutcome = authorityError("overloaded", 700);
@@ -67,7 +66,7 @@ describe("touches", () => {
     expect(transport.touches.length).toBe(2);
   });
 
-  it("give up at the first failure when the client closes, however many wait", async () => {
+  it("are dropped at the first failure on close, however many are queued", async () => {
     const { client, transport } = await createBench();
     const { touches } = transport;
     transport.touchOutcome = authorityError("timeout");
@@ -89,7 +88,7 @@ describe("touches", () => {
     expect(client.status().counters.touchesDropped).toBe(1_500);
   });
 
-  it("on their way are waited for when the client closes", async () => {
+  it("in flight are awaited when the client closes", async () => {
     const bench = await createBench();
     const { client, clock, transport } = bench;
     await bench.warm();

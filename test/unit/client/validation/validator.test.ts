@@ -156,8 +156,7 @@ describe("validate", () => {
     const answer = bench.ask();
     for (let asked = 1; asked <= 3; asked += 1) {
       expect(bench.transport.validations.length).toBe(asked);
-      bench.transport.lastValidation.reply.resolve(yes());
-      await bench.clock.advanceAsync(0);
+      await bench.respond(yes());
     }
 
     expect(await answer).toEqual({ kind: "unavailable", reason: "unusable-reply" });
@@ -169,8 +168,7 @@ describe("validate", () => {
     const foreign = session({ sessionId: SESSION_ID, tenantId: "globex" });
     const answer = bench.ask();
     for (let asked = 1; asked <= 3; asked += 1) {
-      bench.transport.lastValidation.reply.resolve(yes({ session: foreign }));
-      await bench.clock.advanceAsync(0);
+      await bench.respond(yes({ session: foreign }));
     }
 
     expect(await answer).toEqual({ kind: "unavailable", reason: "unusable-reply" });

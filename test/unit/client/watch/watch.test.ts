@@ -31,7 +31,7 @@ function consume(checkpoint?: string): WatchEvent[] {
   return events;
 }
 
-async function say(...messages: readonly WatchMessage[]): Promise<void> {
+async function deliver(...messages: readonly WatchMessage[]): Promise<void> {
   for (const message of messages) bench.transport.lastStream.listener.onMessage(message);
   await bench.clock.advanceAsync(0);
 }
@@ -49,9 +49,9 @@ function reached(events: readonly WatchEvent[]): unknown[] {
 }
 
 describe("a checkpoint", () => {
-  it("passes a revision only with the last event that has it", async () => {
+  it("advances to a revision only with the last event at that revision", async () => {
     const events = consume();
-    await say(opened(), batch(0, 5, ended(1), ended(2), ended(2), ended(3)));
+    await deliver(opened(), batch(0, 5, ended(1), ended(2), ended(2), ended(3)));
 
     expect(reached(events)).toEqual([0, 1, 1, 2, 5]);
   });
@@ -84,7 +84,7 @@ const STORED =
 describe("a gap", () => {
   it("precedes the events after a hole in the ranges", async () => {
     const events = consume();
-    await say(opened(), batch(3, 4, ended(4)));
+    await deliver(opened(), batch(3, 4, ended(4)));
 
     expect(kinds(events)).toEqual(["connected", "gap unspecified", "revoked"]);
     expect(reached(events)).toEqual([0, 3, 4]);
@@ -94,7 +94,10 @@ describe("a gap", () => {
     const events = consume();
     const through = rev(1, 2, PARTITION);
     const ranges = [{ fromExclusive: rev(0, 1, PARTITION), through }];
-    await say(opened(), { ...batch(0, 0, ended(1), { ...ended(0), revision: through }), ranges });
+    await deliver(opened(), {
+      ...batch(0, 0, ended(1), { ...ended(0), revision: through }),
+      ranges,
+    });
 
     expect(kinds(events)).toEqual(["connected", "gap new-generation", "revoked", "revoked"]);
     expect(checkpointRevision(events[1]?.checkpoint ?? "", SESSION_ID)).toEqual(
@@ -104,10 +107,10 @@ describe("a gap", () => {
 
   it("is not reported for a partition that starts before the first checkpoint", async () => {
     const events = consume();
-    await say(opened(allPartitionsAt(0).slice(0, PARTITION)));
+    await deliver(opened(allPartitionsAt(0).slice(0, PARTITION)));
     expect(events).toEqual([]);
     const ranges = allPartitionsAt(0).map((at) => ({ fromExclusive: at, through: at }));
-    await say({ kind: "progress", ranges });
+    await deliver({ kind: "progress", ranges });
 
     expect(kinds(events)).toEqual(["connected"]);
   });
@@ -115,14 +118,14 @@ describe("a gap", () => {
   it("is reported for a partition that starts later, even after a restart", async () => {
     const first = consume();
     const idle: WatchMessage = { kind: "progress", ranges: [] };
-    await say(
+    await deliver(
       opened(allPartitionsAt(0).filter((at) => at.partition !== PARTITION)),
       idle,
       idle,
       idle,
     );
     const second = consume(first[0]?.checkpoint);
-    await say(opened());
+    await deliver(opened());
 
     expect(kinds(first)).toEqual(["connected"]);
     expect(second[0]).toMatchObject({ reason: "late-start", revisions: [rev(0, 1, PARTITION)] });
@@ -135,7 +138,7 @@ describe("a gap", () => {
       await bench.clock.advanceAsync(100);
     }
     expect(bench.transport.lastStream.call.position).toEqual([]);
-    await say(opened(allPartitionsAt(2)));
+    await deliver(opened(allPartitionsAt(2)));
 
     expect(kinds(events)).toEqual(["disconnected", "gap position-refused", "connected"]);
     expect(reached(events)).toEqual([40, 2, 2]);
@@ -145,7 +148,7 @@ describe("a gap", () => {
 describe("the stream of a watch", () => {
   it("is replaced if it falls silent, and the outage is reported once", async () => {
     const events = consume();
-    await say(opened());
+    await deliver(opened());
     const silent = bench.transport.lastStream;
     await bench.clock.advanceAsync(25_000);
 
@@ -156,10 +159,10 @@ describe("the stream of a watch", () => {
 
   it("moves on Goaway without an event", async () => {
     const events = consume();
-    await say(opened(), { kind: "goaway", reconnectWithinMs: 1_000 });
+    await deliver(opened(), { kind: "goaway", reconnectWithinMs: 1_000 });
     const old = bench.transport.lastStream;
     await bench.clock.advanceAsync(500);
-    await say(opened());
+    await deliver(opened());
 
     expect([old.isCancelled, bench.transport.lastStream.isCancelled]).toEqual([true, false]);
     expect(kinds(events)).toEqual(["connected"]);
@@ -168,7 +171,7 @@ describe("the stream of a watch", () => {
   it("is closed while the consumer is behind, and reopened when it has caught up", async () => {
     const watch = bench.client.watch();
     const connected = watch.next();
-    await say(opened());
+    await deliver(opened());
     await connected;
     for (let at = 0; at < 5_000; at += 1) {
       bench.transport.lastStream.listener.onMessage(batch(at, at + 1, ended(at + 1)));
@@ -194,9 +197,9 @@ describe("onRevoked", () => {
   it("reports a gap to onGap and the logger", async () => {
     const gaps: RevocationGap[] = [];
     const stop = bench.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
-    await say(reset);
+    await deliver(reset);
     stop();
-    await say(batch(20, 21));
+    await deliver(batch(20, 21));
 
     expect(gaps).toEqual([{ reason: "too-old", revisions: [rev(9, 1, PARTITION)] }]);
     expect(warn.mock.calls).toEqual([[expect.stringMatching(/missed/), { reason: "too-old" }]]);

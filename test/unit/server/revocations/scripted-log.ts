@@ -5,32 +5,38 @@ import { MemoryLog } from "#server/store/memory/partition/memory-log.js";
 import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 
-/** The generation that every partition of a scripted log begins with. */
 export const FIRST_GENERATION = 1_700_000_000_000_000;
+
+export function at(partition: number, sequence: number, generation = FIRST_GENERATION): Revision {
+  return { partition, generation, sequence };
+}
+
+export function byPartition(position: readonly Revision[]): ReadonlyMap<number, Revision> {
+  return new Map(position.map((revision) => [revision.partition, revision]));
+}
 
 interface HeldPull {
   readonly partition: number;
   readonly release: () => void;
 }
 
-/** The facts of an event that a test chooses; the rest is filled in. */
+/** The fields of an event that a test can choose. */
 interface EventScript {
   readonly tenantId?: string;
   readonly sessionId?: string;
   readonly all?: boolean;
-  /** Makes the event larger, in characters. */
+  /** The number of characters to add to the event. */
   readonly padding?: number;
 }
 
-/** A log that a test writes, cuts, forks, holds back and breaks. */
+/** A revocation log that a test can append to, trim, fork, delay and break. */
 export class ScriptedLog implements RevocationLog {
-  /** Every pull that was started. */
   readonly pulls: { readonly partition: number; readonly from: Revision | undefined }[] = [];
   /** Partitions whose pulls fail. */
   readonly broken = new Set<number>();
   /** Partitions whose pulls wait for `releaseHeld`. */
   readonly held = new Set<number>();
-  nudges = true;
+  notifies = true;
   readonly #logs: MemoryLog[];
   readonly #listeners = new Set<(partition: number) => void>();
   #waiting: HeldPull[] = [];
@@ -51,13 +57,13 @@ export class ScriptedLog implements RevocationLog {
     return this.#listeners.size;
   }
 
-  async pullHistory(...where: Parameters<RevocationLog["pull"]>): Promise<PullResult> {
-    return await this.pull(...where);
+  async pullHistory(...args: Parameters<RevocationLog["pull"]>): Promise<PullResult> {
+    return await this.pull(...args);
   }
 
   async pull(partition: number, from: Revision | undefined, limit: number): Promise<PullResult> {
     this.pulls.push({ partition, from });
-    // Read when the pull starts: an answer that is held back is an old answer.
+    // Read before waiting, so that a delayed pull returns stale data.
     const result = this.#log(partition).pull(from, limit);
     if (this.held.has(partition)) {
       await new Promise<void>((release) => {
@@ -92,7 +98,7 @@ export class ScriptedLog implements RevocationLog {
       initiatingEntity: "admin",
       atMs: 1_700_000_000_000,
     });
-    if (this.nudges) {
+    if (this.notifies) {
       for (const listener of this.#listeners) listener(partition);
     }
     return revision;
@@ -102,7 +108,7 @@ export class ScriptedLog implements RevocationLog {
     for (let index = 0; index < count; index += 1) this.append(partition, script);
   }
 
-  /** The newest events never happened; a new generation begins. */
+  /** Discards the newest events and starts a new generation. */
   fork(partition: number, lostEvents: number): void {
     this.#log(partition).fork(this.head(partition).generation + 1_000_000, lostEvents);
   }
@@ -111,7 +117,7 @@ export class ScriptedLog implements RevocationLog {
     return this.#log(partition).head;
   }
 
-  /** Lets the pulls that were held back answer, and holds no more of them. */
+  /** Completes the delayed pulls, and stops delaying new ones. */
   releaseHeld(): void {
     this.held.clear();
     const waiting = this.#waiting;

@@ -1,21 +1,20 @@
 import type { Range, Revision, WatchRevocationsResponse } from "@coatcheck/proto";
 
-/** A strict client of one stream after the other. It throws at any broken promise of R3. */
+/** Reads consecutive streams as one client, and throws on any violation of R3. */
 export class StrictReader {
   readonly applied = new Map<number, Revision>();
-  /** The event ids in the order they came. */
+  /** The event ids in order of arrival. */
   readonly events: string[] = [];
   readonly resets: { readonly partition: number; readonly reason: number }[] = [];
   goaways = 0;
   #isOpen = false;
 
-  /** Applies the messages of one stream from its first. */
   readAll(messages: readonly WatchRevocationsResponse[]): this {
     for (const message of messages) this.read(message);
     return this;
   }
 
-  /** Expects another stream, which was asked for what follows `applied`. */
+  /** Expects a new stream that resumes from `applied`. */
   resume(): void {
     this.#isOpen = false;
   }
@@ -50,7 +49,7 @@ export class StrictReader {
           if (revision === undefined) throw new Error("An event without a revision");
           const from = before.get(revision.partition);
           const through = this.applied.get(revision.partition);
-          // I5, I7: never at or before what was covered already, and always inside the range.
+          // I5, I7: an event lies after the previous position and inside the range.
           if (from !== undefined && compare(revision, from) <= 0) {
             throw new Error(`Event ${event.eventId} came again or out of order`);
           }
@@ -64,7 +63,7 @@ export class StrictReader {
     }
   }
 
-  // I8: a stream goes on where the one before it ended.
+  // I8: a stream resumes where the previous one ended.
   #start(at: Revision): void {
     const applied = this.applied.get(at.partition);
     if (applied !== undefined && compare(applied, at) !== 0) {
@@ -75,7 +74,7 @@ export class StrictReader {
     this.applied.set(at.partition, at);
   }
 
-  // I6, I8: a range starts exactly where the one before it ended.
+  // I6, I8: a range starts exactly where the previous one ended.
   #cover({ fromExclusive, through }: Range): void {
     if (fromExclusive === undefined || through === undefined) {
       throw new Error("A range without ends");
@@ -91,7 +90,7 @@ export class StrictReader {
   }
 }
 
-/** Negative where `a` is before `b`. */
+/** Negative if `a` is before `b`. */
 function compare(a: Revision, b: Revision): number {
   const order =
     a.generation === b.generation ? a.sequence - b.sequence : a.generation - b.generation;

@@ -4,20 +4,21 @@ import { resolveWatchOptions, type WatchOptions } from "#server/revocations/log/
 import { WatcherRegistry } from "#server/revocations/stream/watcher-registry.js";
 import type { CloseCause, WatchSink } from "#server/revocations/stream/watcher-types.js";
 import { eventCodec } from "#server/rpc/wire/event-codec.js";
+import { buildSyncResult, type SyncResult } from "#server/revocations/sync/sync-result.js";
 import type { Revision } from "#server/session/revision.js";
 import { type RevocationEvent, WatchRevocationsResponse } from "@coatcheck/proto";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { ScriptedLog } from "./scripted-log.js";
+import { byPartition, ScriptedLog } from "./scripted-log.js";
+import { StrictReader } from "./strict-reader.js";
 
-/** L in these tests, in ms. */
 export const MAX_STALENESS_MS = 3000;
 
-/** A client's end of a stream. It reads when a test tells it to. */
+/** The client's end of a stream, whose reads the test controls. */
 export class ScriptedSink implements WatchSink {
   readonly messages: WatchRevocationsResponse[] = [];
   readonly sizes: number[] = [];
-  /** True if the transport takes messages at once. */
+  /** If true, every write completes immediately. */
   reading = true;
   isRetiring = false;
   writesPending = 0;
@@ -40,7 +41,7 @@ export class ScriptedSink implements WatchSink {
     return isWritten;
   }
 
-  /** The transport takes the message under way; `reading` decides about the next. */
+  /** Completes the pending write. `reading` decides about the next one. */
   take(): void {
     this.#settle?.(true);
     this.#settle = undefined;
@@ -53,6 +54,11 @@ export class ScriptedSink implements WatchSink {
 
   get isReleased(): boolean {
     return this.#isReleased;
+  }
+
+  /** Reads all messages so far, and throws if they violate a stream invariant. */
+  read(): StrictReader {
+    return new StrictReader().readAll(this.messages);
   }
 
   kinds(): string[] {
@@ -68,16 +74,14 @@ export class ScriptedSink implements WatchSink {
   }
 }
 
-/** A hub with its clock, its log and its watchers. */
 export class WatchBench {
   readonly clock = new ManualClock();
   readonly log: ScriptedLog;
   readonly hub: RevocationHub;
   readonly watchers: WatcherRegistry;
-  /** Events and messages as the codec made them. */
+  /** The number of events and batches that the codec has encoded. */
   readonly encoded = { events: 0, batches: 0 };
   readonly ends: CloseCause[] = [];
-  /** The listeners that the hub has now. */
   listeners = 0;
 
   constructor(options: Partial<WatchOptions> = {}, log = new ScriptedLog()) {
@@ -99,7 +103,7 @@ export class WatchBench {
       codec,
       options: resolveWatchOptions({
         maxStalenessMs: MAX_STALENESS_MS,
-        // The manual clock would run ahead of streams that wait for a turn of the event loop.
+        // The manual clock would run ahead of streams that yield to the event loop.
         streamsPerTurnMin: Infinity,
         ...options,
       }),
@@ -121,7 +125,7 @@ export class WatchBench {
     };
   }
 
-  /** Starts following and lets the first pulls answer. */
+  /** Starts the hub and lets its first pulls complete. */
   async start(): Promise<this> {
     this.hub.start();
     await this.pass(0);
@@ -133,7 +137,7 @@ export class WatchBench {
     await this.clock.advanceAsync(0);
   }
 
-  /** Opens a watch and lets its first message go out. */
+  /** Opens a stream and waits for its first message. */
   async open(
     options: {
       readonly position?: readonly Revision[];
@@ -148,6 +152,22 @@ export class WatchBench {
     return sink;
   }
 
+  startSync(position: readonly Revision[], tenants?: readonly string[]): Promise<SyncResult> {
+    const filter = createTenantFilter(tenants);
+    return buildSyncResult(
+      { hub: this.hub, clock: this.clock, maxStalenessMs: MAX_STALENESS_MS },
+      { identity: { caller: "a" }, position: byPartition(position), filter },
+    );
+  }
+
+  /** Sends a Sync, and advances the clock as long as it waits for an unresponsive partition. */
+  async sync(position: readonly Revision[], tenants?: readonly string[]): Promise<SyncResult> {
+    const result = this.startSync(position, tenants);
+    result.catch(() => undefined);
+    await this.pass(MAX_STALENESS_MS / 6);
+    return await result;
+  }
+
   serve(
     sink: WatchSink,
     {
@@ -160,7 +180,7 @@ export class WatchBench {
         {
           identity: { caller: "a", clientName: "test", instanceId: "1", sdkVersion: "0" },
           filter: createTenantFilter(tenants),
-          position: new Map(position.map((revision) => [revision.partition, revision])),
+          position: byPartition(position),
           deploymentId: "deployment",
         },
         sink,

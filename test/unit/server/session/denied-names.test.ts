@@ -61,7 +61,7 @@ describe("a denied name", () => {
     expect(findDeniedName("has_password", compileDeniedNames(["password"]))).toBe("password");
   });
 
-  it("may be any", () => {
+  it("can be any name that the configuration lists", () => {
     expect(findDeniedName("home_iban", compileDeniedNames(["IBAN"]))).toBe("IBAN");
     expect(findDeniedName("password", compileDeniedNames([]))).toBeUndefined();
   });

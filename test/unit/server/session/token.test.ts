@@ -1,5 +1,4 @@
 import { createHash, createHmac } from "node:crypto";
-import { readFileSync } from "node:fs";
 
 import { keyDigest, subjectPartition } from "#server/session/partition.js";
 import {
@@ -17,43 +16,13 @@ import {
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-interface Vectors {
-  tokens: {
-    session_id: string;
-    partition: number;
-    secret_bytes: string;
-    secret: string;
-    token: string;
-    digest: string;
-    recovery_token: string;
-  }[];
-  malformed: { token: string; why: string }[];
-  creations: {
-    session_id: string;
-    retry_secret: string;
-    nonce: string;
-    token: string;
-    recovery_token: string;
-  }[];
-  successors: {
-    presented: string;
-    nonce: string;
-    token: string;
-    recovery_token: string;
-    never: string;
-  }[];
-  partitions: { tenant_id: string; subject: string; partition: number; key_digest: string }[];
-}
-
-const vectors = JSON.parse(
-  readFileSync(new URL("../../../../proto/vectors/tokens.json", import.meta.url), "utf8"),
-) as Vectors;
+import { TOKEN_VECTORS } from "../../token-vectors.js";
 
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 describe("token", () => {
   it.each(["_", "-", "é"])(
-    "is none with %s in it, also where its checksum is right",
+    "is malformed with %s in it, even if its checksum is correct",
     (character) => {
       const token = formatToken(mintSessionId(3), character + randomSecret().slice(1));
 
@@ -61,7 +30,7 @@ describe("token", () => {
     },
   );
 
-  it.each(vectors.tokens)("matches the published vector $session_id", (vector) => {
+  it.each(TOKEN_VECTORS.tokens)("matches the published vector $session_id", (vector) => {
     const secret = encodeSecret(Buffer.from(vector.secret_bytes, "hex"));
 
     expect(secret).toBe(vector.secret);
@@ -75,12 +44,12 @@ describe("token", () => {
     });
   });
 
-  it.each(vectors.malformed)("is malformed: $why", ({ token }) => {
+  it.each(TOKEN_VECTORS.malformed)("is malformed: $why", ({ token }) => {
     expect(parseToken(token)).toBeUndefined();
   });
 
   it("never accepts a recovery token as a token", () => {
-    for (const vector of vectors.tokens) {
+    for (const vector of TOKEN_VECTORS.tokens) {
       expect(parseToken(vector.recovery_token), vector.recovery_token).toBeUndefined();
     }
   });
@@ -130,19 +99,22 @@ describe("session id", () => {
 });
 
 describe("derivation", () => {
-  it.each(vectors.creations)("gives a repeat the same token: $session_id", (vector) => {
-    const source = {
-      key: Buffer.from(vector.retry_secret, "hex"),
-      nonce: Buffer.from(vector.nonce, "hex"),
-    };
+  it.each(TOKEN_VECTORS.creations)(
+    "gives an idempotent retry the same token: $session_id",
+    (vector) => {
+      const source = {
+        key: Buffer.from(vector.retry_secret, "hex"),
+        nonce: Buffer.from(vector.nonce, "hex"),
+      };
 
-    expect(formatToken(vector.session_id, deriveSecret(source))).toBe(vector.token);
-    expect(formatRecoveryToken(vector.session_id, deriveRecoverySecret(source))).toBe(
-      vector.recovery_token,
-    );
-  });
+      expect(formatToken(vector.session_id, deriveSecret(source))).toBe(vector.token);
+      expect(formatRecoveryToken(vector.session_id, deriveRecoverySecret(source))).toBe(
+        vector.recovery_token,
+      );
+    },
+  );
 
-  it.each(vectors.successors)("derives the successor of $presented", (vector) => {
+  it.each(TOKEN_VECTORS.successors)("derives the successor of $presented", (vector) => {
     const presented = parseToken(vector.presented);
     const source = { key: presented?.secret ?? "", nonce: Buffer.from(vector.nonce, "hex") };
     const sessionId = presented?.sessionId ?? "";
@@ -153,7 +125,7 @@ describe("derivation", () => {
     );
   });
 
-  it.each(vectors.successors)("yields nothing to who has only the stored digest", (vector) => {
+  it.each(TOKEN_VECTORS.successors)("cannot be reproduced from the stored digest", (vector) => {
     const sessionId = parseToken(vector.presented)?.sessionId ?? "";
     const storedDigest = createHash("sha256").update(vector.presented).digest();
     const nonce = Buffer.from(vector.nonce, "hex");
@@ -169,7 +141,7 @@ describe("derivation", () => {
 });
 
 describe("partition", () => {
-  it.each(vectors.partitions)("of ($tenant_id, $subject) is $partition", (vector) => {
+  it.each(TOKEN_VECTORS.partitions)("of ($tenant_id, $subject) is $partition", (vector) => {
     expect(subjectPartition(vector.tenant_id, vector.subject)).toBe(vector.partition);
     expect(keyDigest(vector.tenant_id, vector.subject)).toBe(vector.key_digest);
   });

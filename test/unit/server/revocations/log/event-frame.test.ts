@@ -27,7 +27,7 @@ function through(count: number, bytes: number, tenants?: string[]): number | und
 }
 
 describe("assembleFrame", () => {
-  it("reaches as far as its source where everything fits", () => {
+  it("covers the whole source range if every event fits", () => {
     expect(through(256, 10)).toBe(10_000);
   });
 
@@ -40,15 +40,15 @@ describe("assembleFrame", () => {
     expect(through(33, 1024)).toBe(32);
   });
 
-  it("takes one event that is larger alone", () => {
+  it("sends an oversized event alone", () => {
     expect(through(2, 40_000)).toBe(1);
   });
 
-  it("covers what is filtered out before the event that does not fit", () => {
+  it("covers the filtered events before the first event that does not fit", () => {
     expect(through(513, 10, ["even"])).toBe(512);
   });
 
-  it("needs no message where the filter lets nothing through", () => {
+  it("produces no message if the filter admits no event", () => {
     expect(through(10, 10, ["other"])).toBeUndefined();
   });
 });

@@ -1,7 +1,7 @@
 import { IncidentTracker } from "#server/revocations/log/incident-tracker.js";
 import type { IncidentMode } from "#server/store/incident.js";
 import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
@@ -12,12 +12,12 @@ const MODE: IncidentMode = {
   leftMs: 60_000,
 };
 
-/** A log whose pulls are answered by hand, in any order. */
-class Desk {
+/** A log whose pulls the test completes, in any order. */
+class FakeLog {
   readonly clock = new ManualClock();
-  readonly board = new IncidentTracker(this.clock, 3_000);
+  readonly tracker = new IncidentTracker(this.clock, 3_000);
   readonly #pending: ((incident: IncidentMode | undefined) => void)[] = [];
-  readonly #log: RevocationLog = this.board.observe({
+  readonly #log: RevocationLog = this.tracker.observe({
     onNotification: () => () => undefined,
     pull: (partition) =>
       new Promise<PullResult>((resolve) => {
@@ -29,7 +29,7 @@ class Desk {
     pullHistory: () => Promise.reject(new Error("No test reads history here")),
   });
 
-  /** Starts a pull and returns what answers it. */
+  /** Starts a pull and returns the function that completes it. */
   pull(partition: number): (incident: IncidentMode | undefined) => Promise<void> {
     const pulled = this.#log.pull(partition, undefined, 1);
     const answer = this.#pending.at(-1);
@@ -39,113 +39,109 @@ class Desk {
     };
   }
 
-  async tell(partition: number, incident: IncidentMode | undefined): Promise<void> {
+  async deliver(partition: number, incident: IncidentMode | undefined): Promise<void> {
     await this.pull(partition)(incident);
   }
 }
 
-describe("the incident board", () => {
-  it("grants what is configured in quiet times", async () => {
-    const desk = new Desk();
-    const { board } = desk;
-    await desk.tell(0, undefined);
+let log: FakeLog;
 
-    expect(board.maxStalenessMs).toBe(3_000);
-    expect(board.allowsCaching).toBe(true);
-    expect(board.creationStoppedForMs).toBe(0);
+beforeEach(() => {
+  log = new FakeLog();
+});
+
+describe("IncidentTracker", () => {
+  it("grants the configured bound if there is no incident", async () => {
+    const { tracker } = log;
+    await log.deliver(0, undefined);
+
+    expect(tracker.maxStalenessMs).toBe(3_000);
+    expect(tracker.allowsCaching).toBe(true);
+    expect(tracker.creationStoppedForMs).toBe(0);
   });
 
-  it("has a mode by the time that the pull which brought it is answered", async () => {
-    const desk = new Desk();
+  it("applies an incident mode by the time the pull that delivered it returns", async () => {
+    await log.deliver(3, MODE);
 
-    await desk.tell(3, MODE);
-
-    expect(desk.board.maxStalenessMs).toBe(1_000);
+    expect(log.tracker.maxStalenessMs).toBe(1_000);
   });
 
-  it("shows the mode that it acts on, and for how long still, while it lasts", async () => {
-    const desk = new Desk();
-    const { board, clock } = desk;
-    const quiet = board.mode;
-    await desk.tell(0, { ...MODE, maxStalenessMs: 2_000, leftMs: 30_000 });
-    await desk.tell(1, { ...MODE, stopCreating: true });
+  it("reports the effective mode and its remaining time while it lasts", async () => {
+    const { tracker, clock } = log;
+    const quiet = tracker.mode;
+    await log.deliver(0, { ...MODE, maxStalenessMs: 2_000, leftMs: 30_000 });
+    await log.deliver(1, { ...MODE, stopCreating: true });
     clock.advance(10_000);
-    const during = board.mode;
-    await desk.tell(1, { ...MODE, stopCaching: true });
-    const stopped = board.mode;
+    const during = tracker.mode;
+    await log.deliver(1, { ...MODE, stopCaching: true });
+    const stopped = tracker.mode;
     clock.advance(60_000);
 
-    expect([quiet, board.mode]).toEqual([undefined, undefined]);
+    expect([quiet, tracker.mode]).toEqual([undefined, undefined]);
     expect(during).toEqual({ ...MODE, stopCreating: true, leftMs: 50_000 });
     expect(stopped).toEqual({ ...MODE, maxStalenessMs: 0, stopCaching: true });
   });
 
-  it("holds the strictest of all partitions, each wish for itself", async () => {
-    const desk = new Desk();
-    await desk.tell(0, MODE);
-    await desk.tell(1, { ...MODE, maxStalenessMs: 2_000, stopCreating: true, leftMs: 10_000 });
+  it("applies the strictest value of each setting across all partitions", async () => {
+    await log.deliver(0, MODE);
+    await log.deliver(1, { ...MODE, maxStalenessMs: 2_000, stopCreating: true, leftMs: 10_000 });
 
-    expect(desk.board.maxStalenessMs).toBe(1_000);
-    expect(desk.board.creationStoppedForMs).toBe(10_000);
-    await desk.tell(2, { ...MODE, maxStalenessMs: undefined, stopCaching: true });
-    expect(desk.board.maxStalenessMs).toBe(0);
-    expect(desk.board.allowsCaching).toBe(false);
+    expect(log.tracker.maxStalenessMs).toBe(1_000);
+    expect(log.tracker.creationStoppedForMs).toBe(10_000);
+    await log.deliver(2, { ...MODE, maxStalenessMs: undefined, stopCaching: true });
+    expect(log.tracker.maxStalenessMs).toBe(0);
+    expect(log.tracker.allowsCaching).toBe(false);
   });
 
   it("never grants more than is configured", async () => {
-    const desk = new Desk();
-    await desk.tell(0, { ...MODE, maxStalenessMs: 10_000 });
+    await log.deliver(0, { ...MODE, maxStalenessMs: 10_000 });
 
-    expect(desk.board.maxStalenessMs).toBe(3_000);
+    expect(log.tracker.maxStalenessMs).toBe(3_000);
   });
 
-  it("ends a mode at its end by its own clock, where no pull comes any more", async () => {
-    const desk = new Desk();
-    await desk.tell(0, MODE);
+  it("expires a mode by its own clock if no more pulls arrive", async () => {
+    await log.deliver(0, MODE);
 
-    desk.clock.advance(59_999);
-    expect(desk.board.maxStalenessMs).toBe(1_000);
-    desk.clock.advance(1);
-    expect(desk.board.maxStalenessMs).toBe(3_000);
+    log.clock.advance(59_999);
+    expect(log.tracker.maxStalenessMs).toBe(1_000);
+    log.clock.advance(1);
+    expect(log.tracker.maxStalenessMs).toBe(3_000);
   });
 
-  it("is over in a partition when a pull of it says so", async () => {
-    const desk = new Desk();
-    await desk.tell(0, MODE);
-    await desk.tell(1, MODE);
+  it("ends a partition's mode when a pull of that partition reports none", async () => {
+    await log.deliver(0, MODE);
+    await log.deliver(1, MODE);
 
-    await desk.tell(0, undefined);
-    expect(desk.board.maxStalenessMs).toBe(1_000);
-    await desk.tell(1, undefined);
-    expect(desk.board.maxStalenessMs).toBe(3_000);
+    await log.deliver(0, undefined);
+    expect(log.tracker.maxStalenessMs).toBe(1_000);
+    await log.deliver(1, undefined);
+    expect(log.tracker.maxStalenessMs).toBe(3_000);
   });
 
-  it("lets nothing be kept before the first pull: an incident may be running", () => {
-    expect(new Desk().board.allowsCaching).toBe(false);
+  it("forbids caching before the first pull, because an incident may be active", () => {
+    expect(new FakeLog().tracker.allowsCaching).toBe(false);
   });
 
-  it("lets nothing be kept once nothing was heard for half a second, counted from a pull's start", async () => {
-    const desk = new Desk();
-    const slow = desk.pull(0);
-    desk.clock.advance(400);
+  it("forbids caching half a second after the last successful pull started", async () => {
+    const slow = log.pull(0);
+    log.clock.advance(400);
     await slow(undefined);
 
-    desk.clock.advance(100);
-    expect(desk.board.allowsCaching).toBe(true);
-    desk.clock.advance(1);
-    expect(desk.board.allowsCaching).toBe(false);
-    await desk.tell(7, undefined);
-    expect(desk.board.allowsCaching).toBe(true);
+    log.clock.advance(100);
+    expect(log.tracker.allowsCaching).toBe(true);
+    log.clock.advance(1);
+    expect(log.tracker.allowsCaching).toBe(false);
+    await log.deliver(7, undefined);
+    expect(log.tracker.allowsCaching).toBe(true);
   });
 
-  it("does not believe a pull that began before one that has been answered", async () => {
-    const desk = new Desk();
-    const older = desk.pull(0);
-    const newer = desk.pull(0);
+  it("ignores a pull that started before one that has already returned", async () => {
+    const older = log.pull(0);
+    const newer = log.pull(0);
 
     await newer(MODE);
     await older(undefined);
 
-    expect(desk.board.maxStalenessMs).toBe(1_000);
+    expect(log.tracker.maxStalenessMs).toBe(1_000);
   });
 });

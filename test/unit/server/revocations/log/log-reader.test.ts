@@ -21,7 +21,7 @@ function readerOf(log: RevocationLog): LogReader {
 }
 
 describe("LogReader", () => {
-  it("shares a read among those who ask for the same page", async () => {
+  it("shares one read among requests for the same page", async () => {
     const log = new ScriptedLog();
     log.appendMany(0, 300);
     const reader = readerOf(log);
@@ -37,7 +37,7 @@ describe("LogReader", () => {
     expect(pages[0].entries).toHaveLength(256);
   });
 
-  it("has no more reads under way for a caller than are left for others", async () => {
+  it("lets a caller have no more reads in flight than remain for other callers", async () => {
     const log = new ScriptedLog();
     log.appendMany(0, 100);
     log.held.add(0);
@@ -63,12 +63,12 @@ describe("LogReader", () => {
 
     for (let index = 0; index < 33; index += 1) await reader.read(at(39 - index), "a");
 
-    // Page 39 held one event only, and was the first to go; 38's cover what they begin with.
+    // Page 39 held only one event and was evicted first. Page 38 still covers its start.
     expect(reader.cached(at(7))?.entries).toHaveLength(33);
     expect(reader.cached(at(6))).toBeUndefined();
   });
 
-  it("forgets the pages of a history that is gone, also one that is still being read", async () => {
+  it("discards the pages of a lost timeline, including one that is still being read", async () => {
     const log = new ScriptedLog();
     log.appendMany(0, 10);
     const reader = readerOf(log);
@@ -84,7 +84,7 @@ describe("LogReader", () => {
     expect(reader.cached(at(4))).toBeUndefined();
   });
 
-  it("reads what left the memory as history, for which no revocation waits", async () => {
+  it("reads events older than the ring buffer with pullHistory, which delays no revocation", async () => {
     const result: PullResult = { head: at(9), verdict: "continue", events: [], through: at(9) };
     const log: RevocationLog = {
       pull: () => Promise.reject(new Error("It was asked for the head")),
@@ -95,11 +95,11 @@ describe("LogReader", () => {
     expect((await readerOf(log).read(at(5), "a")).through).toEqual(at(9));
   });
 
-  it("rejects where the log is behind the cursor", async () => {
+  it("rejects if the log is behind the cursor", async () => {
     await expect(readerOf(new ScriptedLog()).read(at(1), "a")).rejects.toThrow(StoreBehindError);
   });
 
-  it("rejects a page that leads nowhere", async () => {
+  it("rejects a page that makes no progress", async () => {
     const stuck: PullResult = { head: at(9), verdict: "continue", events: [], through: at(5) };
     const log: RevocationLog = {
       pull: () => Promise.resolve(stuck),
@@ -122,23 +122,23 @@ describe("entriesAfter", () => {
     entries: [entry(at(11)), entry(at(1, later)), entry(at(2, later))],
   };
 
-  it("gives what follows the start of the page, or one of its events", () => {
+  it("returns the entries after the page's start or after one of its events", () => {
     expect(entriesAfter(page, at(10))).toHaveLength(3);
     expect(entriesAfter(page, at(11))).toHaveLength(2);
     expect(entriesAfter(page, at(1, later))).toHaveLength(1);
   });
 
-  it("does not speak of a cursor on a lost history, though it lies between two events", () => {
+  it("returns undefined for a cursor on a lost timeline, even between two events", () => {
     expect(entriesAfter(page, at(12))).toBeUndefined();
     expect(entriesAfter(page, at(0, later))).toBeUndefined();
   });
 
-  it("does not speak of what is outside the page", () => {
+  it("returns undefined for a cursor outside the page", () => {
     expect(entriesAfter(page, at(9))).toBeUndefined();
     expect(entriesAfter(page, at(2, later))).toBeUndefined();
   });
 
-  it("speaks of nothing but its own start where the position could not be resumed", () => {
+  it("serves only its own start if that position could not be resumed", () => {
     const reset: LogPage = { ...page, verdict: "too-old", entries: [] };
 
     expect(entriesAfter(reset, at(10))).toEqual([]);

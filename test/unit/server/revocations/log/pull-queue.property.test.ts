@@ -46,26 +46,26 @@ const commands = fc.array(
 );
 
 interface Caller {
-  /** The pull that it was told to wait for. */
+  /** The pull that it must wait for. */
   readonly pull: number;
-  /** The pulls started when it asked. */
+  /** The number of pulls that had started when it made its request. */
   readonly startedBefore: number;
   end: "waiting" | "answered" | "failed";
 }
 
 /**
- * Plays the part of the puller, of the timer and of the store, and checks every step against a
- * model of its own: what was asked for since the last pull started, and when callers last had one.
+ * Acts as the puller, the timer and the store, and checks every step against a reference model of
+ * the requests since the last pull started, and of when callers last got a pull.
  */
-class PullPlay {
+class PullQueueModel {
   queue = NO_PULLS;
   readonly callers: Caller[] = [];
   #nowMs = 0;
-  /** Pulls that the store has not answered, given up or not. */
+  /** The pulls without a store response, including abandoned ones. */
   #unanswered: number[] = [];
   readonly #givenUp = new Set<number>();
   #started = 0;
-  #isUnderWay = false;
+  #isInFlight = false;
   #isUpdateWanted = false;
   #lastCalledAtMs = -Infinity;
 
@@ -102,12 +102,12 @@ class PullPlay {
         return;
       }
       case "stop":
-        this.#isUnderWay = false;
+        this.#isInFlight = false;
         this.#move({ kind: "stop" });
     }
   }
 
-  /** Lets the timer run and the store answer until there is nothing left to do. */
+  /** Runs the timer and completes pulls until the queue is idle. */
   settle(): void {
     for (let turn = 0; turn < 6; turn += 1) {
       this.#pass(SPACING_MS);
@@ -154,11 +154,11 @@ class PullPlay {
   }
 
   #counts(pull: number): boolean {
-    return this.#isUnderWay && pull === this.#started && !this.#givenUp.has(pull);
+    return this.#isInFlight && pull === this.#started && !this.#givenUp.has(pull);
   }
 
   #end(pull: number, end: "answered" | "failed"): void {
-    this.#isUnderWay = false;
+    this.#isInFlight = false;
     for (const caller of this.callers.filter((each) => each.pull === pull)) {
       expect(caller.end, "a caller is told once").toBe("waiting");
       expect(pull, "answered by a pull that started after it asked").toBeGreaterThan(
@@ -182,7 +182,7 @@ class PullPlay {
   }
 
   #onStart(pull: number): void {
-    expect(this.#isUnderWay, "two pulls under way").toBe(false);
+    expect(this.#isInFlight, "two pulls under way").toBe(false);
     expect(pull).toBe(this.#started + 1);
     const isCalled = this.callers.some((caller) => caller.pull === pull);
     expect(isCalled || this.#isUpdateWanted, "a pull that nobody asked for").toBe(true);
@@ -191,44 +191,44 @@ class PullPlay {
     }
     if (isCalled) this.#lastCalledAtMs = this.#nowMs;
     this.#started = pull;
-    this.#isUnderWay = true;
+    this.#isInFlight = true;
     this.#isUpdateWanted = false;
     this.#unanswered.push(pull);
   }
 }
 
-describe("the queue of pulls", () => {
-  it("holds its rules under any order of events (I4)", () => {
+describe("the pull queue", () => {
+  it("keeps its invariants under any order of events (I4)", () => {
     fc.assert(
       fc.property(commands, (script) => {
-        const play = new PullPlay();
+        const model = new PullQueueModel();
 
-        for (const command of script) play.run(command);
-        play.settle();
+        for (const command of script) model.run(command);
+        model.settle();
 
-        expect(play.callers.filter(({ end }) => end === "waiting")).toEqual([]);
+        expect(model.callers.filter(({ end }) => end === "waiting")).toEqual([]);
       }),
       { numRuns: 1000 },
     );
   });
 
-  it("starts nothing and answers nobody once it is stopped", () => {
+  it("starts no pull and serves no caller once it is stopped", () => {
     fc.assert(
       fc.property(commands, commands, (script, after) => {
-        const play = new PullPlay();
-        for (const command of script) play.run(command);
+        const model = new PullQueueModel();
+        for (const command of script) model.run(command);
 
-        play.run({ kind: "stop" });
-        for (const command of after) if (command.kind !== "call") play.run(command);
+        model.run({ kind: "stop" });
+        for (const command of after) if (command.kind !== "call") model.run(command);
 
-        expect(play.queue).toEqual({ kind: "stopped" });
-        expect(answeringPull(play.queue)).toBeUndefined();
+        expect(model.queue).toEqual({ kind: "stopped" });
+        expect(answeringPull(model.queue)).toBeUndefined();
       }),
       { numRuns: 200 },
     );
   });
 
-  it("starts the pull of a caller at once where the last is long enough ago", () => {
+  it("starts a caller's pull immediately if the spacing interval has elapsed", () => {
     const timing = { nowMs: 100, spacingMs: SPACING_MS };
 
     const queue = nextQueue(NO_PULLS, { kind: "call" }, timing);
@@ -236,7 +236,7 @@ describe("the queue of pulls", () => {
     expect(pullUnderWay(queue)).toBe(1);
   });
 
-  it("takes a pull for silent from the given time on", () => {
+  it("treats a pull as unresponsive once the timeout has elapsed", () => {
     const queue = nextQueue(NO_PULLS, { kind: "request" }, { nowMs: 100, spacingMs: SPACING_MS });
 
     expect(isSilent(queue, 50, 149)).toBe(false);

@@ -4,7 +4,7 @@ import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
 import { WatchBench } from "../watch-bench.js";
 
 describe("RevocationHub", () => {
-  it("pulls every partition at start and on every timer, nudged or not", async () => {
+  it("pulls every partition at start and at every interval, even without notifications", async () => {
     const bench = await new WatchBench().start();
     expect(bench.log.pulls).toHaveLength(16);
 
@@ -15,10 +15,10 @@ describe("RevocationHub", () => {
     expect(bench.log.pulls).toHaveLength(32);
   });
 
-  it("hears of an event within the pull interval when every nudge is lost (F-21)", async () => {
+  it("finds an event within the pull interval if every notification is lost (F-21)", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open();
-    bench.log.nudges = false;
+    bench.log.notifies = false;
 
     bench.log.append(4, { sessionId: "a" });
     await bench.pass(100);
@@ -26,7 +26,7 @@ describe("RevocationHub", () => {
     expect(sink.events()).toHaveLength(1);
   });
 
-  it("has one pull of a partition in flight, however many nudges arrive", async () => {
+  it("has one pull of a partition in flight, however many notifications arrive", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(2);
     bench.log.appendMany(2, 50);
@@ -41,9 +41,9 @@ describe("RevocationHub", () => {
     expect(bench.hub.heads()[2]?.sequence).toBe(50);
   });
 
-  it("answers a sync only with a head read after it asked (I4)", async () => {
+  it("gives a Sync only a head that was read after its request (I4)", async () => {
     const bench = await new WatchBench().start();
-    bench.log.nudges = false;
+    bench.log.notifies = false;
     bench.log.held.add(5);
     await bench.pass(100);
     // The pull in flight has read the head already; this event is not in it.
@@ -56,9 +56,9 @@ describe("RevocationHub", () => {
     expect((await heads).get(5)?.sequence).toBe(1);
   });
 
-  it("answers a sync with a pull of its own where another sync's is under way (I4)", async () => {
+  it("starts a new pull for a Sync if another Sync's pull is already in flight (I4)", async () => {
     const bench = await new WatchBench({ pullIntervalMs: 100_000 }).start();
-    bench.log.nudges = false;
+    bench.log.notifies = false;
     bench.log.held.add(5);
     const first = bench.hub.freshHeads(500);
     bench.log.append(5);
@@ -81,7 +81,7 @@ describe("RevocationHub", () => {
     await bench.pass(20);
 
     expect((await answers).every((heads) => heads.size === 16)).toBe(true);
-    // The first asker starts one, all others share the next.
+    // The first Sync starts a pull, and all others share the next one.
     expect(bench.log.pulls.length - before).toBe(32);
   });
 
@@ -97,7 +97,7 @@ describe("RevocationHub", () => {
     expect(bench.log.pullsOf(0) - before).toBeLessThanOrEqual(11);
   });
 
-  it("leaves a silent partition out and answers with the others (F-17)", async () => {
+  it("omits an unresponsive partition and returns the others (F-17)", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(9);
     const heads = bench.hub.freshHeads(500);
@@ -108,7 +108,7 @@ describe("RevocationHub", () => {
     expect((await heads).size).toBe(15);
   });
 
-  it("leaves a partition out whose pull fails", async () => {
+  it("omits a partition whose pull fails", async () => {
     const bench = await new WatchBench().start();
     bench.log.broken.add(1);
     const heads = bench.hub.freshHeads(500);
@@ -119,7 +119,7 @@ describe("RevocationHub", () => {
     expect((await heads).size).toBe(15);
   });
 
-  it("waits for the timer after a pull that failed, whatever was wanted meanwhile", async () => {
+  it("waits for the timer after a failed pull, despite notifications meanwhile", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(2);
     bench.log.append(2);
@@ -136,7 +136,7 @@ describe("RevocationHub", () => {
     expect(bench.hub.heads()[2]?.sequence).toBe(2);
   });
 
-  it("tells how old the last successful pull of each partition is", async () => {
+  it("reports the age of each partition's last successful pull", async () => {
     const bench = new WatchBench();
     expect(bench.hub.pullAgesMs()).toEqual(new Array<number>(16).fill(Infinity));
     bench.log.broken.add(3);
@@ -148,7 +148,7 @@ describe("RevocationHub", () => {
     expect(bench.hub.pullAgesMs()[4]).toBe(0);
   });
 
-  it("gives up on a pull that is silent for L and follows again when the store is back", async () => {
+  it("abandons a pull that is unresponsive for L, and resumes when the store recovers", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(6);
     await bench.pass(3200);
@@ -161,9 +161,9 @@ describe("RevocationHub", () => {
     expect(bench.hub.heads().find(({ partition }) => partition === 6)?.sequence).toBe(1);
   });
 
-  it("reads on until it has the head where one pull is cut short", async () => {
+  it("keeps pulling until it reaches the head if a pull is truncated", async () => {
     const bench = await new WatchBench().start();
-    bench.log.nudges = false;
+    bench.log.notifies = false;
     bench.log.appendMany(7, 3500);
 
     await bench.pass(100);
@@ -171,7 +171,7 @@ describe("RevocationHub", () => {
     expect(bench.hub.tails[7]?.ring?.head.sequence).toBe(3500);
   });
 
-  it("starts its ring again in a new generation", async () => {
+  it("restarts its ring buffer in a new generation", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(7, 10);
     await bench.pass(0);
@@ -232,7 +232,7 @@ describe("RevocationHub", () => {
 });
 
 describe("ScriptedLog", () => {
-  it("answers with what was there when the pull started", async () => {
+  it("returns the log as it was when the pull started", async () => {
     const log = new ScriptedLog();
     log.held.add(0);
     const pull = log.pull(0, undefined, 10);

@@ -13,13 +13,13 @@ function entry(
 }
 
 describe("createTenantFilter", () => {
-  it("admits every tenant only where that is said: a list of none admits none", () => {
+  it("admits every tenant without a list, and no tenant with an empty list", () => {
     expect(createTenantFilter(undefined).admits(entry("any"))).toBe(true);
     expect(createTenantFilter([]).admits(entry("any"))).toBe(false);
     expect(createTenantFilter([]).admits(entry(undefined))).toBe(true);
   });
 
-  it("admits the named tenants and what concerns all, and nothing else", () => {
+  it("admits only the named tenants and events for all tenants", () => {
     const filter = createTenantFilter(["a", "b"]);
 
     expect(["a", "b", undefined, "c", ""].map((id) => filter.admits(entry(id)))).toEqual([

@@ -19,7 +19,7 @@ import {
   type StreamState,
 } from "#server/revocations/stream/stream-state.js";
 import type { Revision } from "#server/session/revision.js";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 const MAX_STALENESS_MS = 3000;
 const AGE_MS = 100_000;
@@ -28,15 +28,15 @@ function at(partition: number, sequence: number): Revision {
   return { partition, generation: 1, sequence };
 }
 
-/** Sixteen tails at sequence 10, each with the answer that a test gives it. */
+/** Sixteen fake tails at sequence 10, with scripted results. */
 class Tails {
   readonly views: TailView[] = Array.from({ length: 16 }, (_, partition) => ({
     ring: new EventRing(4, at(partition, 10)),
     frame: () => ({ kind: "idle" }),
   }));
 
-  /** News in a partition, and the answers to the requests for it, in order. */
-  news(partition: number, ...answers: readonly FrameResult[]): void {
+  /** Adds new events to a partition, and queues the results of reading them. */
+  addEvents(partition: number, ...answers: readonly FrameResult[]): void {
     const left = [...answers];
     this.views[partition] = {
       ring: new EventRing(4, at(partition, 20)),
@@ -50,8 +50,8 @@ function frame(through: Revision, text?: string, events = 1): FrameResult {
   return { kind: "frame", frame: { through, bytes, events } };
 }
 
-/** A stream that has been told of sequence 10 in every partition, at the instant 0. */
-function openStream(tails: Tails, position: readonly Revision[] = []): StreamState {
+/** A stream that has sent sequence 10 of every partition at time 0. */
+function openStream(position: readonly Revision[] = []): StreamState {
   const state = createStreamState({
     filter: createTenantFilter(undefined),
     position: new Map(position.map((each) => [each.partition, each])),
@@ -59,12 +59,12 @@ function openStream(tails: Tails, position: readonly Revision[] = []): StreamSta
     ageAtMs: AGE_MS,
   });
   joinAtStart(state, new Map(tails.views.map(({ ring }, partition) => [partition, ring])), 0);
-  expect(step(state, tails, 0)).toMatchObject({ kind: "say", message: { kind: "opened" } });
+  expect(step(state, 0)).toMatchObject({ kind: "say", message: { kind: "opened" } });
   return state;
 }
 
-/** Takes one step; what is said is taken by the transport at once. */
-function step(state: StreamState, tails: Tails, nowMs: number): NextStep {
+/** Takes one step. Any write completes immediately. */
+function step(state: StreamState, nowMs: number): NextStep {
   const next = nextMessage(state, tails.views, nowMs);
   changeCursors(state, next.changes, nowMs);
   if (next.kind === "say") {
@@ -74,18 +74,23 @@ function step(state: StreamState, tails: Tails, nowMs: number): NextStep {
   return next;
 }
 
-/** The kinds of everything that is said at one instant. */
-function kinds(state: StreamState, tails: Tails, nowMs: number): string[] {
-  const next = step(state, tails, nowMs);
-  return next.kind === "wait" ? [] : [next.message.kind, ...kinds(state, tails, nowMs)];
+/** The kinds of all messages that are sent at one instant. */
+function kinds(state: StreamState, nowMs: number): string[] {
+  const next = step(state, nowMs);
+  return next.kind === "wait" ? [] : [next.message.kind, ...kinds(state, nowMs)];
 }
 
-describe("nextMessage", () => {
-  it("waits for Progress where there is no news", () => {
-    const tails = new Tails();
-    const state = openStream(tails);
+let tails: Tails;
 
-    expect(step(state, tails, 1)).toEqual({
+beforeEach(() => {
+  tails = new Tails();
+});
+
+describe("nextMessage", () => {
+  it("waits until Progress is due if there are no new events", () => {
+    const state = openStream();
+
+    expect(step(state, 1)).toEqual({
       kind: "wait",
       untilMs: MAX_STALENESS_MS / 4,
       changes: [],
@@ -93,9 +98,8 @@ describe("nextMessage", () => {
   });
 
   it("does not change the state", () => {
-    const tails = new Tails();
-    const state = openStream(tails, [at(1, 25)]);
-    tails.news(0, { kind: "unread" });
+    const state = openStream([at(1, 25)]);
+    tails.addEvents(0, { kind: "unread" });
     const before = structuredClone({ ...state, filter: undefined });
 
     nextMessage(state, tails.views, 5);
@@ -103,10 +107,9 @@ describe("nextMessage", () => {
     expect({ ...state, filter: undefined }).toEqual(before);
   });
 
-  it("says GoAway, then Reset, then Progress, then news", () => {
-    const tails = new Tails();
-    const state = openStream(tails);
-    tails.news(3, frame(at(3, 20), "news"));
+  it("sends GoAway, then Reset, then Progress, then events", () => {
+    const state = openStream();
+    tails.addEvents(3, frame(at(3, 20), "news"));
     changeCursors(
       state,
       [{ partition: 5, cursor: { kind: "reset", at: at(5, 10), reason: "too-old" } }],
@@ -114,37 +117,30 @@ describe("nextMessage", () => {
     );
     askToReconnect(state, 2000, 0);
 
-    expect(kinds(state, tails, MAX_STALENESS_MS / 4)).toEqual([
-      "goaway",
-      "reset",
-      "progress",
-      "batch",
-    ]);
+    expect(kinds(state, MAX_STALENESS_MS / 4)).toEqual(["goaway", "reset", "progress", "batch"]);
   });
 
-  it("tells of all partitions that were reset for the same reason at once", () => {
-    const tails = new Tails();
-    const state = openStream(tails);
+  it("sends one Reset for all partitions that were reset for the same reason", () => {
+    const state = openStream();
     for (const partition of [2, 7]) {
-      tails.news(partition, { kind: "reset", at: at(partition, 20), reason: "too-old" });
+      tails.addEvents(partition, { kind: "reset", at: at(partition, 20), reason: "too-old" });
     }
-    tails.news(9, { kind: "reset", at: at(9, 20), reason: "history-forked" });
+    tails.addEvents(9, { kind: "reset", at: at(9, 20), reason: "history-forked" });
 
-    expect(step(state, tails, 1)).toMatchObject({
+    expect(step(state, 1)).toMatchObject({
       message: { kind: "reset", at: [at(2, 20), at(7, 20)], reason: "too-old" },
     });
-    expect(step(state, tails, 1)).toMatchObject({
+    expect(step(state, 1)).toMatchObject({
       message: { kind: "reset", at: [at(9, 20)], reason: "history-forked" },
     });
   });
 
-  it("covers with the next Progress what the filter took out", () => {
-    const tails = new Tails();
-    const state = openStream(tails);
-    tails.news(4, frame(at(4, 15)), frame(at(4, 20)));
+  it("covers filtered events with the next Progress", () => {
+    const state = openStream();
+    tails.addEvents(4, frame(at(4, 15)), frame(at(4, 20)));
 
-    const quiet = step(state, tails, 1);
-    const progress = step(state, tails, MAX_STALENESS_MS / 4);
+    const quiet = step(state, 1);
+    const progress = step(state, MAX_STALENESS_MS / 4);
 
     expect(quiet).toMatchObject({ kind: "wait" });
     expect(progress.kind === "say" && progress.message).toMatchObject({ kind: "progress" });
@@ -159,13 +155,12 @@ describe("nextMessage", () => {
     [256, 1],
     [1, 32 * 1024],
   ])("takes partitions in turns, as many as fit beside %i events of %i bytes", (events, bytes) => {
-    const tails = new Tails();
-    const state = openStream(tails);
-    tails.news(0, frame(at(0, 12), "a".repeat(bytes), events), frame(at(0, 14), "b"));
-    tails.news(9, frame(at(9, 20), "c"), frame(at(9, 20), "c"));
+    const state = openStream();
+    tails.addEvents(0, frame(at(0, 12), "a".repeat(bytes), events), frame(at(0, 14), "b"));
+    tails.addEvents(9, frame(at(9, 20), "c"), frame(at(9, 20), "c"));
 
-    const told = [1, 2].map((nowMs) => {
-      const next = step(state, tails, nowMs);
+    const expected = [1, 2].map((nowMs) => {
+      const next = step(state, nowMs);
       return (
         next.kind === "say" &&
         next.message.kind === "batch" &&
@@ -173,52 +168,48 @@ describe("nextMessage", () => {
       );
     });
 
-    expect(told).toEqual([[at(0, 12)], [at(9, 20), at(0, 14)]]);
+    expect(expected).toEqual([[at(0, 12)], [at(9, 20), at(0, 14)]]);
   });
 
-  it("asks for a read of the log once, and again only a while after it failed", () => {
-    const tails = new Tails();
-    const state = openStream(tails);
+  it("requests a log read once, and retries a failed one after a delay", () => {
+    const state = openStream();
     const unread: FrameResult = { kind: "unread" };
-    tails.news(6, unread, unread, unread);
+    tails.addEvents(6, unread, unread, unread);
 
-    const first = step(state, tails, 10);
+    const first = step(state, 10);
     expect(first.changes).toMatchObject([{ partition: 6, cursor: { kind: "reading" } }]);
-    expect(step(state, tails, 11).changes).toEqual([]);
+    expect(step(state, 11).changes).toEqual([]);
 
     finishReading(state, 6, 20);
-    expect(step(state, tails, 21)).toMatchObject({ kind: "wait", untilMs: 120, changes: [] });
-    expect(step(state, tails, 120).changes).toMatchObject([{ cursor: { kind: "reading" } }]);
+    expect(step(state, 21)).toMatchObject({ kind: "wait", untilMs: 120, changes: [] });
+    expect(step(state, 120).changes).toMatchObject([{ cursor: { kind: "reading" } }]);
   });
 
-  it("joins a partition that has caught up, and tells of it at once", () => {
-    const tails = new Tails();
-    const state = openStream(tails, [at(8, 20)]);
+  it("adds a partition that has caught up, and reports it immediately", () => {
+    const state = openStream([at(8, 20)]);
     expect(nextDeadlineMs(state)).toBe(MAX_STALENESS_MS);
-    tails.news(8);
+    tails.addEvents(8);
 
-    expect(kinds(state, tails, 50)).toEqual(["progress"]);
+    expect(kinds(state, 50)).toEqual(["progress"]);
     expect(nextDeadlineMs(state)).toBe(AGE_MS);
   });
 
-  it("says nothing while a message is under way, nor after the end", () => {
-    const tails = new Tails();
-    const state = openStream(tails);
-    tails.news(0, frame(at(0, 20), "news"));
+  it("sends nothing while a write is pending or after the stream has closed", () => {
+    const state = openStream();
+    tails.addEvents(0, frame(at(0, 20), "news"));
     const next = nextMessage(state, tails.views, 1);
     if (next.kind === "say") startWriting(state, next.message, 1);
 
     expect(next.kind).toBe("say");
-    expect(step(state, tails, 2)).toEqual({ kind: "wait", untilMs: Infinity, changes: [] });
+    expect(step(state, 2)).toEqual({ kind: "wait", untilMs: Infinity, changes: [] });
     closeStream(state, "ended");
-    expect(step(state, tails, 3)).toEqual({ kind: "wait", untilMs: Infinity, changes: [] });
+    expect(step(state, 3)).toEqual({ kind: "wait", untilMs: Infinity, changes: [] });
   });
 });
 
 describe("the deadlines of a stream", () => {
-  it("ask it to reconnect at its age, and end it when that time is over", () => {
-    const tails = new Tails();
-    const state = openStream(tails);
+  it("request a reconnect at its maximum age, and end it when the window is over", () => {
+    const state = openStream();
 
     expect(passedDeadline(state, AGE_MS - 1)).toBeUndefined();
     expect(passedDeadline(state, AGE_MS)).toBe("aged");
@@ -229,7 +220,7 @@ describe("the deadlines of a stream", () => {
   });
 
   it("keep the earlier of two planned ends", () => {
-    const state = openStream(new Tails());
+    const state = openStream();
 
     expect(askToReconnect(state, 2000, 0)).toBe(true);
     expect(askToReconnect(state, 3000, 0)).toBe(false);
@@ -238,11 +229,10 @@ describe("the deadlines of a stream", () => {
     expect(nextDeadlineMs(state)).toBe(1000);
   });
 
-  it("end it for a message that was not taken for L, and for a client ahead for L", () => {
-    const tails = new Tails();
-    const slow = openStream(tails);
+  it("end it if a write stays pending for L, or the client stays ahead for L", () => {
+    const slow = openStream();
     startWriting(slow, { kind: "goaway", withinMs: 1 }, 100);
-    const behind = openStream(tails, [at(1, 30)]);
+    const behind = openStream([at(1, 30)]);
 
     expect(passedDeadline(slow, 100 + MAX_STALENESS_MS - 1)).toBeUndefined();
     expect(passedDeadline(slow, 100 + MAX_STALENESS_MS)).toBe("too-slow");

@@ -2,8 +2,7 @@ import { compareRevisions, type Revision } from "#server/session/revision.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
-import { StrictReader } from "../strict-reader.js";
+import { byPartition, FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
 import { WatchBench } from "../watch-bench.js";
 
 type Command =
@@ -13,8 +12,8 @@ type Command =
   | { readonly kind: "hold"; readonly partition: number }
   | { readonly kind: "release" }
   | { readonly kind: "break"; readonly partition: number }
-  | { readonly kind: "mend" }
-  | { readonly kind: "nudges"; readonly on: boolean }
+  | { readonly kind: "repair" }
+  | { readonly kind: "notifications"; readonly on: boolean }
   | { readonly kind: "open"; readonly back: number; readonly reading: boolean }
   | { readonly kind: "take" };
 
@@ -29,8 +28,8 @@ const always: fc.Arbitrary<Command>[] = [
   fc.record({ kind: fc.constant("hold" as const), partition }),
   fc.constant({ kind: "release" as const }),
   fc.record({ kind: fc.constant("break" as const), partition }),
-  fc.constant({ kind: "mend" as const }),
-  fc.record({ kind: fc.constant("nudges" as const), on: fc.boolean() }),
+  fc.constant({ kind: "repair" as const }),
+  fc.record({ kind: fc.constant("notifications" as const), on: fc.boolean() }),
   fc.record({
     kind: fc.constant("open" as const),
     back: fc.integer({ min: -3, max: 60 }),
@@ -49,8 +48,8 @@ interface Opened {
   readonly from: ReadonlyMap<number, Revision>;
 }
 
-/** Plays the commands, heals everything, and gives every stream time to catch up. */
-async function play(
+/** Runs the commands, removes all faults, and lets every stream catch up. */
+async function runCommands(
   commands: readonly Command[],
   log: ScriptedLog,
 ): Promise<{ readonly bench: WatchBench; readonly streams: readonly Opened[] }> {
@@ -59,7 +58,7 @@ async function play(
   for (const command of commands) await step(command, bench, streams);
   log.broken.clear();
   log.releaseHeld();
-  log.nudges = true;
+  log.notifies = true;
   for (const { sink } of streams) sink.reading = true;
   for (let turn = 0; turn < 20; turn += 1) {
     for (const { sink } of streams) sink.take();
@@ -89,11 +88,11 @@ async function step(command: Command, bench: WatchBench, streams: Opened[]): Pro
     case "break":
       log.broken.add(command.partition);
       return;
-    case "mend":
+    case "repair":
       log.broken.clear();
       return;
-    case "nudges":
-      log.nudges = command.on;
+    case "notifications":
+      log.notifies = command.on;
       return;
     case "open": {
       const position = [0, 1, 2].map((at) => {
@@ -101,10 +100,7 @@ async function step(command: Command, bench: WatchBench, streams: Opened[]): Pro
         return { ...head, sequence: Math.max(0, head.sequence - command.back) };
       });
       const sink = await bench.open({ position, reading: command.reading });
-      streams.push({
-        sink,
-        from: new Map(position.map((at) => [at.partition, at])),
-      });
+      streams.push({ sink, from: byPartition(position) });
       return;
     }
     case "take":
@@ -112,7 +108,9 @@ async function step(command: Command, bench: WatchBench, streams: Opened[]): Pro
   }
 }
 
-/** A read of the log failed, and what it wanted came from another watcher's: the alarm spun. */
+/**
+ * Regression: a log read failed, another watcher's read supplied the events, and the timer spun.
+ */
 const SPUN_ONCE: Command[] = [
   { kind: "append", partition: 1, count: 33 },
   { kind: "open", back: 33, reading: false },
@@ -122,29 +120,30 @@ const SPUN_ONCE: Command[] = [
   { kind: "release" },
 ];
 
-describe("the seam of Opened, backlog and live", () => {
+describe("the transition from Opened through the backlog to live events", () => {
   it("neither loses nor repeats an event under any interleaving (R3, I5–I8)", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.oneof(...always), { minLength: 1, maxLength: 40 }),
         async (commands) => {
-          const { bench, streams } = await play(commands, new ScriptedLog());
+          const { bench, streams } = await runCommands(commands, new ScriptedLog());
 
           for (const { sink, from } of streams) {
             if (sink.isReleased) {
-              // Cut for not reading, or ahead for L; what it was told must still be whole.
-              new StrictReader().readAll(sink.messages);
+              // Closed for not reading, or for being ahead for L. Its messages must still have no
+              // gap.
+              sink.read();
               continue;
             }
-            const reader = new StrictReader().readAll(sink.messages);
+            const reader = sink.read();
             expect(reader.resets).toEqual([]);
             let expected = 0;
             for (const at of [0, 1, 2]) {
               const { sequence } = bench.log.head(at);
               const start = from.get(at)?.sequence ?? 0;
-              // Still ahead of the log: that partition alone is left out.
-              const told = start > sequence ? undefined : BigInt(sequence);
-              expect(reader.applied.get(at)?.sequence).toBe(told);
+              // Only the partition in which the client is still ahead of the log is omitted.
+              const position = start > sequence ? undefined : BigInt(sequence);
+              expect(reader.applied.get(at)?.sequence).toBe(position);
               expected += Math.max(0, sequence - start);
             }
             expect(reader.events).toHaveLength(expected);
@@ -159,15 +158,15 @@ describe("the seam of Opened, backlog and live", () => {
     );
   });
 
-  it("has no silent gap where history forks and the log is trimmed (I6)", async () => {
+  it("has no silent gap if the log forks and is trimmed (I6)", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.oneof(...always, forks), { minLength: 1, maxLength: 40 }),
         async (commands) => {
-          const { bench, streams } = await play(commands, new ScriptedLog(50));
+          const { bench, streams } = await runCommands(commands, new ScriptedLog(50));
 
           for (const { sink, from } of streams) {
-            const reader = new StrictReader().readAll(sink.messages);
+            const reader = sink.read();
             if (sink.isReleased) continue;
             for (const at of [0, 1, 2]) {
               const head = bench.log.head(at);
@@ -189,8 +188,8 @@ describe("the seam of Opened, backlog and live", () => {
     );
   });
 
-  it("begins every partition in the generation the log begins with", async () => {
-    const { bench } = await play([{ kind: "pass", ms: 1 }], new ScriptedLog());
+  it("starts every partition in the log's first generation", async () => {
+    const { bench } = await runCommands([{ kind: "pass", ms: 1 }], new ScriptedLog());
 
     expect(bench.hub.heads().every(({ generation }) => generation === FIRST_GENERATION)).toBe(true);
     bench.hub.stop();

@@ -1,15 +1,10 @@
 import { describe, expect, it } from "vitest";
 
 import { ScriptedLog } from "../scripted-log.js";
-import { StrictReader } from "../strict-reader.js";
-import { MAX_STALENESS_MS, type ScriptedSink, WatchBench } from "../watch-bench.js";
-
-function read(sink: ScriptedSink): StrictReader {
-  return new StrictReader().readAll(sink.messages);
-}
+import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.js";
 
 describe("a watcher that does not read", () => {
-  it("has one message under way and nothing else kept for it (I16)", async () => {
+  it("has one pending write and nothing else buffered for it (I16)", async () => {
     const bench = await new WatchBench().start();
     const sink = await bench.open({ reading: false });
     await bench.pass(0);
@@ -22,7 +17,7 @@ describe("a watcher that does not read", () => {
     expect(bench.hub.counters.framesAssembled).toBe(0);
   });
 
-  it("is cut after L, and no other watcher notices (F-11)", async () => {
+  it("is disconnected after L without affecting other watchers (F-11)", async () => {
     const bench = await new WatchBench().start();
     const reader = await bench.open();
     const stuck = await bench.open({ reading: false });
@@ -36,11 +31,11 @@ describe("a watcher that does not read", () => {
     expect(stuck.isReleased).toBe(true);
     bench.log.append(1);
     await bench.pass(10);
-    expect(read(reader).events).toHaveLength(2);
+    expect(reader.read().events).toHaveLength(2);
     expect(bench.watchers.counters.closed["too-slow"]).toBe(1);
   });
 
-  it("is not cut while it takes a message now and then", async () => {
+  it("is not disconnected while it occasionally reads a message", async () => {
     const bench = await new WatchBench({}, new ScriptedLog(500)).start();
     const sink = await bench.open({ reading: false });
 
@@ -52,7 +47,7 @@ describe("a watcher that does not read", () => {
     }
 
     expect(bench.ends).toEqual([]);
-    read(sink);
+    sink.read();
   });
 
   it("is shown as lagging, and a reading one as live", async () => {

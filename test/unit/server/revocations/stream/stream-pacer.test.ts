@@ -6,8 +6,8 @@ import { MAX_STALENESS_MS, ScriptedSink, WatchBench } from "../watch-bench.js";
 
 const STREAMS = 64;
 
-/** Streams at rest, of which a sixteenth go on in a turn. */
-async function openCrowd(): Promise<{ bench: WatchBench; sinks: readonly ScriptedSink[] }> {
+/** Opens idle streams, of which a sixteenth are served in each event-loop turn. */
+async function openStreams(): Promise<{ bench: WatchBench; sinks: readonly ScriptedSink[] }> {
   const bench = await new WatchBench({ streamsPerTurnMin: 1 }).start();
   const sinks = Array.from({ length: STREAMS }, () => new ScriptedSink());
   for (const sink of sinks) bench.serve(sink);
@@ -20,24 +20,24 @@ async function passTurns(turns: number): Promise<void> {
   for (let turn = 0; turn < turns; turn += 1) await nextTurn();
 }
 
-function countTold(sinks: readonly ScriptedSink[]): number {
+function countReached(sinks: readonly ScriptedSink[]): number {
   return sinks.filter((sink) => sink.events().length > 0).length;
 }
 
 describe("many streams, P-97", () => {
-  it("leave the event loop to others, and all have the news within sixteen turns", async () => {
-    const { bench, sinks } = await openCrowd();
+  it("yield to the event loop, and all receive an event within sixteen turns", async () => {
+    const { bench, sinks } = await openStreams();
 
     bench.log.append(1);
     await passTurns(1);
-    expect(countTold(sinks)).toBe(4);
+    expect(countReached(sinks)).toBe(4);
     await passTurns(15);
 
-    expect(countTold(sinks)).toBe(STREAMS);
+    expect(countReached(sinks)).toBe(STREAMS);
   });
 
-  it("get a storm whole, in a message for each round", async () => {
-    const { bench, sinks } = await openCrowd();
+  it("receive every event of a burst, in one message per round", async () => {
+    const { bench, sinks } = await openStreams();
 
     for (let event = 0; event < 48; event += 1) {
       bench.log.append(event % 16);
@@ -52,14 +52,14 @@ describe("many streams, P-97", () => {
     }
   });
 
-  it("all get their news after a turn so long that Progress is due", async () => {
-    const { bench, sinks } = await openCrowd();
+  it("all receive their events after a turn so long that Progress is due", async () => {
+    const { bench, sinks } = await openStreams();
     bench.log.append(1);
     await passTurns(1);
 
     bench.clock.advance(MAX_STALENESS_MS / 4);
     await passTurns(1);
 
-    expect(countTold(sinks)).toBe(STREAMS);
+    expect(countReached(sinks)).toBe(STREAMS);
   });
 });

@@ -1,20 +1,10 @@
-import type { Revision } from "#server/session/revision.js";
 import { describe, expect, it } from "vitest";
 
-import { FIRST_GENERATION } from "../scripted-log.js";
-import { StrictReader } from "../strict-reader.js";
+import { at } from "../scripted-log.js";
 import { ScriptedSink, WatchBench } from "../watch-bench.js";
 
-function at(partition: number, sequence: number): Revision {
-  return { partition, generation: FIRST_GENERATION, sequence };
-}
-
-function read(sink: ScriptedSink): StrictReader {
-  return new StrictReader().readAll(sink.messages);
-}
-
 describe("a watcher behind the ring", () => {
-  it("waits for the store as long as that takes, and serves the other partitions", async () => {
+  it("waits indefinitely for the store, and serves the other partitions meanwhile", async () => {
     const bench = await new WatchBench({ ringCapacity: 16 }).start();
     bench.log.appendMany(1, 100);
     await bench.pass(10);
@@ -30,11 +20,11 @@ describe("a watcher behind the ring", () => {
     bench.log.releaseHeld();
     await bench.pass(10);
 
-    expect(read(sink).events).toHaveLength(101);
+    expect(sink.read().events).toHaveLength(101);
     expect(bench.ends).toEqual([]);
   });
 
-  it("asks a failing store ten times a second and not more", async () => {
+  it("retries a failing store at most ten times a second", async () => {
     const bench = await new WatchBench({ ringCapacity: 16, pullIntervalMs: 100_000 }).start();
     bench.log.appendMany(1, 100);
     await bench.pass(10);
@@ -49,10 +39,10 @@ describe("a watcher behind the ring", () => {
     expect(bench.log.pullsOf(1) - before).toBeLessThanOrEqual(11);
     bench.log.broken.clear();
     await bench.pass(100);
-    expect(read(sink).events).toHaveLength(100);
+    expect(sink.read().events).toHaveLength(100);
   });
 
-  it("shares its reads of the log with others at the same place", async () => {
+  it("shares its log reads with other watchers at the same position", async () => {
     const bench = await new WatchBench({ ringCapacity: 16 }).start();
     bench.log.appendMany(1, 256);
     await bench.pass(10);

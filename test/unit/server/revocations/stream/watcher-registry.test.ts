@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.js";
 
 describe("WatcherRegistry", () => {
-  it("refuses one watcher more than it may hold, and admits again when one has gone", async () => {
+  it("refuses a watcher above its limit, and admits one again when another has left", async () => {
     const bench = await new WatchBench({ watchersMax: 2 }).start();
     const first = await bench.open();
     await bench.open();
@@ -43,7 +43,7 @@ describe("WatcherRegistry", () => {
     }).toThrow(WatchDrainingError);
   });
 
-  it("resolves a drain at once where nobody watches", async () => {
+  it("resolves a drain immediately if there are no watchers", async () => {
     const bench = await new WatchBench().start();
 
     await expect(bench.watchers.drain(2000)).resolves.toBeUndefined();
@@ -62,7 +62,7 @@ describe("WatcherRegistry", () => {
     expect(bench.ends).toEqual(new Array<string>(20).fill("drained"));
   });
 
-  it("asks a young stream to reconnect when its connection takes no more, within a quarter of L", async () => {
+  it("asks a young stream to reconnect within a quarter of L if its connection is retiring", async () => {
     const bench = await new WatchBench({ reconnectWithinMs: 2000 }).start();
     const sink = await bench.open();
 
@@ -79,7 +79,7 @@ describe("WatcherRegistry", () => {
     expect(bench.ends).toEqual(["drained"]);
   });
 
-  it("lists who watches, where they are and how far behind", async () => {
+  it("lists each watcher's identity, position and lag", async () => {
     const bench = await new WatchBench().start();
     await bench.open({ reading: false });
     bench.log.appendMany(1, 7);

@@ -1,19 +1,9 @@
 import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
-import type { Revision } from "#server/session/revision.js";
 import { ResetReason } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
-import { StrictReader } from "../strict-reader.js";
+import { at, FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
 import { MAX_STALENESS_MS, ScriptedSink, WatchBench } from "../watch-bench.js";
-
-function at(partition: number, sequence: number, generation = FIRST_GENERATION): Revision {
-  return { partition, generation, sequence };
-}
-
-function read(sink: ScriptedSink): StrictReader {
-  return new StrictReader().readAll(sink.messages);
-}
 
 describe("Watcher", () => {
   it("sends Opened first, with the head of every partition, and replays no events", async () => {
@@ -39,7 +29,7 @@ describe("Watcher", () => {
 
     const sink = await bench.open({ position: [at(2, 3)] });
 
-    const reader = read(sink);
+    const reader = sink.read();
     expect(reader.events).toEqual(["e4", "e5"]);
     expect(reader.resets).toEqual([]);
   });
@@ -56,7 +46,7 @@ describe("Watcher", () => {
 
       const sink = await bench.open({ position: [at(0, sequence)] });
 
-      expect(read(sink).resets).toEqual(resets);
+      expect(sink.read().resets).toEqual(resets);
       expect(sink.events()).toHaveLength(resets.length === 0 ? 10 : 0);
     },
   );
@@ -71,7 +61,7 @@ describe("Watcher", () => {
     await bench.pass(10);
 
     expect(sink.eventIds()).toEqual(["e3"]);
-    expect(read(sink).applied.get(4)?.sequence).toBe(3n);
+    expect(sink.read().applied.get(4)?.sequence).toBe(3n);
   });
 
   it("ends the stream with the cause 'behind' if the client stays ahead for the staleness bound", async () => {
@@ -91,7 +81,7 @@ describe("Watcher", () => {
     await bench.start();
     const sink = await bench.open();
     await bench.pass(1000);
-    expect(read(sink).applied.has(8)).toBe(false);
+    expect(sink.read().applied.has(8)).toBe(false);
     bench.log.append(3);
     await bench.pass(10);
     expect(sink.events()).toHaveLength(1);
@@ -99,7 +89,7 @@ describe("Watcher", () => {
     bench.log.releaseHeld();
     await bench.pass(10);
 
-    expect(read(sink).applied.get(8)?.sequence).toBe(0n);
+    expect(sink.read().applied.get(8)?.sequence).toBe(0n);
     expect(bench.ends).toEqual([]);
   });
 
@@ -133,7 +123,7 @@ describe("Watcher", () => {
     bench.log.appendMany(1, 5);
     await bench.pass(10);
 
-    expect(read(sink).events).toEqual(Array.from({ length: 1005 }, (_, index) => `e${index + 1}`));
+    expect(sink.read().events).toEqual(Array.from({ length: 1005 }, (_, index) => `e${index + 1}`));
   });
 
   it("resets a watcher whose events were trimmed while it caught up (F-15)", async () => {
@@ -148,7 +138,7 @@ describe("Watcher", () => {
     sink.take();
     await bench.pass(10);
 
-    const reader = read(sink);
+    const reader = sink.read();
     expect(reader.resets).toEqual([{ partition: 1, reason: ResetReason.TOO_OLD }]);
     expect(reader.applied.get(1)?.sequence).toBe(550n);
   });
@@ -162,7 +152,7 @@ describe("Watcher", () => {
     bench.log.append(1);
     await bench.pass(110);
 
-    const reader = read(sink);
+    const reader = sink.read();
     expect(reader.resets).toEqual([]);
     expect(reader.events).toEqual(["e1", "e2", "e3", "e4"]);
     expect(reader.applied.get(1)?.generation).toBe(BigInt(FIRST_GENERATION + 1_000_000));
@@ -177,7 +167,7 @@ describe("Watcher", () => {
     bench.log.append(1);
     await bench.pass(110);
 
-    const reader = read(sink);
+    const reader = sink.read();
     expect(reader.resets).toEqual([{ partition: 1, reason: ResetReason.HISTORY_FORKED }]);
     expect(reader.applied.get(1)?.sequence).toBe(1n);
   });
@@ -200,7 +190,7 @@ describe("Watcher", () => {
       await bench.pass(1);
     }
 
-    const reader = read(sink);
+    const reader = sink.read();
     expect(reader.resets).toEqual([{ partition: 0, reason: ResetReason.HISTORY_FORKED }]);
     expect(sink.kinds()).toContain("progress");
   });
@@ -229,7 +219,7 @@ describe("Watcher", () => {
     }
 
     expect(sink.kinds().filter((kind) => kind === "progress")).not.toHaveLength(0);
-    expect(read(sink).events).toHaveLength(200);
+    expect(sink.read().events).toHaveLength(200);
   });
 
   it("keeps a watcher of one tenant current however busy the others are", async () => {
@@ -241,7 +231,7 @@ describe("Watcher", () => {
     bench.log.appendMany(3, 300, { tenantId: "busy" });
     await bench.pass(1000);
 
-    const reader = read(sink);
+    const reader = sink.read();
     expect(reader.events).toEqual(["e901"]);
     expect(reader.applied.get(3)?.sequence).toBe(1201n);
     expect(reader.resets).toEqual([]);
@@ -276,7 +266,7 @@ describe("Watcher", () => {
     // A message may hold 32 KB of events plus a few bytes for its revision range.
     const large = batches.filter(({ size = 0 }) => size > 32 * 1024 + 64);
     expect(large.map(({ events }) => events)).toEqual([1]);
-    expect(read(sink).events).toHaveLength(641);
+    expect(sink.read().events).toHaveLength(641);
   });
 
   it("serves partitions in turns, so that a busy one does not hold up the others", async () => {

@@ -27,8 +27,8 @@ function report(instanceId: string, overrides: Partial<SyncReport> = {}, caller 
   };
 }
 
-/** Has a caller sync under as many names. */
-function invent(count: number, caller = "a"): void {
+/** Sends Syncs from one caller under `count` instance names. */
+function flood(count: number, caller = "a"): void {
   for (let index = 0; index < count; index += 1) {
     instances.record(report(`i${index}`, {}, caller));
   }
@@ -39,8 +39,8 @@ function names(caller = "a"): Set<string> {
   return new Set(own.map(({ identity }) => identity.instanceId));
 }
 
-describe("the instances that synced lately", () => {
-  it("are one for each process, with the sum of its stale answers and its last Sync", () => {
+describe("recently synced clients", () => {
+  it("have one entry per process, with its total of stale accepts and its last Sync", () => {
     instances.record(report("a", { staleAccepts: 2 }));
     clock.advance(1_000);
     instances.record(report("a", { staleAccepts: 3, staleAllowed: true }));
@@ -51,7 +51,7 @@ describe("the instances that synced lately", () => {
     ]);
   });
 
-  it("have a sum of stale answers that can be told, whatever they say", () => {
+  it("have a total of stale accepts that saturates at the largest safe integer", () => {
     for (let count = 0; count < 3; count += 1) {
       instances.record(report("a", { staleAccepts: Number.MAX_SAFE_INTEGER }));
     }
@@ -59,7 +59,7 @@ describe("the instances that synced lately", () => {
     expect(instances.list()).toMatchObject([{ staleAccepts: Number.MAX_SAFE_INTEGER }]);
   });
 
-  it("are forgotten as new ones come, also where nobody lists them", () => {
+  it("expire as new clients sync, even if they are never listed", () => {
     instances.record(report("gone", { staleAccepts: 2 }));
     clock.advance(60_001);
 
@@ -69,7 +69,7 @@ describe("the instances that synced lately", () => {
     expect(instances.list().map(({ staleAccepts }) => staleAccepts)).toEqual([0, 0]);
   });
 
-  it("are forgotten after a minute of silence, and not before", () => {
+  it("expire after a minute without a Sync, and not before", () => {
     instances.record(report("a"));
     clock.advance(1);
     instances.record(report("b"));
@@ -80,8 +80,8 @@ describe("the instances that synced lately", () => {
     expect(instances.list()).toMatchObject([{ identity: { instanceId: "b" } }]);
   });
 
-  it("are bounded for each caller: of 2,501 the longest silent is forgotten", () => {
-    invent(2500);
+  it("are limited to 2,500 per caller, evicting the least recently synced", () => {
+    flood(2500);
     instances.record(report("i0"));
     instances.record(report("one more"));
 
@@ -90,26 +90,26 @@ describe("the instances that synced lately", () => {
     expect([left.has("i0"), left.has("i1"), left.has("one more")]).toEqual([true, false, true]);
   });
 
-  it("that one caller invents displace none of another's", () => {
-    invent(3, "genuine");
-    for (const caller of ["b", "c", "d", "e", "f"]) invent(2500, caller);
+  it("of one caller are not evicted by another caller's flood", () => {
+    flood(3, "genuine");
+    for (const caller of ["b", "c", "d", "e", "f"]) flood(2500, caller);
 
     expect(names("genuine").size).toBe(3);
     expect(instances.list()).toHaveLength(10_000);
   });
 
-  it("with a stream are forgotten last", () => {
+  it("with a stream are evicted last", () => {
     instances.record(report("genuine"));
     streaming.add(clientKey(report("genuine").identity));
-    invent(6000);
+    flood(6000);
 
     expect(names().has("genuine")).toBe(true);
     expect(names().size).toBe(2500);
   });
 
-  it("are bounded where every one has a stream", () => {
+  it("are limited even if every one has a stream", () => {
     instances = new SyncClientRegistry(clock, () => true);
-    invent(2600);
+    flood(2600);
 
     expect(names().size).toBe(2500);
     expect(names().has("i0")).toBe(false);

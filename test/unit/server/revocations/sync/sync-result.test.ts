@@ -1,87 +1,62 @@
-import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
-import { buildSyncResult, type SyncResult } from "#server/revocations/sync/sync-result.js";
+import type { SyncResult } from "#server/revocations/sync/sync-result.js";
 import type { Revision } from "#server/session/revision.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { describe, expect, it } from "vitest";
 
-import { FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
-import { MAX_STALENESS_MS, WatchBench } from "../watch-bench.js";
+import { at, FIRST_GENERATION, ScriptedLog } from "../scripted-log.js";
+import { WatchBench } from "../watch-bench.js";
 
-function at(partition: number, sequence: number, generation = FIRST_GENERATION): Revision {
-  return { partition, generation, sequence };
+function rangeOf(result: SyncResult, partition: number): SyncResult["ranges"][number] | undefined {
+  return result.ranges.find(({ through }) => through.partition === partition);
 }
 
-const identity = { caller: "a" };
-
-async function sync(
-  bench: WatchBench,
-  position: readonly Revision[],
-  tenants?: readonly string[],
-): Promise<SyncResult> {
-  const answer = buildSyncResult(
-    { hub: bench.hub, clock: bench.clock, maxStalenessMs: MAX_STALENESS_MS },
-    {
-      identity,
-      position: new Map(position.map((revision) => [revision.partition, revision])),
-      filter: createTenantFilter(tenants),
-    },
-  );
-  answer.catch(() => undefined);
-  await bench.pass(MAX_STALENESS_MS / 6);
-  return await answer;
+function headOf(result: SyncResult, partition: number): Revision | undefined {
+  return result.heads.find((head) => head.partition === partition);
 }
 
-function rangeOf(answer: SyncResult, partition: number): SyncResult["ranges"][number] | undefined {
-  return answer.ranges.find(({ through }) => through.partition === partition);
-}
-
-function headOf(answer: SyncResult, partition: number): Revision | undefined {
-  return answer.heads.find((head) => head.partition === partition);
-}
-
-describe("answerSync", () => {
+describe("buildSyncResult", () => {
   it("gives a caller without a position the heads, each with a range to start from", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(2, 5);
 
-    const answer = await sync(bench, []);
+    const result = await bench.sync([]);
 
-    expect(answer.heads).toHaveLength(16);
-    expect(rangeOf(answer, 2)).toEqual({ fromExclusive: at(2, 5), through: at(2, 5) });
-    expect(answer.events).toEqual([]);
-    expect(answer.resets.size).toBe(0);
+    expect(result.heads).toHaveLength(16);
+    expect(rangeOf(result, 2)).toEqual({ fromExclusive: at(2, 5), through: at(2, 5) });
+    expect(result.events).toEqual([]);
+    expect(result.resets.size).toBe(0);
   });
 
   it("gives the events after the position up to the head", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(2, 5);
 
-    const answer = await sync(bench, [at(2, 2)]);
+    const result = await bench.sync([at(2, 2)]);
 
-    expect(answer.events).toHaveLength(3);
-    expect(rangeOf(answer, 2)).toEqual({ fromExclusive: at(2, 2), through: at(2, 5) });
-    expect(headOf(answer, 2)).toEqual(at(2, 5));
+    expect(result.events).toHaveLength(3);
+    expect(rangeOf(result, 2)).toEqual({ fromExclusive: at(2, 2), through: at(2, 5) });
+    expect(headOf(result, 2)).toEqual(at(2, 5));
   });
 
-  it("has an event that was committed before it asked, nudged or not (I4)", async () => {
+  it("includes an event committed before the request, even without a notification (I4)", async () => {
     const bench = await new WatchBench({ pullIntervalMs: 100_000 }).start();
-    bench.log.nudges = false;
+    bench.log.notifies = false;
     bench.log.append(2);
 
-    const answer = await sync(bench, [at(2, 0)]);
+    const result = await bench.sync([at(2, 0)]);
 
-    expect(answer.events).toHaveLength(1);
-    expect(headOf(answer, 2)).toEqual(at(2, 1));
+    expect(result.events).toHaveLength(1);
+    expect(headOf(result, 2)).toEqual(at(2, 1));
   });
 
   it("reads the log for a position that has left the ring", async () => {
     const bench = await new WatchBench({ ringCapacity: 16 }).start();
     bench.log.appendMany(2, 700);
 
-    const answer = await sync(bench, [at(2, 0)]);
+    const result = await bench.sync([at(2, 0)]);
 
-    expect(answer.events).toHaveLength(700);
-    expect(rangeOf(answer, 2)?.through).toEqual(at(2, 700));
+    expect(result.events).toHaveLength(700);
+    expect(rangeOf(result, 2)?.through).toEqual(at(2, 700));
   });
 
   it("gives at most 1,000 events, and ranges that end where they end", async () => {
@@ -90,45 +65,45 @@ describe("answerSync", () => {
     bench.log.appendMany(1, 10);
     bench.log.appendMany(2, 2500);
 
-    const answer = await sync(bench, [at(0, 0), at(1, 0), at(2, 0)]);
+    const result = await bench.sync([at(0, 0), at(1, 0), at(2, 0)]);
 
-    expect(answer.events).toHaveLength(1000);
-    expect(rangeOf(answer, 1)?.through).toEqual(at(1, 10));
-    expect(rangeOf(answer, 0)?.through).toEqual(at(0, 495));
-    expect(rangeOf(answer, 2)?.through).toEqual(at(2, 495));
-    expect(headOf(answer, 0)).toEqual(at(0, 2500));
+    expect(result.events).toHaveLength(1000);
+    expect(rangeOf(result, 1)?.through).toEqual(at(1, 10));
+    expect(rangeOf(result, 0)?.through).toEqual(at(0, 495));
+    expect(rangeOf(result, 2)?.through).toEqual(at(2, 495));
+    expect(headOf(result, 0)).toEqual(at(0, 2500));
   });
 
-  it("leads to the head when asked again and again, with every event once", async () => {
+  it("reaches the head over repeated calls, returning every event once", async () => {
     const bench = await new WatchBench({ ringCapacity: 64 }).start();
     bench.log.appendMany(0, 3000);
     let position = at(0, 0);
     let events = 0;
 
     for (let turn = 0; turn < 4; turn += 1) {
-      const answer = await sync(bench, [position]);
-      events += answer.events.length;
-      position = rangeOf(answer, 0)?.through ?? position;
+      const result = await bench.sync([position]);
+      events += result.events.length;
+      position = rangeOf(result, 0)?.through ?? position;
     }
 
     expect(position).toEqual(at(0, 3000));
     expect(events).toBe(3000);
   });
 
-  it("leaves other tenants' events out and covers them", async () => {
+  it("omits other tenants' events but covers them with its ranges", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(2, 900, { tenantId: "busy" });
     bench.log.append(2, { tenantId: "quiet" });
     bench.log.append(2, { all: true });
     bench.log.appendMany(2, 300, { tenantId: "busy" });
 
-    const answer = await sync(bench, [at(2, 0)], ["quiet"]);
+    const result = await bench.sync([at(2, 0)], ["quiet"]);
 
-    expect(answer.events).toHaveLength(2);
-    expect(rangeOf(answer, 2)?.through).toEqual(at(2, 1202));
+    expect(result.events).toHaveLength(2);
+    expect(rangeOf(result, 2)?.through).toEqual(at(2, 1202));
   });
 
-  it("counts only what a caller of one tenant may see, and its ranges join without a hole", async () => {
+  it("counts only the caller's tenant's events towards the limit, and leaves no gap between ranges", async () => {
     const bench = await new WatchBench({ ringCapacity: 64 }).start();
     for (let event = 0; event < 1500; event += 1) {
       bench.log.append(2, { tenantId: event % 2 === 0 ? "quiet" : "busy" });
@@ -140,15 +115,15 @@ describe("answerSync", () => {
     const events: number[] = [];
 
     while (position[0]?.sequence !== 2400 || position[1]?.sequence !== 1500) {
-      const answer = await sync(bench, position, ["quiet"]);
+      const result = await bench.sync(position, ["quiet"]);
       for (const [index, { partition }] of position.entries()) {
-        expect(rangeOf(answer, partition)?.fromExclusive).toEqual(position[index]);
+        expect(rangeOf(result, partition)?.fromExclusive).toEqual(position[index]);
       }
-      events.push(answer.events.length);
-      position = [2, 5].map((partition) => rangeOf(answer, partition)?.through ?? at(partition, 0));
+      events.push(result.events.length);
+      position = [2, 5].map((partition) => rangeOf(result, partition)?.through ?? at(partition, 0));
     }
 
-    // Read in four pages of 256 at most until the ring goes on: 512, then what the ring has.
+    // Four log pages of at most 256 reach the ring buffer: 512 events, then those in the ring.
     expect(events.every((count) => count <= 1000)).toBe(true);
     expect(events.reduce((sum, count) => sum + count, 0)).toBe(750 + 900);
   });
@@ -156,19 +131,19 @@ describe("answerSync", () => {
   it.each([
     ["trimmed", 1, "too-old"],
     ["first that is left", 2, undefined],
-  ])("answers a position that is %s by the resume table", async (_, sequence, reason) => {
+  ])("follows the resume rules for a position that is %s", async (_, sequence, reason) => {
     const log = new ScriptedLog(10);
     log.appendMany(0, 12);
     const bench = await new WatchBench({}, log).start();
 
-    const answer = await sync(bench, [at(0, sequence)]);
+    const result = await bench.sync([at(0, sequence)]);
 
-    expect([...answer.resets]).toEqual(reason === undefined ? [] : [[reason, [at(0, 12)]]]);
-    expect(answer.events).toHaveLength(reason === undefined ? 10 : 0);
-    expect(rangeOf(answer, 0)?.through).toEqual(at(0, 12));
+    expect([...result.resets]).toEqual(reason === undefined ? [] : [[reason, [at(0, 12)]]]);
+    expect(result.events).toHaveLength(reason === undefined ? 10 : 0);
+    expect(rangeOf(result, 0)?.through).toEqual(at(0, 12));
   });
 
-  it("resets a position on a lost history and continues one that was kept", async () => {
+  it("resets a position on a lost timeline, and continues one that survived", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(0, 3);
     bench.log.appendMany(1, 3);
@@ -176,91 +151,85 @@ describe("answerSync", () => {
     bench.log.fork(1, 0);
     bench.log.append(1);
 
-    const answer = await sync(bench, [at(0, 3), at(1, 3)]);
+    const result = await bench.sync([at(0, 3), at(1, 3)]);
 
-    expect([...answer.resets.keys()]).toEqual(["history-forked"]);
-    expect(answer.resets.get("history-forked")).toEqual([bench.log.head(0)]);
-    expect(answer.events).toHaveLength(1);
-    expect(rangeOf(answer, 1)?.through).toEqual(bench.log.head(1));
+    expect([...result.resets.keys()]).toEqual(["history-forked"]);
+    expect(result.resets.get("history-forked")).toEqual([bench.log.head(0)]);
+    expect(result.events).toHaveLength(1);
+    expect(rangeOf(result, 1)?.through).toEqual(bench.log.head(1));
   });
 
-  it("covers a new generation that has no event yet, or its lease could not be renewed", async () => {
+  it("covers a new generation without events, so that its lease can be renewed", async () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(1, 3);
     await bench.pass(0);
     const kept = bench.log.head(1);
     bench.log.fork(1, 0);
 
-    const answer = await sync(bench, [kept]);
+    const result = await bench.sync([kept]);
 
-    expect(headOf(answer, 1)).toEqual(at(1, 0, FIRST_GENERATION + 1_000_000));
-    expect(rangeOf(answer, 1)).toEqual({ fromExclusive: kept, through: headOf(answer, 1) });
-    expect(answer.resets.size).toBe(0);
+    expect(headOf(result, 1)).toEqual(at(1, 0, FIRST_GENERATION + 1_000_000));
+    expect(rangeOf(result, 1)).toEqual({ fromExclusive: kept, through: headOf(result, 1) });
+    expect(result.resets.size).toBe(0);
   });
 
   it.each([
     ["sequence", at(3, 1)],
     ["generation", at(3, 0, FIRST_GENERATION + 1)],
-  ])("leaves out a partition where the caller's %s is ahead", async (_, position) => {
+  ])("omits a partition in which the caller's %s is ahead", async (_, position) => {
     const bench = await new WatchBench().start();
 
-    const answer = await sync(bench, [position]);
+    const result = await bench.sync([position]);
 
-    expect(headOf(answer, 3)).toBeUndefined();
-    expect(rangeOf(answer, 3)).toBeUndefined();
-    expect(answer.heads).toHaveLength(15);
+    expect(headOf(result, 3)).toBeUndefined();
+    expect(rangeOf(result, 3)).toBeUndefined();
+    expect(result.heads).toHaveLength(15);
   });
 
-  it("leaves out a partition that is silent for L/6 and answers with the rest (F-17)", async () => {
+  it("omits a partition that is unresponsive for L/6 and returns the rest (F-17)", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(3);
 
-    const answer = await sync(bench, [at(3, 0)]);
+    const result = await bench.sync([at(3, 0)]);
 
-    expect(headOf(answer, 3)).toBeUndefined();
-    expect(rangeOf(answer, 3)).toBeUndefined();
-    expect(answer.heads).toHaveLength(15);
+    expect(headOf(result, 3)).toBeUndefined();
+    expect(rangeOf(result, 3)).toBeUndefined();
+    expect(result.heads).toHaveLength(15);
   });
 
-  it("fails where no partition answers", async () => {
+  it("fails if no partition responds", async () => {
     const bench = await new WatchBench().start();
     for (let partition = 0; partition < 16; partition += 1) bench.log.held.add(partition);
 
-    await expect(sync(bench, [])).rejects.toThrow(StoreUnavailableError);
+    await expect(bench.sync([])).rejects.toThrow(StoreUnavailableError);
   });
 
-  it("leaves out a partition whose log fails while it is read", async () => {
+  it("omits a partition whose log read fails", async () => {
     const bench = await new WatchBench({ ringCapacity: 4, pullIntervalMs: 100_000 }).start();
     bench.log.appendMany(0, 50);
     await bench.pass(10);
-    const answer = buildSyncResult(
-      { hub: bench.hub, clock: bench.clock, maxStalenessMs: MAX_STALENESS_MS },
-      { identity, position: new Map([[0, at(0, 0)]]), filter: createTenantFilter(undefined) },
-    );
-    // The pulls for the heads have started; the page has not been asked for yet.
+    const result = bench.startSync([at(0, 0)]);
+    // The pulls for the heads have started, but the page has not been requested yet.
     bench.log.broken.add(0);
     await bench.pass(500);
 
-    expect(headOf(await answer, 0)).toBeUndefined();
-    expect((await answer).heads).toHaveLength(15);
+    expect(headOf(await result, 0)).toBeUndefined();
+    expect((await result).heads).toHaveLength(15);
   });
 
-  it("resets at a head read after it asked, though it shares an older read of the log (I4)", async () => {
+  it("resets at a head read after the request, even if it shares an older log read (I4)", async () => {
     const bench = await new WatchBench({ pullIntervalMs: 100_000 }).start();
-    bench.log.nudges = false;
+    bench.log.notifies = false;
     bench.log.appendMany(0, 3);
     const lost = bench.log.head(0);
     bench.log.fork(0, 1);
-    const environment = { hub: bench.hub, clock: bench.clock, maxStalenessMs: MAX_STALENESS_MS };
-    const position = new Map([[0, lost]]);
-    const request = { identity, position, filter: createTenantFilter(undefined) };
-    const first = buildSyncResult(environment, request);
+    const first = bench.startSync([lost]);
     bench.log.held.add(0);
     await bench.pass(20);
-    // The first one's read is under way and has seen the head; then this is committed.
+    // The first Sync's read is in flight and has seen the head before this commit.
     const committed = bench.log.append(0);
     bench.log.held.clear();
-    const second = buildSyncResult(environment, request);
+    const second = bench.startSync([lost]);
     await bench.pass(20);
 
     bench.log.releaseHeld();
@@ -274,7 +243,7 @@ describe("answerSync", () => {
   it("leaves no timer behind", async () => {
     const bench = await new WatchBench().start();
 
-    await sync(bench, []);
+    await bench.sync([]);
     bench.hub.stop();
 
     expect(bench.clock.timerCount).toBe(0);

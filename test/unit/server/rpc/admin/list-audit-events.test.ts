@@ -3,10 +3,10 @@ import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js"
 import type { AuditPage, AuditQuery, AuditTrail } from "#server/store/audit-trail.js";
 import { MemoryAudit } from "#server/store/memory/audit/memory-audit.js";
 import { ListAuditEventsRequest, type ListAuditEventsResponse } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-/** The trail of sixteen partitions, written by hand. */
-class Book {
+/** A fake audit trail with sixteen partitions. */
+class FakeAuditTrail {
   readonly #partitions = Array.from(
     { length: PARTITION_COUNT },
     () => new MemoryAudit({ length: 100_000, retentionMs: 1e12 }),
@@ -15,7 +15,7 @@ class Book {
   readonly reads: AuditQuery[] = [];
   readonly pages: AuditPage[] = [];
 
-  /** Throws where the caller has gone. */
+  /** Throws if the caller has cancelled. */
   check = (): void => undefined;
 
   write(partition: number, tenantId: string, atMs: number): void {
@@ -41,89 +41,88 @@ class Book {
   }
 }
 
-describe("a filtered page of the audit trail", () => {
-  it("has what matches, where that is little", async () => {
-    const book = new Book();
-    book.write(0, "acme", 1);
-    book.write(0, "other", 2);
+let audit: FakeAuditTrail;
 
-    expect((await book.list()).events).toMatchObject([{ eventId: "acme-1" }]);
+beforeEach(() => {
+  audit = new FakeAuditTrail();
+});
+
+describe("a filtered page of the audit trail", () => {
+  it("contains only the matching entries", async () => {
+    audit.write(0, "acme", 1);
+    audit.write(0, "other", 2);
+
+    expect((await audit.list()).events).toMatchObject([{ eventId: "acme-1" }]);
   });
 
-  it("looks behind what one partition has in between, and keeps the order over all", async () => {
-    const book = new Book();
-    book.write(3, "acme", 0);
-    for (let atMs = 1; atMs < 2_500; atMs += 1) book.write(3, "other", atMs);
-    book.write(5, "acme", 100);
-    book.write(5, "acme", 2_000);
+  it("skips non-matching entries, and stays ordered across partitions", async () => {
+    audit.write(3, "acme", 0);
+    for (let atMs = 1; atMs < 2_500; atMs += 1) audit.write(3, "other", atMs);
+    audit.write(5, "acme", 100);
+    audit.write(5, "acme", 2_000);
 
-    const { events, nextPageToken } = await book.list();
+    const { events, nextPageToken } = await audit.list();
 
     expect(events.map(({ eventId }) => eventId)).toEqual(["acme-2000", "acme-100", "acme-0"]);
     expect(nextPageToken).toBe("");
   });
 
   it("is full only once no other partition can have something newer", async () => {
-    const book = new Book();
-    for (let atMs = 1; atMs < 9; atMs += 1) book.write(0, "acme", atMs);
-    book.write(9, "acme", 10);
+    for (let atMs = 1; atMs < 9; atMs += 1) audit.write(0, "acme", atMs);
+    audit.write(9, "acme", 10);
 
-    const { events } = await book.list("", { pageSize: 2 });
+    const { events } = await audit.list("", { pageSize: 2 });
 
     expect(events.map(({ eventId }) => eventId)).toEqual(["acme-10", "acme-8"]);
   });
 
-  it("asks only the partitions that can have it", async () => {
-    const book = new Book();
+  it("reads only the partitions that can contain a match", async () => {
     const sessionId = `03${"a".repeat(22)}`;
 
-    await book.list("", { subject: "ada" });
-    await book.list("", { sessionId });
-    const [changes, expiries, ...ofSession] = book.reads.map(({ partition, stream }) => [
+    await audit.list("", { subject: "ada" });
+    await audit.list("", { sessionId });
+    const [changes, expiries, ...ofSession] = audit.reads.map(({ partition, stream }) => [
       partition,
       stream,
     ]);
 
     expect(changes).toEqual([subjectPartition("acme", "ada"), "audit"]);
     expect(expiries).toEqual([subjectPartition("acme", "ada"), "expired"]);
-    // Refusals are with their callers, wherever the session is.
+    // Denied calls are stored in their caller's partition, not the session's.
     expect(ofSession.filter(([, stream]) => stream === "audit")).toEqual([[3, "audit"]]);
     expect(ofSession).toHaveLength(2 + PARTITION_COUNT);
   });
 
-  it("looks at no more entries for a page than it may, however many there are", async () => {
-    const book = new Book();
-    for (let atMs = 1; atMs < 40_000; atMs += 1) book.write(atMs % PARTITION_COUNT, "other", atMs);
+  it("scans a limited number of entries, however many there are", async () => {
+    for (let atMs = 1; atMs < 40_000; atMs += 1) audit.write(atMs % PARTITION_COUNT, "other", atMs);
 
-    await book.list();
+    await audit.list();
 
-    const looked = book.pages.reduce((sum, page) => sum + page.scanned, 0);
-    expect(looked).toBeGreaterThan(1_000);
-    expect(looked).toBeLessThanOrEqual(4_000);
+    const scanned = audit.pages.reduce((sum, page) => sum + page.scanned, 0);
+    expect(scanned).toBeGreaterThan(1_000);
+    expect(scanned).toBeLessThanOrEqual(4_000);
   });
 
-  it("reads a bounded number of stretches, may come empty, and says where to read on", async () => {
-    const book = new Book();
-    book.write(3, "acme", 0);
-    for (let atMs = 1; atMs < 6_000; atMs += 1) book.write(3, "other", atMs);
+  it("can be empty at the scan limit, with a token for the next page", async () => {
+    audit.write(3, "acme", 0);
+    for (let atMs = 1; atMs < 6_000; atMs += 1) audit.write(3, "other", atMs);
 
-    const first = await book.list();
-    const second = await book.list(first.nextPageToken);
+    const first = await audit.list();
+    const second = await audit.list(first.nextPageToken);
 
     expect(first.events).toEqual([]);
     expect(first.nextPageToken).not.toBe("");
     expect(second).toMatchObject({ events: [{ eventId: "acme-0" }], nextPageToken: "" });
   });
 
-  it("stops reading when nobody waits for it any more", async () => {
-    const book = new Book();
-    for (let atMs = 1; atMs < 6_000; atMs += 1) book.write(3, "other", atMs);
+  it("stops reading when the caller cancels", async () => {
+    for (let atMs = 1; atMs < 6_000; atMs += 1) audit.write(3, "other", atMs);
     let reads = 0;
-    book.check = () => {
+    audit.check = () => {
       if (reads === 2) throw new Error("gone");
       reads += 1;
     };
 
-    await expect(book.list()).rejects.toThrow("gone");
+    await expect(audit.list()).rejects.toThrow("gone");
   });
 });

@@ -5,7 +5,7 @@ import { RpcError } from "#server/rpc/wire/status.js";
 import type { AuditTrail, DeniedCall } from "#server/store/audit-trail.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Metadata } from "@grpc/grpc-js";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
@@ -20,14 +20,14 @@ const CALL = {
 class Bench {
   readonly clock = new ManualClock();
   readonly appended: DeniedCall[] = [];
-  isAway = false;
+  isUnreachable = false;
   caller = "local";
   readonly denied: DeniedCallAuditor;
 
   constructor() {
     const trail: Pick<AuditTrail, "appendDenied"> = {
       appendDenied: (_partition, calls) => {
-        if (this.isAway) return Promise.reject(new StoreUnavailableError("away", "no"));
+        if (this.isUnreachable) return Promise.reject(new StoreUnavailableError("away", "no"));
         this.appended.push(...calls);
         return Promise.resolve();
       },
@@ -45,7 +45,7 @@ class Bench {
     for (let index = 0; index < calls; index += 1) this.denied.recordCall(CALL, request, REFUSAL);
   }
 
-  /** As many refusals as wait at most, of as many callers as that takes. */
+  /** Fills the queue of denied calls, using as many callers as that takes. */
   flood(): void {
     for (const caller of ["a", "b", "c", "d", "e"]) {
       this.caller = caller;
@@ -59,9 +59,14 @@ class Bench {
   }
 }
 
-describe("refused calls", () => {
+let bench: Bench;
+
+beforeEach(() => {
+  bench = new Bench();
+});
+
+describe("denied calls", () => {
   it("are written in batches of 64, one every 100 ms, however many there are", async () => {
-    const bench = new Bench();
     bench.flood();
 
     expect(bench.appended).toHaveLength(0);
@@ -71,8 +76,7 @@ describe("refused calls", () => {
     expect(bench.appended).toHaveLength(128);
   });
 
-  it("wait in a bounded list; what comes on top is dropped and counted", async () => {
-    const bench = new Bench();
+  it("wait in a bounded queue, and the overflow is dropped and counted", async () => {
     bench.flood();
 
     expect(bench.denied.dropped).toBe(64);
@@ -80,8 +84,7 @@ describe("refused calls", () => {
     expect(bench.appended).toHaveLength(256);
   });
 
-  it("of one caller fill a quarter of the list, so that a flood hides nobody else's", async () => {
-    const bench = new Bench();
+  it("of one caller fill at most a quarter of the queue, so that a flood hides no other caller", async () => {
     bench.note(1_000);
     expect(bench.denied.dropped).toBe(1_000 - 64);
     bench.caller = "other";
@@ -90,14 +93,13 @@ describe("refused calls", () => {
     await bench.flush();
     await bench.flush();
     expect(bench.appended.map(({ caller }) => caller)).toContain("other");
-    // A refusal that has left the list makes room.
+    // Writing a denied call frees its place in the queue.
     bench.caller = "local";
     bench.note(64);
     expect(bench.denied.dropped).toBe(1_000 - 64);
   });
 
-  it("name the tenant of a stream that asked for one, and the session but never the token", async () => {
-    const bench = new Bench();
+  it("record a stream's tenant if it has only one, and the session id but never the token", async () => {
     bench.note(1, { tenantIds: ["globex"] });
     bench.note(1, { tenantIds: ["globex", "initech"] });
     bench.note(1, { target: { $case: "sessionId", value: "0a" } });
@@ -112,13 +114,12 @@ describe("refused calls", () => {
     ]);
   });
 
-  it("are dropped and counted while the store is away, and recorded again after it", async () => {
-    const bench = new Bench();
-    bench.isAway = true;
+  it("are dropped and counted while the store is unreachable, and recorded again afterwards", async () => {
+    bench.isUnreachable = true;
     bench.note(3);
     await bench.flush();
 
-    bench.isAway = false;
+    bench.isUnreachable = false;
     bench.note(1);
     await bench.flush();
 
@@ -126,16 +127,14 @@ describe("refused calls", () => {
     expect(bench.appended).toHaveLength(1);
   });
 
-  it("are cut to what an identifier may be, because nobody has checked them", async () => {
-    const bench = new Bench();
+  it("have their unvalidated identifiers sanitized and truncated", async () => {
     bench.note(1, { tenantId: `a\r\nb${"x".repeat(1_000)}`, sessionId: 7 });
     await bench.flush();
 
     expect(bench.appended).toMatchObject([{ tenantId: `a??b${"x".repeat(124)}`, sessionId: "" }]);
   });
 
-  it("are only those that were refused because of who called", async () => {
-    const bench = new Bench();
+  it("are recorded only for authentication and authorization failures", async () => {
     bench.denied.recordCall(CALL, {}, new RpcError("INVALID_FIELD", "no"));
     bench.denied.recordCall(CALL, {}, new RpcError("RATE_LIMITED", "no"));
     bench.denied.recordCall(CALL, {}, new RpcError("CALLER_UNKNOWN", "no"));
@@ -145,22 +144,20 @@ describe("refused calls", () => {
   });
 });
 
-describe("the session of a refused call", () => {
+describe("the session id of a denied call", () => {
   it.each([
     [{ sessionId: "id" }],
     [{ sessionId: "", ownedSessionId: "id" }],
     [{ target: { $case: "sessionId", value: "id" } }],
     [{ target: { $case: "ownedSessionId", value: "id" } }],
-  ])("is written under whatever name it was called by: %j", async (request) => {
-    const bench = new Bench();
+  ])("is recorded from any request field that carries it: %j", async (request) => {
     bench.note(1, request);
     await bench.flush();
 
     expect(bench.appended).toMatchObject([{ sessionId: "id" }]);
   });
 
-  it("is nobody's where a token was given, which is never written", async () => {
-    const bench = new Bench();
+  it("is empty if the request had a token, which is never recorded", async () => {
     bench.note(1, { target: { $case: "token", value: "secret" } });
     await bench.flush();
 

@@ -25,12 +25,12 @@ describe("readiness logging", () => {
     });
   });
 
-  function told(): readonly string[] {
+  function logged(): readonly string[] {
     return log.entries.map(({ level, message }) => `${level} ${message}`);
   }
 
   it("logs nothing until the health checks have started", () => {
-    expect(told()).toEqual([]);
+    expect(logged()).toEqual([]);
     expect(health.isReady).toBe(true);
   });
 
@@ -42,7 +42,7 @@ describe("readiness logging", () => {
     agesMs = [0, 999];
     clock.advance(250);
 
-    expect(told()).toEqual([
+    expect(logged()).toEqual([
       READY,
       "warn not ready: some partitions of the store were unusable for the last 1000 ms, " +
         "so health checks return NOT_SERVING; check Redis, unless this process was paused",
@@ -56,7 +56,7 @@ describe("readiness logging", () => {
     health.start();
     health.drain();
 
-    expect(told()).toEqual([READY]);
+    expect(logged()).toEqual([READY]);
   });
 
   it("discards delayed log lines once the drain has begun", () => {

@@ -14,16 +14,16 @@ import { hashOfKey, newServiceKey } from "../../../../kit/deployment/callers.js"
 const { path } = SessionServiceService.createSession;
 const KEY = newServiceKey();
 
-/** A call that is wrong in every way, but for what is right of it. */
-interface Asked {
+/** A call that fails every check, except as these fields override. */
+interface CallInput {
   readonly request?: unknown;
   readonly key?: string;
   readonly role?: Role;
   readonly inFlight?: number;
 }
 
-/** Goes through admission control as a unary call does, and returns the reason it is refused for. */
-function refusal(asked: Asked): string {
+/** Passes a unary call through admission control, and returns the reason for its refusal. */
+function refusal(asked: CallInput): string {
   const { request = new UndecodableRequest(), key = "", role = "auditor" } = asked;
   const record = { name: "edge", roles: [role], tenants: undefined, uris: [], dnsNames: [] };
   const directory = new CallerDirectory([
@@ -52,26 +52,26 @@ function refusal(asked: Asked): string {
     admission.enter(path, request, caller.name);
     return "none";
   } catch (error) {
-    const told = toRpcError(error);
-    return told.details.metadata?.["shed"] === undefined ? told.reason : "shed";
+    const result = toRpcError(error);
+    return result.details.metadata?.["shed"] === undefined ? result.reason : "shed";
   }
 }
 
 const READABLE = { request: { tenantId: "acme" } };
 const KNOWN = { ...READABLE, key: KEY };
-const ALLOWED: Asked = { ...KNOWN, role: "issuer" };
+const ALLOWED: CallInput = { ...KNOWN, role: "issuer" };
 
 describe("admission control", () => {
   it.each([
-    ["2: readable", {}, "INVALID_FIELD"],
-    ["3: identity", READABLE, "CALLER_UNKNOWN"],
-    ["4: rights", KNOWN, "CALLER_NOT_ALLOWED"],
-    ["5: load", ALLOWED, "shed"],
-  ])("takes step %s, before the steps after it", (_, asked, reason) => {
+    ["2 (decoding)", {}, "INVALID_FIELD"],
+    ["3 (authentication)", READABLE, "CALLER_UNKNOWN"],
+    ["4 (authorization)", KNOWN, "CALLER_NOT_ALLOWED"],
+    ["5 (load)", ALLOWED, "shed"],
+  ])("runs check %s before the later checks", (_, asked, reason) => {
     expect(refusal(asked)).toBe(reason);
   });
 
-  it("lets in a call with which all is right", () => {
+  it("admits a call that passes every check", () => {
     expect(refusal({ ...ALLOWED, inFlight: 0 })).toBe("none");
   });
 });

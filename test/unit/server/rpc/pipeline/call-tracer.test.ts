@@ -33,7 +33,7 @@ function call(
   return { metadata, cancelled: false, getPath: () => `/coatcheck.v1.${method}` };
 }
 
-describe("the tracer of calls", () => {
+describe("CallTracer", () => {
   it("traces no more calls in a second than its limit, whatever callers ask for (S-60)", () => {
     function flood(flags: string): number {
       const calls = Array.from({ length: 50 }, () => call({ traceparent: `${PARENT}-${flags}` }));
@@ -49,7 +49,7 @@ describe("the tracer of calls", () => {
     expect(tracer.traced).toBe(6);
   });
 
-  it("follows a call through its steps, for 32 scripts (S-60)", async () => {
+  it("records at most 32 script spans for a call with many steps (S-60)", async () => {
     const long = call();
     const items = Array.from({ length: 40 * SESSIONS_PER_STEP });
 
@@ -92,7 +92,7 @@ describe("the tracer of calls", () => {
     }
   });
 
-  it("takes a well-formed traceparent from a caller, and no text (S-59)", () => {
+  it("accepts only a well-formed traceparent from a caller, and no tracestate (S-59)", () => {
     for (const traceparent of [`${PARENT}-01`, `${PARENT}-alice`]) {
       const each = call({ traceparent, tracestate: "user=alice" });
       tracer.start(each);
@@ -104,7 +104,7 @@ describe("the tracer of calls", () => {
     expect(contexts.map(({ traceState }) => traceState)).toEqual([undefined, undefined]);
   });
 
-  it("leaves Syncs out", () => {
+  it("does not trace Syncs", () => {
     expect(tracer.start(call({}, "RevocationService/SyncRevocations"))).toBeUndefined();
   });
 });

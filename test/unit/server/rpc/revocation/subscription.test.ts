@@ -43,7 +43,7 @@ function refusal(overrides: Partial<PositionedRequest>): RpcError {
   throw new Error("It was accepted");
 }
 
-describe("parseReceiver", () => {
+describe("parseSubscription", () => {
   it("accepts a position of this deployment", () => {
     const { position } = parse({ position: [{ partition: 15, generation: 5n, sequence: 6n }] });
 

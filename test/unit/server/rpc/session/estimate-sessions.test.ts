@@ -6,7 +6,7 @@ import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const FILTER = { tenantId: "acme", createdBeforeMs: undefined, dataContains: [] };
 
-/** Estimates with a store whose partitions answer steps as `answer` says, from the first on. */
+/** Runs an estimate on a store whose partitions respond to each step as `answer` specifies. */
 async function estimate(
   answer: (partition: number, step: number) => Partial<FindStep>,
   clock = new ManualClock(),
@@ -22,40 +22,40 @@ async function estimate(
 }
 
 describe("an estimate of sessions", () => {
-  it("is exact where every session was looked at, whatever counts for the tenant", async () => {
-    const told = await estimate((partition, step) => ({
+  it("is exact if every session was scanned, regardless of the tenant's counter", async () => {
+    const result = await estimate((partition, step) => ({
       ...{ read: 4, matched: partition === 3 ? 2 : 0, tenantSessions: 100 },
       next: step < 2 ? String(step + 1) : undefined,
     }));
 
-    expect(told).toEqual({ sum: 6, sampled: false, steps: 48 });
+    expect(result).toEqual({ sum: 6, sampled: false, steps: 48 });
   });
 
-  it("takes the share of those that were looked at, of the others' number", async () => {
-    const told = await estimate((partition, step) =>
+  it("extrapolates the sample's match rate to the tenant's session count", async () => {
+    const result = await estimate((partition, step) =>
       partition === 0
         ? { read: 32, matched: 8, tenantSessions: 10_000, next: String(step + 1) }
         : { read: 0, matched: 0, tenantSessions: 0 },
     );
 
-    expect(told).toEqual({ sum: 2_500, sampled: true, steps: 16 + 15 });
+    expect(result).toEqual({ sum: 2_500, sampled: true, steps: 16 + 15 });
   });
 
-  it("is the tenant's number where none of its sessions was met", async () => {
-    const told = await estimate((_, step) => ({ tenantSessions: 2, next: String(step + 1) }));
+  it("is the tenant's session count if the sample has none of its sessions", async () => {
+    const result = await estimate((_, step) => ({ tenantSessions: 2, next: String(step + 1) }));
 
-    expect(told).toMatchObject({ sum: 32, sampled: true });
+    expect(result).toMatchObject({ sum: 32, sampled: true });
   });
 
-  it("takes no longer than a moment, however slow the store is", async () => {
+  it("stops sampling after a time limit if the store is slow", async () => {
     const clock = new ManualClock();
 
-    const told = await estimate((partition, step) => {
+    const result = await estimate((partition, step) => {
       if (partition === 0) clock.advance(100);
       return { read: 1, matched: 1, tenantSessions: 50, next: String(step + 1) };
     }, clock);
 
-    expect(told).toMatchObject({ sum: 800, sampled: true });
-    expect(told.steps).toBeLessThanOrEqual(3 * 16);
+    expect(result).toMatchObject({ sum: 800, sampled: true });
+    expect(result.steps).toBeLessThanOrEqual(3 * 16);
   });
 });

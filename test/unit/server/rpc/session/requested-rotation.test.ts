@@ -1,27 +1,13 @@
-import { readFileSync } from "node:fs";
-
 import { deriveSuccessor } from "#server/rpc/session/requested-rotation.js";
 import { parseToken, tokenDigest } from "#server/session/token.js";
 import { RotateSessionRequest } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-interface Vectors {
-  readonly successors: readonly {
-    readonly presented: string;
-    readonly nonce: string;
-    readonly token: string;
-    readonly recovery_token: string;
-    readonly never: string;
-  }[];
-}
+import { TOKEN_VECTORS } from "../../../token-vectors.js";
 
-const vectors = JSON.parse(
-  readFileSync(new URL("../../../../../proto/vectors/tokens.json", import.meta.url), "utf8"),
-) as Vectors;
-
-describe("the successor that a rotation hands out", () => {
-  it.each(vectors.successors)(
-    "is keyed by the secret of the token, never by all of it: $nonce",
+describe("the successor token of a rotation", () => {
+  it.each(TOKEN_VECTORS.successors)(
+    "is derived from the token's secret, never from the whole token: $nonce",
     (vector) => {
       const presented = parseToken(vector.presented) ?? expect.fail("The vector is no token");
       const rotation = {

@@ -6,9 +6,8 @@ import { SnippetPackage } from "../../../../kit/docs/snippets.js";
 import { ROOT } from "../../../../kit/process/child.js";
 
 /*
- * A field that the contract gains would be accepted, unbounded and dropped in silence until
- * somebody writes its rule. So a table without it has to be refused by the compiler, and that
- * is what is shown here: each program below is compiled and must fail, or not.
+ * Without a rule, a new field would be accepted at any size and silently dropped. The compiler must
+ * therefore reject a table that lacks a field. Each program below is compiled to check this.
  */
 
 const COMPILE_MS = 60_000;
@@ -40,7 +39,7 @@ const PROGRAMS = {
 
 describe("a table of rules", () => {
   it(
-    "compiles only where it has an entry for every field, in messages and cases too (S-43)",
+    "compiles only with an entry for every field, including nested and oneof fields (S-43)",
     () => {
       using programs = new SnippetPackage(
         Object.entries(PROGRAMS).map(([location, fields]) => ({ location, code: program(fields) })),

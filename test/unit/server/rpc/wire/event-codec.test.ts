@@ -86,7 +86,7 @@ describe("eventCodec", () => {
     expect(Buffer.from(bytes).equals(Buffer.from(again))).toBe(true);
   });
 
-  it("copies the same event bytes into the answer to a sync", () => {
+  it("copies the same event bytes into a Sync response", () => {
     const bytes = encodeSyncResponse(
       {
         ranges: [{ fromExclusive: before, through: revision }],
@@ -107,7 +107,7 @@ describe("eventCodec", () => {
     expect(response.ranges).toHaveLength(1);
   });
 
-  it("keeps what an event says", () => {
+  it("preserves an event's kind, trigger and time", () => {
     const [, changed] = EVENTS;
     const wire = toWireEvent(changed ?? base);
 

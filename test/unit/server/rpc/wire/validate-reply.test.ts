@@ -60,7 +60,7 @@ const reply = fc
   .map((fields): ValidateReply => ({ ...fields, outcome: "valid", end: undefined }));
 
 describe("a spliced reply", () => {
-  it("decodes to what the generated encoder would have said, for any record", () => {
+  it("decodes to the same message as the generated encoder's output, for any record", () => {
     fc.assert(
       fc.property(reply, fc.boolean(), (given, cacheable) => {
         if (given.record === undefined) throw new Error("no record");
@@ -88,7 +88,7 @@ describe("a spliced reply", () => {
     );
   });
 
-  it("is not changed by the replies made after it (the buffer they share)", () => {
+  it("is not changed by later replies that share its buffer", () => {
     fc.assert(
       fc.property(reply, reply, (first, second) => {
         const terms = { maxStalenessMs: 3000, cacheable: true };
@@ -105,7 +105,7 @@ describe("a spliced reply", () => {
 });
 
 describe("a refusal", () => {
-  it("carries no session, whatever the store sent along", () => {
+  it("carries no session, even if the store returned one", () => {
     const end = {
       reason: "admin",
       atMs: NOW_MS,
@@ -137,7 +137,7 @@ describe("a refusal", () => {
     });
   });
 
-  it("of a malformed token tells nothing but the bound", () => {
+  it("of a malformed token carries only the outcome and the staleness bound", () => {
     expect(ValidateSessionResponse.decode(encodeMalformedReply(1500))).toEqual(
       ValidateSessionResponse.create({
         outcome: ValidationOutcome.MALFORMED,
@@ -171,8 +171,8 @@ describe("valid_for", () => {
   });
 });
 
-describe("facts", () => {
-  it("are the same bytes whatever order the attributes came in", () => {
+describe("session data", () => {
+  it("encodes to the same bytes regardless of attribute order", () => {
     const one = Session.create({});
     one.attributes.set("a", "1").set("b", "2");
     const two = Session.create({});
@@ -181,7 +181,7 @@ describe("facts", () => {
     expect(encodeSessionData(one).equals(encodeSessionData(two))).toBe(true);
   });
 
-  it("read as an active session with the record's own fields", () => {
+  it("decodes as an active session with the record's own fields", () => {
     expect(sessionOf(sample()).state).toBe(SessionState.ACTIVE);
     expect(sessionOf({ ...sample(), idleTimeoutMs: 0 }).idleExpiresAt).toBeUndefined();
   });

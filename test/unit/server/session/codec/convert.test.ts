@@ -20,10 +20,10 @@ import { describe, expect, it } from "vitest";
 
 import { enumMembers, internalName } from "../../../../kit/clients/wire-enums.js";
 
-// Two names exchanged in a table stay a table that compiles, and a round trip through it stays
-// whole. So each number is held against its name in the contract.
+// A table with two names swapped still compiles and still round-trips, so each number is compared
+// with its name in the contract.
 
-describe("the numbers of the contract", () => {
+describe("the contract's enum numbers", () => {
   it.each(enumMembers(RevocationReason))("have the reason %s", (member, number) => {
     const reason = fromWireReason(number);
 
@@ -68,7 +68,7 @@ describe("the numbers of the contract", () => {
     }
   });
 
-  it("stand for nothing where the contract has no such number", () => {
+  it("convert to undefined if the contract does not define them", () => {
     expect([fromWireReason(10), fromWireEntity(5), fromWireTrigger(0)]).toEqual([
       undefined,
       undefined,

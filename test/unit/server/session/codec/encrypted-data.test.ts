@@ -28,41 +28,39 @@ describe("encrypted session data, S-58", () => {
 
   it("cannot be decrypted if any byte of the encrypted part was changed", () => {
     for (let at = 2; at < sealed.data.length - encodeSessionData(bare).length; at += 1) {
-      const facts = Buffer.from(sealed.data);
-      facts.writeUInt8(facts.readUInt8(at) ^ 1, at);
+      const data = Buffer.from(sealed.data);
+      data.writeUInt8(data.readUInt8(at) ^ 1, at);
 
-      expect(decryptSessionData(keyring, { ...sealed, data: facts }, "acme")).toBeUndefined();
+      expect(decryptSessionData(keyring, { ...sealed, data }, "acme")).toBeUndefined();
     }
   });
 
   it("can be decrypted at sizes around 16 KiB, where its length needs a third byte", () => {
     for (let size = 16_320; size < 16_400; size += 1) {
-      const facts = encodeSessionData({
+      const data = encodeSessionData({
         ...bare,
         attributes: new Map([["cart", "7".repeat(size)]]),
       });
-      const large = { ...plain, data: encryptSessionData(keyring, { ...plain, data: facts }) };
+      const large = { ...plain, data: encryptSessionData(keyring, { ...plain, data }) };
 
-      expect(decryptSessionData(keyring, large)?.equals(facts)).toBe(true);
+      expect(decryptSessionData(keyring, large)?.equals(data)).toBe(true);
       expect(Session.decode(large.data)).toEqual(bare);
     }
   });
 
   it("cannot be decrypted as ordinary attributes if it holds private ones", () => {
-    const facts = encryptSessionData(keyring, { ...plain, isPrivate: true });
+    const data = encryptSessionData(keyring, { ...plain, isPrivate: true });
 
-    expect(decryptSessionData(keyring, { ...plain, data: facts, isPrivate: true })).toEqual(
-      plain.data,
-    );
-    expect(decryptSessionData(keyring, { ...plain, data: facts })).toBeUndefined();
+    expect(decryptSessionData(keyring, { ...plain, data, isPrivate: true })).toEqual(plain.data);
+    expect(decryptSessionData(keyring, { ...plain, data })).toBeUndefined();
   });
 
   it("can still be decrypted from a sample that the first version of the format wrote", () => {
-    const facts = Buffer.from(
+    const data = Buffer.from(
       "wj6qAAFhAQEBAQEBAQEBAQEBJd2ghoG/nFKHzHHrpL+S0NiYTCQrAIdH1rCwKgoDb25lEgRhY21l",
       "base64",
     );
 
-    expect(decryptSessionData(keyring, { ...sealed, data: facts })).toEqual(plain.data);
+    expect(decryptSessionData(keyring, { ...sealed, data })).toEqual(plain.data);
   });
 });

@@ -3,7 +3,7 @@ import { findToken, type TokenSlots } from "#server/session/rules/token-slots.js
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-// The single steps are rows of test/store/contract/rules; these are rotations one after the other.
+// test/store/contract/rules covers single rotations. These tests cover sequences of them.
 
 const RETIRED_TOKENS_MAX = 4;
 const fresh: TokenSlots = { current: "t0", previous: undefined, retired: [] };
@@ -13,14 +13,14 @@ describe("the tokens of a session", () => {
     [29_999, { kind: "previous", graceLeftMs: 1 }],
     [30_000, { kind: "retired", endedAtMs: 30_000 }],
     [30_001, { kind: "retired", endedAtMs: 30_000 }],
-  ])("keep the one before through its grace, at %i", (nowMs, standing) => {
+  ])("keep the previous token valid until its grace period ends, at %i", (nowMs, standing) => {
     const slots = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
 
     expect(findToken(slots, "t0", nowMs)).toEqual(standing);
     expect(findToken(slots, "t1", nowMs)).toEqual({ kind: "current" });
   });
 
-  it("retire the one in grace when a second successor comes", () => {
+  it("retire the grace-period token on a second rotation", () => {
     const first = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
     const second = succeedWithGrace(first, "t2", { nowMs: 1_000, graceMs: 30_000 });
 
@@ -28,7 +28,7 @@ describe("the tokens of a session", () => {
     expect(findToken(second, "t1", 1_000)).toEqual({ kind: "previous", graceLeftMs: 30_000 });
   });
 
-  it("remember the end of a grace that was over long ago", () => {
+  it("record when a grace period ended, even long afterwards", () => {
     const first = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
     const later = succeedAtOnce(first, "t2", 90_000);
 
@@ -36,7 +36,7 @@ describe("the tokens of a session", () => {
     expect(findToken(later, "t1", 90_000)).toEqual({ kind: "retired", endedAtMs: 90_000 });
   });
 
-  it("end the current one and the one in grace at once where they are told to", () => {
+  it("retire the current and the grace-period token on an immediate rotation", () => {
     const first = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
     const next = succeedAtOnce(first, "t2", 1_000);
 

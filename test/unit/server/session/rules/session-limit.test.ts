@@ -2,19 +2,19 @@ import { applySessionLimit } from "#server/session/rules/session-limit.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-// The sessions that go are rows of test/store/contract/rules.
+// test/store/contract/rules covers which sessions are evicted.
 
 const live = ["a", "b", "c"].map((sessionId) => ({ sessionId, lastSeenAtMs: 40 }));
 
 describe("a session limit", () => {
-  it("that denies says how many live", () => {
+  it("that denies reports the number of live sessions", () => {
     expect(applySessionLimit(live, { max: 3, action: "deny" })).toEqual({
       kind: "deny",
       liveSessions: 3,
     });
   });
 
-  it("leaves room for exactly one more", () => {
+  it("evicts just enough sessions to admit one more", () => {
     const candidates = fc.array(fc.nat({ max: 5 }), { maxLength: 20 });
     const action = fc.constantFrom("evict-oldest" as const, "evict-least-recently-used" as const);
 

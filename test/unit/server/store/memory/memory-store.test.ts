@@ -1,7 +1,6 @@
 import { DEFAULT_POLICY } from "#server/session/policy.js";
 import { mintSessionId } from "#server/session/token.js";
 import type { IdempotentRequest } from "#server/store/commands/common.js";
-import type { CreateCommand } from "#server/store/commands/create-session.js";
 import {
   createMemoryStore,
   type MemoryStore,
@@ -11,8 +10,8 @@ import { StoreFullError, StoreUnavailableError } from "#server/store/store-error
 import { afterEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../kit/time/manual-clock.js";
+import { CAUSE, createCommand, PARTITION } from "./commands.js";
 
-const PARTITION = 5;
 const stores: MemoryStore[] = [];
 
 function open(options: Partial<MemoryStoreOptions> = {}): {
@@ -23,25 +22,6 @@ function open(options: Partial<MemoryStoreOptions> = {}): {
   const store = createMemoryStore({ clock, maxStalenessMs: 3_000, logRetention: 100, ...options });
   stores.push(store);
   return { store, clock };
-}
-
-function command(overrides: Partial<CreateCommand> = {}): CreateCommand {
-  return {
-    sessionId: mintSessionId(PARTITION),
-    tenantId: "acme",
-    subject: "",
-    clientId: "web",
-    device: { id: "", ipAddress: "", userAgent: "" },
-    policy: DEFAULT_POLICY,
-    authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
-    data: Buffer.from("facts"),
-    tokenDigest: "d".repeat(64),
-    nonce: "00",
-    recoveryDigest: undefined,
-    request: undefined,
-    eventId: "event",
-    ...overrides,
-  };
 }
 
 afterEach(async () => {
@@ -55,23 +35,23 @@ describe("the memory store", () => {
     [-1, true],
     [0, false],
     [1, false],
-  ])("remembers a request ten minutes %i ms: %s", async (offsetMs, repeated) => {
+  ])("recognizes an idempotent retry at ten minutes plus %i ms: %s", async (offsetMs, repeated) => {
     const { store, clock } = open();
-    await store.sessions.create(command({ request }));
+    await store.sessions.create(createCommand({ request }));
 
     clock.advance(600_000 + offsetMs);
 
-    expect(await store.sessions.create(command({ request }))).toMatchObject({ repeated });
+    expect(await store.sessions.create(createCommand({ request }))).toMatchObject({ repeated });
   });
 
-  it("forgets its oldest request above the limit", async () => {
+  it("evicts its oldest request record above the limit", async () => {
     const { store } = open({ requestsMax: 2 });
     for (const key of ["first", "second", "third"]) {
-      await store.sessions.create(command({ request: { ...request, key } }));
+      await store.sessions.create(createCommand({ request: { ...request, key } }));
     }
 
     async function again(key: string): Promise<unknown> {
-      return await store.sessions.create(command({ request: { ...request, key } }));
+      return await store.sessions.create(createCommand({ request: { ...request, key } }));
     }
 
     expect(await again("third")).toMatchObject({ repeated: true });
@@ -79,30 +59,32 @@ describe("the memory store", () => {
     expect(await again("first")).toMatchObject({ repeated: false });
   });
 
-  it("refuses a session above its limit, and answers for those it has", async () => {
+  it("refuses a session above its limit, and still serves existing sessions", async () => {
     const { store } = open({ sessionsMax: 2 });
-    const first = command();
+    const first = createCommand();
     await store.sessions.create(first);
-    await store.sessions.create(command({ sessionId: mintSessionId(PARTITION + 1) }));
+    await store.sessions.create(createCommand({ sessionId: mintSessionId(PARTITION + 1) }));
 
-    await expect(store.sessions.create(command())).rejects.toThrow(StoreFullError);
+    await expect(store.sessions.create(createCommand())).rejects.toThrow(StoreFullError);
     expect((await store.sessions.read(first.sessionId))?.state).toBe("active");
   });
 
-  it("never adopts an id that is taken, S-02", async () => {
+  it("never reuses an existing session id, S-02", async () => {
     const { store } = open();
-    const first = command();
+    const first = createCommand();
     await store.sessions.create(first);
 
     await expect(
-      store.sessions.create(command({ sessionId: first.sessionId, tokenDigest: "e".repeat(64) })),
+      store.sessions.create(
+        createCommand({ sessionId: first.sessionId, tokenDigest: "e".repeat(64) }),
+      ),
     ).rejects.toThrow(StoreUnavailableError);
     expect((await store.sessions.read(first.sessionId))?.version).toBe(1);
   });
 
   it("keeps its time when the wall clock is set back, R6", async () => {
     const { store, clock } = open();
-    const created = command({ policy: { ...DEFAULT_POLICY, absoluteTimeoutMs: 60_000 } });
+    const created = createCommand({ policy: { ...DEFAULT_POLICY, absoluteTimeoutMs: 60_000 } });
     await store.sessions.create(created);
     clock.advance(60_000);
     await store.sessions.read(created.sessionId);
@@ -115,12 +97,12 @@ describe("the memory store", () => {
   it("reaps by itself once it is started, and not after it is closed", async () => {
     const { store, clock } = open({ reapIntervalMs: 1_000 });
     const policy = { ...DEFAULT_POLICY, idleTimeoutMs: 1_000, retentionMs: 0 };
-    const created = command({ policy });
+    const created = createCommand({ policy });
     await store.start();
     await store.start();
     await store.sessions.create(created);
 
-    // One for the reaper and one for the settler.
+    // One timer for the reaper and one for the sweeper.
     expect(clock.timerCount).toBe(2);
     clock.advance(2_500);
     expect(await store.sessions.read(created.sessionId)).toBeUndefined();
@@ -128,7 +110,7 @@ describe("the memory store", () => {
     expect(clock.timerCount).toBe(0);
   });
 
-  it("has no timer where reaping is switched off", async () => {
+  it("has no timer if reaping is disabled", async () => {
     const { store, clock } = open({ reapIntervalMs: 0 });
     await store.start();
 
@@ -139,7 +121,7 @@ describe("the memory store", () => {
     const { store } = open();
     await store.close();
 
-    await expect(store.sessions.create(command())).rejects.toMatchObject({
+    await expect(store.sessions.create(createCommand())).rejects.toMatchObject({
       name: "StoreUnavailableError",
       applied: "no",
     });
@@ -153,11 +135,11 @@ describe("the memory store", () => {
     await expect(store.log.pull(16, undefined, 1)).rejects.toThrow("it must be below 16");
   });
 
-  it("nudges once for a step that appends many events", async () => {
+  it("notifies once for a step that appends many events", async () => {
     const { store } = open();
     const heard: number[] = [];
     store.log.onNotification((partition) => heard.push(partition));
-    const sessions = Array.from({ length: 3 }, () => command());
+    const sessions = Array.from({ length: 3 }, () => createCommand());
     for (const session of sessions) {
       await store.sessions.create(session);
     }
@@ -167,12 +149,7 @@ describe("the memory store", () => {
         store.sessions.revoke({
           sessionId,
           presentedDigest: undefined,
-          cause: {
-            reason: "admin",
-            initiatingEntity: "admin",
-            reasonAdmin: "",
-            reasonUser: "",
-          },
+          cause: CAUSE,
           request: undefined,
           eventId: "event",
         }),
@@ -182,7 +159,7 @@ describe("the memory store", () => {
     expect(heard).toEqual([PARTITION]);
   });
 
-  it("remembers sixteen changes of history and calls what is older too old", async () => {
+  it("remembers sixteen generation changes, and reports older positions as too old", async () => {
     const { store } = open();
     const { head } = await store.log.pull(PARTITION, undefined, 1);
     for (let count = 0; count < 16; count += 1) {

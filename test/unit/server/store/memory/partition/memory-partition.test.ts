@@ -1,5 +1,4 @@
 import { DEFAULT_POLICY } from "#server/session/policy.js";
-import { mintSessionId } from "#server/session/token.js";
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
 import { reapSessions } from "#server/store/memory/cleanup.js";
 import { createSession } from "#server/store/memory/create-session.js";
@@ -8,18 +7,12 @@ import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../../kit/time/manual-clock.js";
-
-const cause = {
-  reason: "admin",
-  initiatingEntity: "admin",
-  reasonAdmin: "",
-  reasonUser: "",
-} as const;
+import { CAUSE, createCommand, PARTITION } from "../commands.js";
 
 function open(): { readonly partition: MemoryPartition; readonly clock: ManualClock } {
   const clock = new ManualClock();
   const partition = new MemoryPartition({
-    partition: 5,
+    partition: PARTITION,
     clock,
     leaseMaxMs: 3_000,
     logRetention: 100,
@@ -32,38 +25,30 @@ function open(): { readonly partition: MemoryPartition; readonly clock: ManualCl
 }
 
 function create(partition: MemoryPartition): string {
-  const sessionId = mintSessionId(5);
-  const command = {
-    sessionId,
-    tenantId: "acme",
-    subject: "alice",
-    clientId: "web",
-    device: { id: "", ipAddress: "", userAgent: "" },
-    policy: { ...DEFAULT_POLICY, absoluteTimeoutMs: 3_600_000, maxSessionsPerSubject: 0 },
-    authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
-    data: Buffer.from("facts"),
-    tokenDigest: "d".repeat(64),
-    nonce: "00",
-    recoveryDigest: undefined,
-    request: undefined,
-    eventId: "event",
-  };
+  const policy = { ...DEFAULT_POLICY, absoluteTimeoutMs: 3_600_000, maxSessionsPerSubject: 0 };
+  const command = createCommand({ subject: "alice", policy });
   createSession(partition, command);
-  return sessionId;
+  return command.sessionId;
 }
 
 function revoke(partition: MemoryPartition, sessionId: string): void {
   revokeSession(partition, {
     sessionId,
     presentedDigest: undefined,
-    cause,
+    cause: CAUSE,
     request: undefined,
     eventId: "event",
   });
 }
 
 function cut(partition: MemoryPartition, scope: RevocationScope): void {
-  revokeScope(partition, { partition: 5, scope, cause, request: undefined, eventId: "event" });
+  revokeScope(partition, {
+    partition: PARTITION,
+    scope,
+    cause: CAUSE,
+    request: undefined,
+    eventId: "event",
+  });
 }
 
 function subject(name: string): RevocationScope {
@@ -71,7 +56,7 @@ function subject(name: string): RevocationScope {
 }
 
 describe("the cutoffs of a partition", () => {
-  it("do not grow by subjects without sessions", () => {
+  it("are not stored for subjects without sessions", () => {
     const { partition } = open();
 
     for (let count = 0; count < 50; count += 1) {
@@ -82,9 +67,9 @@ describe("the cutoffs of a partition", () => {
     expect(partition.log.head.sequence).toBe(50);
   });
 
-  it("lose a subject's with the last id of its index", () => {
+  it("of a subject are removed with the last session in its index", () => {
     const { partition, clock } = open();
-    // More than a revocation settles itself.
+    // More sessions than a revocation sweeps inline.
     for (let count = 0; count < 60; count += 1) create(partition);
     cut(partition, subject("alice"));
     expect(partition.cutoffs.size).toBe(1);
@@ -93,7 +78,7 @@ describe("the cutoffs of a partition", () => {
     expect(partition.cutoffs.size).toBe(0);
   });
 
-  it("lose the wider ones when the longest session is over, and not before", () => {
+  it("of a tenant or all tenants are removed after the longest session lifetime, and not before", () => {
     const { partition, clock } = open();
     create(partition);
     cut(partition, { kind: "all" });
@@ -114,7 +99,7 @@ describe("the cutoffs of a partition", () => {
 });
 
 describe("the reaper's queue of a partition", () => {
-  it("holds one appointment a session, and none of those that are gone", () => {
+  it("holds one entry per session, and none for deleted sessions", () => {
     const { partition, clock } = open();
     for (let count = 0; count < 20; count += 1) {
       const sessionId = create(partition);

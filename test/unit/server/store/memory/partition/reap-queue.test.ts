@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 describe("the reaper's queue", () => {
-  it("gives each id once: by its latest appointment, then by the id, as Redis does", () => {
+  it("returns each id once, ordered by its latest due time and then by id, as Redis does", () => {
     const id = fc.nat({ max: 20 }).map((number) => `s${number}`);
     const change = fc.oneof(
       fc.record({ kind: fc.constant("set"), id, atMs: fc.nat({ max: 100 }) }),
@@ -38,7 +38,7 @@ describe("the reaper's queue", () => {
     );
   });
 
-  it("gives nothing before its time", () => {
+  it("returns no id before it is due", () => {
     const queue = new ReapQueue();
     queue.set("a", 1_000);
 

@@ -9,7 +9,7 @@ import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 
 const PULL = "pull_revocations";
 
-describe("the state of the way to Redis, as the log is told it", () => {
+describe("the logging of Redis availability", () => {
   let clock: ManualClock;
   let log: CollectedLog;
   let link: LinkState;
@@ -26,170 +26,165 @@ describe("the state of the way to Redis, as the log is told it", () => {
     for (const partition of [0, 1, 2]) line.answered(PULL, partition);
   }
 
-  /** The reasons of the lines, "well" where there is none. */
-  function told(): readonly unknown[] {
-    return log.entries.map(({ fields }) => fields["reason"] ?? "well");
+  /** Connects and reads every partition. */
+  function recover(): void {
+    state.up();
+    readAll();
   }
 
-  it("is well once every partition was read, and not before", () => {
+  /** The reason in each log line, or "healthy" if it has none. */
+  function logged(): readonly unknown[] {
+    return log.entries.map(({ fields }) => fields["reason"] ?? "healthy");
+  }
+
+  it("reports healthy once every partition has been read, and not before", () => {
     state.up();
     state.answered(PULL, 0);
     state.answered(PULL, 1);
-    expect(told()).toEqual([]);
+    expect(logged()).toEqual([]);
 
     state.answered(PULL, 2);
 
-    expect(told()).toEqual(["well"]);
+    expect(logged()).toEqual(["healthy"]);
   });
 
-  it("names the reason of the connection, not what follows from it, and how long it was away", () => {
-    state.up();
-    readAll();
+  it("reports the connection's error instead of its consequences, and the outage's duration", () => {
+    recover();
     state.down();
     state.failed(PULL, 1, "CLOSED");
     state.connectionFailed("ECONNREFUSED");
     state.down();
     clock.advance(21_000);
-    state.up();
-    readAll();
+    recover();
 
-    expect(told()).toEqual(["well", "ECONNREFUSED", "well"]);
+    expect(logged()).toEqual(["healthy", "ECONNREFUSED", "healthy"]);
     expect(log.entries.at(-1)?.fields).toMatchObject({ afterMs: 21_000 });
   });
 
-  it.each(["ECONNRESET", "EPIPE"])("takes %s of an open connection for its close", (reason) => {
-    state.up();
-    readAll();
+  it.each(["ECONNRESET", "EPIPE"])("treats %s on an open connection as a close", (reason) => {
+    recover();
     state.connectionFailed(reason);
     state.down();
     state.connectionFailed("ECONNREFUSED");
     state.down();
 
-    expect(told()).toEqual(["well", "ECONNREFUSED"]);
+    expect(logged()).toEqual(["healthy", "ECONNREFUSED"]);
   });
 
-  it("names the reset where it is all that attempts come to", () => {
+  it("reports a connection reset if every attempt ends in one", () => {
     state.connectionFailed("ECONNRESET");
     state.down();
 
-    expect(told()).toEqual(["ECONNRESET"]);
+    expect(logged()).toEqual(["ECONNRESET"]);
   });
 
-  it("tells of a break also where the connection is back at once, and how long it took", () => {
-    state.up();
-    readAll();
+  it("reports a disconnect and its duration even if the reconnect is immediate", () => {
+    recover();
     state.down();
     clock.advance(40);
-    state.up();
-    readAll();
+    recover();
 
-    expect(told()).toEqual(["well", "CLOSED", "well"]);
+    expect(logged()).toEqual(["healthy", "CLOSED", "healthy"]);
     expect(log.entries.at(-1)?.fields).toEqual({ afterMs: 40 });
   });
 
-  it("tells of a connection that is closed again and again before anything answers", () => {
-    state.up();
-    readAll();
+  it("reports a connection that repeatedly closes before any reply", () => {
+    recover();
     for (let attempt = 0; attempt < 5; attempt += 1) {
       state.down();
       state.up();
     }
 
-    expect(told()).toEqual(["well", "CLOSED"]);
+    expect(logged()).toEqual(["healthy", "CLOSED"]);
   });
 
-  it("names what comes with the next attempt, not the break before it", () => {
-    state.up();
-    readAll();
+  it("reports the error of the next attempt instead of the preceding disconnect", () => {
+    recover();
     state.down();
     state.up();
     state.connectionFailed("WRONGPASS");
     state.failed(PULL, 0, "CLOSED");
     state.down();
 
-    expect(told()).toEqual(["well", "WRONGPASS"]);
+    expect(logged()).toEqual(["healthy", "WRONGPASS"]);
   });
 
-  it("names every reason that the partitions have, once, and the nodes' own for what broke", () => {
+  it("lists each partition's reason once, using the connection's error for a closed node", () => {
     state.up();
     state.failed(PULL, 0, "READONLY");
     state.failed(PULL, 1, "READONLY");
     state.connectionFailed("ECONNREFUSED");
     state.failed(PULL, 2, "CLOSED");
 
-    expect(told()).toEqual(["READONLY", "ECONNREFUSED, READONLY"]);
+    expect(logged()).toEqual(["READONLY", "ECONNREFUSED, READONLY"]);
   });
 
-  it("keeps what Redis itself answered, whatever befell another node before", () => {
+  it("prefers an error from Redis itself to another node's earlier connection error", () => {
     state.up();
     state.connectionFailed("ECONNREFUSED");
     state.failed(PULL, 0, "READONLY");
 
-    expect(told()).toEqual(["READONLY"]);
+    expect(logged()).toEqual(["READONLY"]);
   });
 
-  it("remembers a script that is refused while pulls go on, until it runs again", () => {
-    state.up();
-    readAll();
+  it("reports a refused script until it runs again, even while pulls succeed", () => {
+    recover();
     state.failed("create_session", 0, "OOM");
     state.answered(PULL, 0);
     state.failed("create_session", 1, "OOM");
     state.answered("create_session", 1);
 
-    expect(told()).toEqual(["well", "OOM", "well"]);
+    expect(logged()).toEqual(["healthy", "OOM", "healthy"]);
   });
 
   it.each(["MOVED", "CLOSED", "NOSCRIPT", "NOTPRIMARY", "TIMEOUT", "ERR"])(
-    "says nothing of a script that fails by %s: a pull decides",
+    "leaves it to pulls to report a script's failure with %s",
     (reason) => {
-      state.up();
-      readAll();
+      recover();
       state.failed("create_session", 0, reason);
 
-      expect(told()).toEqual(["well"]);
+      expect(logged()).toEqual(["healthy"]);
     },
   );
 
-  it("keeps the better reason where the driver only knows that nothing works", () => {
+  it("keeps the specific reason if the driver later reports a generic one", () => {
     state.connectionFailed("NO_PRIMARY");
     state.connectionFailed("CLOSED");
     state.connectionFailed("UNKNOWN");
 
-    expect(told()).toEqual(["NO_PRIMARY"]);
+    expect(logged()).toEqual(["NO_PRIMARY"]);
   });
 
-  it("is told of two lines as of one: well where both are, and one line for a change", () => {
+  it("combines two connections: healthy only if both are, with one log line per change", () => {
     const other = link.addConnection();
     state.up();
     other.up();
     readAll();
-    expect(told()).toEqual([]);
+    expect(logged()).toEqual([]);
     readAll(other);
-    expect(told()).toEqual(["well"]);
+    expect(logged()).toEqual(["healthy"]);
 
     state.connectionFailed("ECONNREFUSED");
     state.down();
     other.down();
-    state.up();
-    readAll();
-    // As it is where the log repeats a trouble that stays.
+    recover();
+    // The same applies if the log repeats a persistent failure.
     clock.advance(60_000);
     state.failed(PULL, 0, "READONLY");
-    expect(told()).toEqual(["well", "ECONNREFUSED", "ECONNREFUSED"]);
+    expect(logged()).toEqual(["healthy", "ECONNREFUSED", "ECONNREFUSED"]);
     state.answered(PULL, 0);
     other.up();
     readAll(other);
 
-    expect(told()).toEqual(["well", "ECONNREFUSED", "ECONNREFUSED", "well"]);
+    expect(logged()).toEqual(["healthy", "ECONNREFUSED", "ECONNREFUSED", "healthy"]);
   });
 
-  it("says nothing of connections that the store itself ends", () => {
-    state.up();
-    readAll();
+  it("does not report connections that the store closes itself", () => {
+    recover();
     link.stop();
     state.down();
     state.connectionFailed("ECONNREFUSED");
 
-    expect(told()).toEqual(["well"]);
+    expect(logged()).toEqual(["healthy"]);
   });
 });

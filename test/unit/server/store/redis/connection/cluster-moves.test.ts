@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 
 describe("a script that a moving slot refuses", () => {
-  it("is tried again for most of the second that a caller waits, more and more rarely", async () => {
+  it("is retried with increasing delays for most of the caller's one-second deadline", async () => {
     const clock = new ManualClock();
     const client = new Cluster([], { lazyConnect: true });
     const moves = new ClusterMoves({ client, clock });
@@ -26,7 +26,7 @@ describe("a script that a moving slot refuses", () => {
     expect(triedAtMs.length).toBeLessThan(15);
   });
 
-  it("is not tried again where there is no cluster", async () => {
+  it("is not retried outside a cluster", async () => {
     const client = new Redis({ lazyConnect: true });
     const moves = new ClusterMoves({ client, clock: new ManualClock() });
 

@@ -5,7 +5,7 @@ import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 
 const CALL = { queue: 0, weight: 1 };
 
-/** A reply that comes when the test says so. */
+/** A reply that the test completes. */
 class Reply {
   readonly promise: Promise<string>;
   arrive: (value: string) => void = () => undefined;
@@ -19,7 +19,7 @@ class Reply {
   }
 }
 
-describe("what a connection has outstanding", () => {
+describe("a connection's pending calls", () => {
   let clock: ManualClock;
   let outstanding: Outstanding;
 
@@ -28,7 +28,7 @@ describe("what a connection has outstanding", () => {
     outstanding = new Outstanding({ clock, waitMaxMs: 300 });
   });
 
-  it("is counted by weight until each reply was read", async () => {
+  it("are counted by weight until each reply has been read", async () => {
     const [first, second] = [new Reply(), new Reply()];
     const calls = [
       outstanding.watch({ queue: 0, weight: 32 }, first.promise),
@@ -45,7 +45,7 @@ describe("what a connection has outstanding", () => {
     expect(clock.timerCount).toBe(0);
   });
 
-  it("stays so when its caller has given up, and until then nothing else may be sent", async () => {
+  it("stay counted after a timeout, and block the connection until the reply arrives", async () => {
     const reply = new Reply();
     const call = expect(outstanding.watch(CALL, reply.promise)).rejects.toThrow("timed out");
 
@@ -62,7 +62,7 @@ describe("what a connection has outstanding", () => {
     expect(outstanding.isSilent(0)).toBe(false);
   });
 
-  it("is not late where only this process was: what has arrived counts", async () => {
+  it("do not time out if the reply arrived while this process was stalled", async () => {
     const reply = new Reply();
     const call = outstanding.watch(CALL, reply.promise);
 
@@ -74,14 +74,14 @@ describe("what a connection has outstanding", () => {
     expect(outstanding.isSilent(0)).toBe(false);
   });
 
-  it("silences one node of a cluster and not the others", async () => {
+  it("block only the cluster node that timed out", async () => {
     const call = outstanding.watch({ queue: 3, weight: 1 }, new Reply().promise);
     await Promise.all([expect(call).rejects.toThrow(), clock.advanceAsync(300)]);
 
     expect([2, 3, 4].map((queue) => outstanding.isSilent(queue))).toEqual([false, true, false]);
   });
 
-  it("tells the least wait of those answered since it was asked", async () => {
+  it("report the shortest wait among the calls completed since the last reading", async () => {
     const replies = [new Reply(), new Reply(), new Reply()];
     const calls = replies.map(({ promise }) => outstanding.watch(CALL, promise));
     clock.advance(80);

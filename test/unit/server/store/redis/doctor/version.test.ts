@@ -1,7 +1,7 @@
 import { judgeVersion } from "#server/store/redis/doctor/version.js";
 import { describe, expect, it } from "vitest";
 
-describe("the floor of versions (S-38)", () => {
+describe("the minimum server version (S-38)", () => {
   it.each([
     ["redis", "6.2.20", "refuse"],
     ["redis", "7.0.15", "warn"],
@@ -19,7 +19,7 @@ describe("the floor of versions (S-38)", () => {
     ["valkey", "8.1.3", "refuse"],
     ["valkey", "8.1.4", "ok"],
   ])("is for %s %s: %s", (name, version, level) => {
-    // Valkey says that it is Redis 7.2.4 too.
+    // Valkey also reports itself as Redis 7.2.4.
     const info = new Map([
       ["redis_version", "7.2.4"],
       [`${name}_version`, version],
@@ -28,7 +28,7 @@ describe("the floor of versions (S-38)", () => {
     expect(judgeVersion({ info })).toMatchObject({ check: "version", level });
   });
 
-  it("is not met by a server that does not say what it is", () => {
+  it("is not met by a server that reports no version", () => {
     expect(judgeVersion({ info: new Map() })).toMatchObject({ level: "refuse" });
   });
 });

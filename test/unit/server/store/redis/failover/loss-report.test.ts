@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { CollectedLog } from "../../../../../kit/telemetry/collected-log.js";
 import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 
-describe("what an operator is told of the log's history", () => {
-  it("is one line for all partitions that found the same", () => {
+describe("the logging of timeline changes", () => {
+  it("writes one line for all partitions with the same finding", () => {
     const clock = new ManualClock();
     const log = new CollectedLog();
     const report = new LossReport(clock, log);
@@ -34,7 +34,7 @@ describe("what an operator is told of the log's history", () => {
     expect(log.entries.map(({ fields }) => fields)).toEqual([{ lost: 5, said: 3 }]);
   });
 
-  it("is nothing where a log goes on, or begins", () => {
+  it("writes nothing if a log continues or is new", () => {
     const clock = new ManualClock();
     const log = new CollectedLog();
     const report = new LossReport(clock, log);

@@ -9,8 +9,8 @@ import { ManualClock } from "../../../../../kit/time/manual-clock.js";
 const PARTITION = 3;
 const START_MS = 1_800_000_000_000;
 
-describe("events that are said again", () => {
-  it("are not taken for said where the other line found another history meanwhile", async () => {
+describe("replayed events", () => {
+  it("do not count as replayed if the other connection saw another generation meanwhile", async () => {
     const clock = new ManualClock();
     const events = new RecentEvents({ clock, keptMs: 300_000, keptMax: 100 });
     const knowledge = new PartitionState(clock, events);

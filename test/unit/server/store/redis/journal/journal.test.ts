@@ -311,7 +311,7 @@ describe("the journal", () => {
     expect(sequences()).toEqual([1, 2]);
   });
 
-  it("refuses to start in a place that is no directory", async () => {
+  it("refuses to start if its path is not a directory", async () => {
     fs.writeFileSync(path, "");
 
     await expect(start()).rejects.toThrow(/Cannot use .* for the revocation journal \(EEXIST\)/);

@@ -7,159 +7,159 @@ import { ManualClock } from "../../../../../../kit/time/manual-clock.js";
 const PARTITION = 3;
 const START_MS = 1_800_000_000_000;
 
-function start(): { clock: ManualClock; knowledge: PartitionState } {
+function start(): { clock: ManualClock; state: PartitionState } {
   const clock = new ManualClock();
   const events = new RecentEvents({ clock, keptMs: 300_000, keptMax: 100 });
-  return { clock, knowledge: new PartitionState(clock, events) };
+  return { clock, state: new PartitionState(clock, events) };
 }
 
-function pull(knowledge: PartitionState, replicationId: string, found = ""): void {
-  const before = knowledge.history(PARTITION);
+function pull(state: PartitionState, replicationId: string, found = ""): void {
+  const before = state.history(PARTITION);
   const { generation } = before;
-  knowledge.notePull(PARTITION, { replicationId, found, generation }, before);
+  state.notePull(PARTITION, { replicationId, found, generation }, before);
 }
 
-describe("the time that a replica carries (R6)", () => {
-  it("is nothing before an answer told any", () => {
-    expect(start().knowledge.arguments(PARTITION)[0]).toBe(0);
+describe("an instance's lower bound on the store's time (R6)", () => {
+  it("is 0 before the first reply", () => {
+    expect(start().state.arguments(PARTITION)[0]).toBe(0);
   });
 
-  it("is what was told, dated at its receipt", () => {
-    const { clock, knowledge } = start();
+  it("is the reply's time, counted from its arrival", () => {
+    const { clock, state } = start();
     clock.advance(500);
 
-    knowledge.open(PARTITION, [START_MS, 1, 0, null]);
+    state.open(PARTITION, [START_MS, 1, 0, null]);
 
-    expect(knowledge.arguments(PARTITION)[0]).toBe(START_MS);
+    expect(state.arguments(PARTITION)[0]).toBe(START_MS);
   });
 
-  it("moves on by a thousandth less than the monotonic clock", () => {
-    const { clock, knowledge } = start();
-    knowledge.open(PARTITION, [START_MS, 1, 0, null]);
+  it("advances 0.1 % slower than the monotonic clock", () => {
+    const { clock, state } = start();
+    state.open(PARTITION, [START_MS, 1, 0, null]);
 
     clock.advance(60_000);
 
-    expect(knowledge.arguments(PARTITION)[0]).toBe(START_MS + 59_940);
+    expect(state.arguments(PARTITION)[0]).toBe(START_MS + 59_940);
   });
 
-  it("is of one partition", () => {
-    const { knowledge } = start();
-    knowledge.open(PARTITION, [START_MS, 1, 0, null]);
+  it("is tracked per partition", () => {
+    const { state } = start();
+    state.open(PARTITION, [START_MS, 1, 0, null]);
 
-    expect(knowledge.arguments(PARTITION + 1)[0]).toBe(0);
+    expect(state.arguments(PARTITION + 1)[0]).toBe(0);
   });
 
-  it("does not fall to an earlier time", () => {
-    const { knowledge } = start();
-    knowledge.open(PARTITION, [START_MS, 1, 0, null]);
+  it("never decreases", () => {
+    const { state } = start();
+    state.open(PARTITION, [START_MS, 1, 0, null]);
 
-    knowledge.open(PARTITION, [START_MS - 3_600_000, 1, 0, null]);
+    state.open(PARTITION, [START_MS - 3_600_000, 1, 0, null]);
 
-    expect(knowledge.arguments(PARTITION)[0]).toBe(START_MS);
+    expect(state.arguments(PARTITION)[0]).toBe(START_MS);
   });
 
   it.each([
     ["an exact clock, and calls that take long", 1, 50],
     ["a clock 500 ppm fast, and calls that take long", 1.0005, 50],
     ["a clock 500 ppm fast, and calls that take no time", 1.0005, 0],
-  ])("is never ahead of the world, with %s", (_name, rate, wayMs) => {
-    const { clock, knowledge } = start();
-    let worldMs = START_MS;
+  ])("is never ahead of the true time, with %s", (_name, rate, latencyMs) => {
+    const { clock, state } = start();
+    let trueMs = START_MS;
     function pass(ms: number): void {
-      worldMs += ms;
+      trueMs += ms;
       clock.advance(ms * rate);
     }
 
     for (let call = 0; call < 10_000; call += 1) {
-      const [floorMs] = knowledge.arguments(PARTITION);
-      pass(wayMs);
-      const nowMs = Math.max(Math.floor(worldMs), floorMs);
-      expect(nowMs).toBe(Math.floor(worldMs));
-      pass(wayMs);
-      knowledge.open(PARTITION, [nowMs, 1, 0, null]);
+      const [floorMs] = state.arguments(PARTITION);
+      pass(latencyMs);
+      const nowMs = Math.max(Math.floor(trueMs), floorMs);
+      expect(nowMs).toBe(Math.floor(trueMs));
+      pass(latencyMs);
+      state.open(PARTITION, [nowMs, 1, 0, null]);
       pass(10);
     }
   });
 });
 
-describe("the place of the log that a replica carries", () => {
-  it("is the latest that was told, whatever order answers come in", () => {
-    const { knowledge } = start();
+describe("an instance's last seen revision", () => {
+  it("is the latest one reported, whatever order replies arrive in", () => {
+    const { state } = start();
 
-    knowledge.open(PARTITION, [START_MS, 2, 7, null]);
-    knowledge.open(PARTITION, [START_MS, 2, 6, null]);
-    knowledge.open(PARTITION, [START_MS, 1, 9, null]);
+    state.open(PARTITION, [START_MS, 2, 7, null]);
+    state.open(PARTITION, [START_MS, 2, 6, null]);
+    state.open(PARTITION, [START_MS, 1, 9, null]);
 
-    expect(knowledge.arguments(PARTITION).slice(1)).toEqual([2, 7]);
-    knowledge.open(PARTITION, [START_MS, 3, 0, null]);
-    expect(knowledge.arguments(PARTITION).slice(1)).toEqual([3, 0]);
+    expect(state.arguments(PARTITION).slice(1)).toEqual([2, 7]);
+    state.open(PARTITION, [START_MS, 3, 0, null]);
+    expect(state.arguments(PARTITION).slice(1)).toEqual([3, 0]);
   });
 
-  it("is told with its replication id and the time since it was seen", () => {
-    const { clock, knowledge } = start();
-    expect(knowledge.history(PARTITION).rid).toBeUndefined();
-    knowledge.open(PARTITION, [START_MS, 2, 7, null]);
-    pull(knowledge, "abc");
+  it("is sent with its replication id and the time since it was seen", () => {
+    const { clock, state } = start();
+    expect(state.history(PARTITION).rid).toBeUndefined();
+    state.open(PARTITION, [START_MS, 2, 7, null]);
+    pull(state, "abc");
 
     clock.advance(400);
 
-    expect(knowledge.history(PARTITION)).toMatchObject({ rid: "abc", unseen: 400 });
+    expect(state.history(PARTITION)).toMatchObject({ rid: "abc", unseen: 400 });
   });
 
-  it("is followed for as long as pulls go on", () => {
-    const { clock, knowledge } = start();
-    expect(knowledge.isFollowed(PARTITION, 3_000)).toBe(false);
-    pull(knowledge, "abc");
+  it("counts as followed while pulls continue", () => {
+    const { clock, state } = start();
+    expect(state.isFollowed(PARTITION, 3_000)).toBe(false);
+    pull(state, "abc");
 
     clock.advance(3_000);
-    knowledge.open(PARTITION, [START_MS, 2, 7, null]);
+    state.open(PARTITION, [START_MS, 2, 7, null]);
 
-    expect(knowledge.isFollowed(PARTITION, 3_000)).toBe(true);
-    expect(knowledge.isFollowed(PARTITION, 2_999)).toBe(false);
+    expect(state.isFollowed(PARTITION, 3_000)).toBe(true);
+    expect(state.isFollowed(PARTITION, 2_999)).toBe(false);
   });
 });
 
-describe("the place that a replica left", () => {
+describe("the revision at which an instance left a timeline", () => {
   function leave(): PartitionState {
-    const { knowledge } = start();
-    knowledge.open(PARTITION, [START_MS, 2, 7, null]);
-    pull(knowledge, "right");
-    pull(knowledge, "wrong", "elsewhere");
-    return knowledge;
+    const { state } = start();
+    state.open(PARTITION, [START_MS, 2, 7, null]);
+    pull(state, "right");
+    pull(state, "wrong", "elsewhere");
+    return state;
   }
 
-  it("is the last one before a Redis that had nothing of it, however many follow", () => {
-    const knowledge = leave();
-    knowledge.open(PARTITION, [START_MS, 3, 0, null]);
-    pull(knowledge, "wrong");
-    pull(knowledge, "wrong again", "elsewhere");
+  it("is the last one before the first unrelated Redis, however many follow", () => {
+    const state = leave();
+    state.open(PARTITION, [START_MS, 3, 0, null]);
+    pull(state, "wrong");
+    pull(state, "wrong again", "elsewhere");
 
-    expect(knowledge.history(PARTITION).left).toEqual({ generation: 2, sequence: 7 });
+    expect(state.history(PARTITION).left).toEqual({ generation: 2, sequence: 7 });
   });
 
   it.each([
-    ["it is back there", "right", "returned"],
-    ["another Redis goes on with the log", "promoted", ""],
-  ])("is forgotten where %s", (_name, replicationId, found) => {
-    const knowledge = leave();
+    ["it returns to that timeline", "right", "returned"],
+    ["another Redis continues the log", "promoted", ""],
+  ])("is cleared if %s", (_name, replicationId, found) => {
+    const state = leave();
 
-    pull(knowledge, replicationId, found);
+    pull(state, replicationId, found);
 
-    expect(knowledge.history(PARTITION).left).toBeUndefined();
+    expect(state.history(PARTITION).left).toBeUndefined();
   });
 });
 
 describe("a reply", () => {
-  it("is handed on without what was told beside it", () => {
-    const { knowledge } = start();
+  it("is returned without its envelope", () => {
+    const { state } = start();
 
-    expect(knowledge.open(PARTITION, [START_MS, 2, 7, [7]])).toEqual([7]);
-    expect(knowledge.open(PARTITION, [START_MS, 2, 7])).toBeNull();
+    expect(state.open(PARTITION, [START_MS, 2, 7, [7]])).toEqual([7]);
+    expect(state.open(PARTITION, [START_MS, 2, 7])).toBeNull();
   });
 
-  it("that tells nothing beside is an error and no answer", () => {
-    const { knowledge } = start();
+  it("without an envelope is an error", () => {
+    const { state } = start();
 
-    expect(() => knowledge.open(PARTITION, Buffer.from("valid"))).toThrow(TypeError);
+    expect(() => state.open(PARTITION, Buffer.from("valid"))).toThrow(TypeError);
   });
 });

@@ -7,9 +7,9 @@ import { ManualClock } from "../../../../../../kit/time/manual-clock.js";
 const PARTITION = 5;
 const KEPT_MS = 300_000;
 
-function start(keptMax = 100): { clock: ManualClock; memory: RecentEvents } {
+function start(keptMax = 100): { clock: ManualClock; events: RecentEvents } {
   const clock = new ManualClock();
-  return { clock, memory: new RecentEvents({ clock, keptMs: KEPT_MS, keptMax }) };
+  return { clock, events: new RecentEvents({ clock, keptMs: KEPT_MS, keptMax }) };
 }
 
 function event(sequence: number, generation = 1): RevocationEvent {
@@ -27,85 +27,85 @@ function event(sequence: number, generation = 1): RevocationEvent {
   };
 }
 
-function remembered(memory: RecentEvents): readonly number[] {
-  return memory.latestFirst(PARTITION).map(({ event: { revision } }) => revision.sequence);
+function remembered(events: RecentEvents): readonly number[] {
+  return events.latestFirst(PARTITION).map(({ event: { revision } }) => revision.sequence);
 }
 
-describe("the events that a replica remembers", () => {
-  it("are told latest first, in whatever order they became known", () => {
-    const { memory } = start();
+describe("an instance's recent events", () => {
+  it("are listed latest first, whatever order they arrived in", () => {
+    const { events } = start();
 
-    for (const sequence of [2, 4, 3]) memory.remember(event(sequence));
-    memory.remember(event(1), 60_000);
+    for (const sequence of [2, 4, 3]) events.remember(event(sequence));
+    events.remember(event(1), 60_000);
 
-    expect(remembered(memory)).toEqual([4, 3, 2, 1]);
+    expect(remembered(events)).toEqual([4, 3, 2, 1]);
   });
 
-  it("are forgotten after their time, counted from when they happened", () => {
-    const { clock, memory } = start();
-    memory.remember(event(2));
-    memory.remember(event(1), 60_000);
+  it("expire after the retention period, counted from when they happened", () => {
+    const { clock, events } = start();
+    events.remember(event(2));
+    events.remember(event(1), 60_000);
 
     clock.advance(KEPT_MS - 60_000);
-    expect(remembered(memory)).toEqual([2]);
+    expect(remembered(events)).toEqual([2]);
 
     clock.advance(60_000);
-    expect(remembered(memory)).toEqual([]);
-    expect(memory.remember(event(1), KEPT_MS)).toBe(false);
+    expect(remembered(events)).toEqual([]);
+    expect(events.remember(event(1), KEPT_MS)).toBe(false);
   });
 
-  it("are a bounded number: the oldest go, and no older ones are taken in", () => {
-    const { memory } = start(2);
+  it("are limited in number: the oldest are evicted, and older ones are rejected", () => {
+    const { events } = start(2);
 
-    for (const sequence of [2, 3, 4]) memory.remember(event(sequence));
+    for (const sequence of [2, 3, 4]) events.remember(event(sequence));
 
-    expect(memory.remember(event(1), 1)).toBe(false);
-    expect(remembered(memory)).toEqual([4, 3]);
+    expect(events.remember(event(1), 1)).toBe(false);
+    expect(remembered(events)).toEqual([4, 3]);
   });
 
-  it("are looked for where they were said again", () => {
-    const { memory } = start();
-    memory.remember(event(7));
-    memory.remember(event(1, 2));
+  it("are expected at the revision where they were replayed", () => {
+    const { events } = start();
+    events.remember(event(7));
+    events.remember(event(1, 2));
 
     const place = { partition: PARTITION, generation: 2, sequence: 3 };
-    memory.hold(place, [...memory.latestFirst(PARTITION)].slice(1), 0);
+    events.hold(place, [...events.latestFirst(PARTITION)].slice(1), 0);
 
-    expect(memory.latestFirst(PARTITION).map((each) => each.place)).toEqual([
+    expect(events.latestFirst(PARTITION).map((each) => each.place)).toEqual([
       place,
       event(1, 2).revision,
     ]);
-    expect(memory.isHeldBy(place)).toBe(true);
-    expect(memory.isHeldBy({ ...place, generation: 3 })).toBe(false);
+    expect(events.isHeldBy(place)).toBe(true);
+    expect(events.isHeldBy({ ...place, generation: 3 })).toBe(false);
   });
 
-  it("are remembered anew where they were said again", () => {
-    const { clock, memory } = start();
-    memory.remember(event(1));
-    const lost = memory.latestFirst(PARTITION);
+  it("get a new retention period when they are replayed", () => {
+    const { clock, events } = start();
+    events.remember(event(1));
+    const lost = events.latestFirst(PARTITION);
 
     clock.advance(KEPT_MS - 1_000);
     const again = { ...event(1), revision: event(5, 2).revision };
-    memory.remember(again);
-    memory.hold(again.revision, lost, 0);
+    events.remember(again);
+    events.hold(again.revision, lost, 0);
     clock.advance(KEPT_MS - 1_000);
 
-    expect(remembered(memory)).toEqual([1]);
+    expect(remembered(events)).toEqual([1]);
   });
 
-  it("may be missing again once a replaced primary told of one, until they were looked for", () => {
-    const { memory } = start();
+  it("must be checked again after a replaced primary has reported one", () => {
+    const { events } = start();
     const place = { partition: PARTITION, generation: 2, sequence: 0 };
-    memory.hold(place, [], 0);
+    events.hold(place, [], 0);
 
-    memory.noteStray(PARTITION);
-    expect(memory.isHeldBy(place)).toBe(false);
-    const strays = memory.strays(PARTITION);
-    memory.noteStray(PARTITION);
-    memory.hold(place, [], strays);
-    expect(memory.isHeldBy(place)).toBe(false);
+    events.noteStray(PARTITION);
+    expect(events.isHeldBy(place)).toBe(false);
+    const strays = events.strays(PARTITION);
+    events.noteStray(PARTITION);
+    events.hold(place, [], strays);
+    expect(events.isHeldBy(place)).toBe(false);
 
-    memory.hold(place, [], memory.strays(PARTITION));
-    expect(memory.isHeldBy(place)).toBe(true);
+    events.hold(place, [], events.strays(PARTITION));
+    expect(events.isHeldBy(place)).toBe(true);
   });
 });

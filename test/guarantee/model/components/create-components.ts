@@ -1,0 +1,37 @@
+import { type Configuration, L_MS } from "../configurations.js";
+import {
+  AuthorityComponent,
+  type AuthorityInput,
+  type AuthorityOutput,
+  type AuthorityView,
+} from "./authority.js";
+import { ClientComponent, type ClientInput, type ClientOutput, type ClientView } from "./client.js";
+import { UNLIMITED } from "./fingerprint.js";
+import { StateGraph } from "./state-graph.js";
+
+/** The real code under test. */
+export interface Components {
+  readonly client: StateGraph<ClientInput, ClientOutput, ClientView>;
+  readonly authority: StateGraph<AuthorityInput, readonly AuthorityOutput[], AuthorityView>;
+}
+
+export function createComponents(configuration: Configuration): Components {
+  const { sessions, cacheLimits, tickMs } = configuration;
+  const limits = {
+    entriesMax: UNLIMITED,
+    tombstonesMax: UNLIMITED,
+    marksMax: UNLIMITED,
+    cutoffsMax: UNLIMITED,
+    ownMutationsMax: UNLIMITED,
+    maxStalenessMs: L_MS,
+    ...cacheLimits,
+  };
+  return {
+    client: new StateGraph(
+      () => new ClientComponent({ sessions, tickMs, limits, ageMaxMs: L_MS + tickMs }),
+    ),
+    authority: new StateGraph(() =>
+      AuthorityComponent.start({ ...configuration, maxStalenessMs: L_MS }),
+    ),
+  };
+}

@@ -1,0 +1,31 @@
+import { DEFAULT_POLICY } from "#server/session/policy.js";
+import { mintSessionId } from "#server/session/token.js";
+import type { CreateCommand } from "#server/store/commands/create-session.js";
+
+export const PARTITION = 5;
+
+export const CAUSE = {
+  reason: "admin",
+  initiatingEntity: "admin",
+  reasonAdmin: "",
+  reasonUser: "",
+} as const;
+
+export function createCommand(overrides: Partial<CreateCommand> = {}): CreateCommand {
+  return {
+    sessionId: mintSessionId(PARTITION),
+    tenantId: "acme",
+    subject: "",
+    clientId: "web",
+    device: { id: "", ipAddress: "", userAgent: "" },
+    policy: DEFAULT_POLICY,
+    authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
+    data: Buffer.from("facts"),
+    tokenDigest: "d".repeat(64),
+    nonce: "00",
+    recoveryDigest: undefined,
+    request: undefined,
+    eventId: "event",
+    ...overrides,
+  };
+}
