@@ -171,7 +171,7 @@ async function install(overrides: object = {}): Promise<Site> {
   const samples = new SampleRedis();
   onTestFinished(async () => {
     await cluster.stop();
-    await samples.stop();
+    await samples.close();
   });
   const redis = await samples.startNode({
     ...tlsConfig(cluster.ca, "IP:127.0.0.1"),

@@ -1,10 +1,10 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 
-import { afterEach, beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
+import { beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
 
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -41,7 +41,7 @@ beforeEach(async () => {
   });
   await once(dns.bind(0, "127.0.0.1"), "listening");
 
-  const [port, namespace] = [await freePort(), freshNamespace()];
+  const port = await freePort();
   metricsPort = await freePort();
   await Promise.all(
     [FIRST, SECOND].map(async (host) => {
@@ -50,18 +50,10 @@ beforeEach(async () => {
         COATCHECK_METRICS_LISTEN: `${host}:${metricsPort}`,
         COATCHECK_MAX_STALENESS: "20s",
       };
-      const { child } = await startAuthorityProcess({
-        redisUrl: inject("redisUrl"),
-        namespace,
-        port,
-        env,
-      });
-      onTestFinished(async () => {
-        await child.kill();
-      });
+      await deployment.startAuthorityProcess({ redisUrl: inject("redisUrl"), port, env });
     }),
   );
-  service = startChild("test/guarantee/fault/added-address-process.ts", {
+  service = deployment.startChild("test/guarantee/fault/added-address-process.ts", {
     args: [`dns://127.0.0.1:${dns.address().port}/authority.test:${port}`],
     // Without this, grpc-js ignores the target's DNS server and asks the system's.
     env: { GRPC_NODE_USE_ALTERNATIVE_RESOLVER: "true" },
@@ -70,10 +62,6 @@ beforeEach(async () => {
     },
   });
   await service.waitForLine(/^started$/);
-});
-
-afterEach(async () => {
-  await service.kill();
 });
 
 /** Lets the service work for `seconds` on its clock. Returns its number of opened watch streams. */

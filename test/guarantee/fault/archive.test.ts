@@ -1,38 +1,22 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { RevocationReason } from "@coatcheck/proto";
-import { expect, inject, it, onTestFinished } from "vitest";
+import { expect, inject, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 it("loses no ended session if the instance that writes the archive is killed", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
-  const path = join(folder, "archive.jsonl");
-  const deployment = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
-  onTestFinished(() => {
-    rmSync(folder, { recursive: true });
-  });
+  const path = join(deployment.folder(), "archive.jsonl");
   async function start(file: string): Promise<AuthorityProcess> {
-    const replica = await startAuthorityProcess({
-      ...deployment,
-      env: { COATCHECK_ARCHIVE_FILE: file },
-    });
-    onTestFinished(async () => {
-      await replica.child.kill();
-    });
-    return replica;
+    const env = { COATCHECK_ARCHIVE_FILE: file };
+    return await deployment.startAuthorityProcess({ redisUrl: inject("redisUrl"), env });
   }
   // This instance claims batches of ended sessions, but every write fails.
   const first = await start("/dev/full");
-  const api = new SessionApi(first.address);
+  const { api } = first;
   const ids: string[] = [];
   for (let user = 0; user < 50; user += 1) {
     const attributes = new Map([["cart", "3 items"]]);
@@ -43,7 +27,6 @@ it("loses no ended session if the instance that writes the archive is killed", a
     });
     ids.push(session?.sessionId ?? "");
   }
-  api.close();
   await eventually(() => first.child.stderr.includes("cannot write the archive to its file"));
 
   await first.child.kill();

@@ -1,17 +1,10 @@
-import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient, Token, Validation } from "@coatcheck/client";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import {
-  createTestClient,
-  msUntilDropped,
-  validationOutcome,
-  warmCache,
-} from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { startChild } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -23,38 +16,32 @@ const L_MS = 2_000;
 /** This test's own polling, and ρ. */
 const SLACK_MS = 60;
 
-let authority: Authority;
+let authority: Instance;
 let calls: TcpProxy;
 let streams: TcpProxy;
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
-  authority = await createAuthority({ maxStalenessMs: L_MS });
-  calls = await startTcpProxy({ targetPort: authority.port });
-  streams = await startTcpProxy({ targetPort: authority.port });
-  issuer = createTestClient(authority.address);
-  service = createTestClient(calls.address, { watchTarget: streams.address });
+  authority = await deployment.startAuthority({ maxStalenessMs: L_MS });
+  calls = await deployment.startProxy(authority);
+  streams = await deployment.startProxy(authority);
+  issuer = deployment.sdk(authority);
+  service = deployment.sdk(calls, { watchTarget: streams.address });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
   await eventually(() => service.status().isStreaming);
 });
 
-afterEach(async () => {
-  await Promise.all([service.close(), issuer.close()]);
-  await authority.close();
-  await Promise.all([calls.close(), streams.close()]);
-});
-
 /** Asks, and returns once the authority has answered; the answer waits in the proxy. */
-async function holdAnswer(token: Token): Promise<{ readonly answer: Promise<Validation> }> {
+async function holdResponse(token: Token): Promise<{ readonly response: Promise<Validation> }> {
   const sent = calls.bytes["client-to-server"];
   calls.stall("server-to-client");
-  const answer = service.validate(token);
+  const response = service.validate(token);
   await eventually(() => calls.bytes["client-to-server"] > sent);
   // Two questions more, on a connection that is free: by then the first one is computed.
   await issuer.list("nobody");
   await issuer.list("nobody");
-  return { answer };
+  return { response };
 }
 
 /** Resolves with the next revocation that the service hears of. */
@@ -70,23 +57,23 @@ async function nextRevocation(): Promise<void> {
 describe("a reply that is held on its way", () => {
   it("does not bring back the session whose end overtook it (F-08, J-14)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
-    const held = await holdAnswer(token);
+    const held = await holdResponse(token);
     const heard = nextRevocation();
     await issuer.revoke({ sessionId: session.sessionId });
     await heard;
     calls.heal();
 
-    expect(await held.answer).toMatchObject({ kind: "invalid", outcome: "revoked" });
+    expect(await held.response).toMatchObject({ kind: "invalid", outcome: "revoked" });
     expect(service.status().entries).toBe(0);
   });
 
   it("is nothing to whoever asked once it comes later than L (F-08)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     streams.cut();
-    const held = await holdAnswer(token);
+    const held = await holdResponse(token);
     await issuer.revoke({ sessionId: session.sessionId });
 
-    expect((await held.answer).kind).toBe("unavailable");
+    expect((await held.response).kind).toBe("unavailable");
     const givenUpAtMs = performance.now();
     await eventually(() => performance.now() - givenUpAtMs > L_MS);
     calls.heal();
@@ -98,22 +85,22 @@ describe("a reply that is held on its way", () => {
 
   it("is denied where its subject was logged out, a subject never heard of (F-09)", async () => {
     const { token } = await issuer.create({ subject: "ada" });
-    const held = await holdAnswer(token);
+    const held = await holdResponse(token);
     const heard = nextRevocation();
     await issuer.revokeSubject("ada");
     await heard;
     calls.heal();
 
-    expect(await held.answer).toMatchObject({ kind: "invalid", outcome: "revoked" });
+    expect(await held.response).toMatchObject({ kind: "invalid", outcome: "revoked" });
     expect(service.status().entries).toBe(0);
   });
 
   it("keeps nothing open once the client is closed", async () => {
     const { token } = await issuer.create({ subject: "ada" });
-    const held = await holdAnswer(token);
+    const held = await holdResponse(token);
     const closing = service.close();
 
-    expect(await held.answer).toEqual({ kind: "unavailable", reason: "closed" });
+    expect(await held.response).toEqual({ kind: "unavailable", reason: "closed" });
     await closing;
     await eventually(() => streams.connectionCount === 0);
   });
@@ -186,17 +173,17 @@ describe("an authority that cannot be reached for a while", () => {
     // An entry may outlive its partition's lease by its own question's.
     await eventually(() => tokens.every((token) => service.peek(token) === undefined));
 
-    const away = await Promise.all(
+    const during = await Promise.all(
       tokens.map(async (token) => await validationOutcome(service, token)),
     );
-    expect(new Set(away)).toEqual(new Set(["unavailable"]));
+    expect(new Set(during)).toEqual(new Set(["unavailable"]));
     calls.heal();
     streams.heal();
     await eventually(() => service.status().state === "fresh");
 
     // A gapless resume: memory answers again, and the authority is not asked 50 times.
-    const back = tokens.map((token) => service.peek(token)?.kind);
-    expect(new Set(back)).toEqual(new Set(["valid"]));
+    const after = tokens.map((token) => service.peek(token)?.kind);
+    expect(new Set(after)).toEqual(new Set(["valid"]));
     expect(follows.filter(({ signal }) => signal.aborted)).toEqual([]);
   });
 });
@@ -204,7 +191,7 @@ describe("an authority that cannot be reached for a while", () => {
 describe("a connection that is followed", () => {
   it("is ended where nobody can say any more that its session lives", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
-    const cutOff = createTestClient(calls.address, { followUnprovenMaxMs: 1_000 });
+    const cutOff = deployment.sdk(calls, { followUnprovenMaxMs: 1_000 });
     await cutOff.ready({ signal: AbortSignal.timeout(60_000) });
     const { signal } = cutOff.follow(token);
     await warmCache(cutOff, token.reveal());
@@ -214,27 +201,19 @@ describe("a connection that is followed", () => {
     await eventually(() => signal.aborted);
 
     expect(signal.reason).toEqual({ kind: "unavailable", reason: "timeout" });
-    await cutOff.close();
   });
 });
 
 describe("an event loop that stands still for 5 s", () => {
   it("accepts nothing from memory when it goes on, before it has heard anything (J-04)", async () => {
-    const port = await freePort();
-    const address = `127.0.0.1:${String(port)}`;
-    const remote = startChild("server/src/main.ts", {
-      env: {
-        COATCHECK_LISTEN: address,
-        COATCHECK_REDIS_URL: undefined,
-        COATCHECK_LOG_LEVEL: "warn",
-      },
+    const { address } = await deployment.startAuthorityProcess({
+      env: { COATCHECK_CONFIG: undefined },
     });
-    await remote.waitForLine(/listens on/);
-    await using blocked = createTestClient(address);
+    const blocked = deployment.sdk(address);
     await blocked.ready({ signal: AbortSignal.timeout(60_000) });
     const { token, session } = await blocked.create({ subject: "ada" });
     await warmCache(blocked, token.reveal());
-    const revoker = startChild("test/guarantee/fault/revoke-later.ts", {
+    const revoker = deployment.startChild("test/guarantee/fault/revoke-later.ts", {
       args: [address, session.sessionId, "200"],
     });
     await revoker.waitForLine(/ready/);
@@ -247,13 +226,12 @@ describe("an event loop that stands still for 5 s", () => {
     expect(await validationOutcome(blocked, token.reveal())).not.toBe("valid");
     await eventually(async () => (await validationOutcome(blocked, token.reveal())) === "revoked");
     await revoker.waitForLine(/revoked/);
-    await remote.kill();
   });
 });
 
 describe("a service's memory", () => {
   it("holds no token after 10,000 validations, and nothing holds the process (S-20, B-17)", async () => {
-    const probe = startChild("test/guarantee/fault/heap-probe.ts", {
+    const probe = deployment.startChild("test/guarantee/fault/heap-probe.ts", {
       args: [authority.address, "1000"],
       nodeArgs: ["--expose-gc"],
     });

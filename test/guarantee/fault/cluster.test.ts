@@ -1,19 +1,10 @@
-import type { Authority } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
 import { partitionOf } from "#server/session/partition.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { SessionClient } from "@coatcheck/client";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import {
-  createTestClient,
-  msUntilDropped,
-  validationOutcome,
-  warmCache,
-} from "../../kit/clients/sdk.js";
-import { freshNamespace } from "../../kit/deployment/authority-process.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisCluster } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -31,49 +22,30 @@ const FROZEN_LAST = 4;
 const OTHERS_FIRST = 6;
 
 let cluster: RedisCluster;
-let authorities: readonly Authority[];
 let services: readonly SessionClient[];
 let issuer: SessionClient;
 let listener: SessionClient;
 
 beforeEach(async () => {
   // Nobody takes over by himself: a busy machine makes a living node late.
-  const config = { "cluster-node-timeout": "600000", "repl-diskless-sync-delay": "0" };
-  cluster = await startRedisCluster(config);
-  const namespace = freshNamespace();
-  async function start(): Promise<Authority> {
-    return await createAuthority({
-      maxStalenessMs: L_MS,
-      createStore: (options) =>
-        createRedisStore({
-          dangerousRedis: true,
-          ...options,
-          url: cluster.url,
-          clock: systemClock,
-          namespace,
-          commandTimeoutMs: PATIENCE_MS,
-          // Nudges would hide what a pull misses.
-          pubSub: false,
-        }),
-    });
+  const config = { "cluster-node-timeout": "600000" };
+  cluster = await deployment.startRedis({ topology: "cluster", config });
+  // Pub/Sub notifications would hide an event that a pull misses.
+  const redis = { url: cluster.url, commandTimeoutMs: PATIENCE_MS, pubSub: false };
+  async function start(): Promise<SessionClient> {
+    const authority = await deployment.startAuthority({ maxStalenessMs: L_MS, redis });
+    return deployment.sdk(authority, { deadlineMs: PATIENCE_MS });
   }
-  authorities = await Promise.all([start(), start()]);
-  services = authorities.map(({ address }) =>
-    createTestClient(address, { deadlineMs: PATIENCE_MS }),
-  );
+  services = await Promise.all([start(), start()]);
+  deployment.defer(() => {
+    cluster.servers[0].resume();
+  });
   [issuer, listener] = services as [SessionClient, SessionClient];
   await Promise.all(
     services.map(async (service) => {
       await service.ready({ signal: AbortSignal.timeout(60_000) });
     }),
   );
-});
-
-afterEach(async () => {
-  for (const server of cluster.servers) server.resume();
-  await Promise.all(services.map((service) => service.close()));
-  await Promise.all(authorities.map((authority) => authority.close()));
-  await cluster.stop();
 });
 
 describe("services on a cluster", () => {
@@ -92,7 +64,7 @@ describe("services on a cluster", () => {
       return new Set(these.map(({ token }) => listener.peek(token)?.kind));
     }
 
-    cluster.servers[0]?.pause();
+    cluster.servers[0].pause();
     // At one and the same moment: the leases of the others have been renewed meanwhile.
     await eventually(() => !kindsOf(frozen).has("valid") && isOnly(kindsOf(others), "valid"));
     expect(await validationOutcome(listener, frozen[0]?.token ?? "")).toBe("unavailable");
@@ -100,12 +72,12 @@ describe("services on a cluster", () => {
     await eventually(() => listener.peek(ended?.token)?.kind !== "valid");
     expect(await validationOutcome(listener, ended?.token ?? "")).toBe("revoked");
 
-    cluster.servers[0]?.resume();
+    cluster.servers[0].resume();
     await eventually(async () => {
-      const said = [...frozen, ...living].map(
+      const outcomes = [...frozen, ...living].map(
         async ({ token }) => await validationOutcome(listener, token),
       );
-      return isOnly(new Set(await Promise.all(said)), "valid");
+      return isOnly(new Set(await Promise.all(outcomes)), "valid");
     });
   });
 
@@ -113,7 +85,7 @@ describe("services on a cluster", () => {
     { how: "that has all", isBehind: false },
     { how: "by force that lacks the latest", isBehind: true },
   ])("hear of every revocation while a replica takes over $how", async ({ isBehind }) => {
-    const replica = await cluster.addReplica({ "repl-diskless-sync-delay": "0" });
+    const { admin: replica } = await cluster.addReplica();
     const rounds = new Rounds();
     await rounds.more();
 
@@ -129,10 +101,10 @@ describe("services on a cluster", () => {
     await rounds.end();
 
     expect(Math.max(...rounds.acceptedMs)).toBeLessThanOrEqual(L_MS * 1.05);
-    const said = rounds.ended.flatMap((token) =>
+    const outcomes = rounds.ended.flatMap((token) =>
       services.map((service) => validationOutcome(service, token)),
     );
-    expect(await Promise.all(said)).not.toContain("valid");
+    expect(await Promise.all(outcomes)).not.toContain("valid");
   });
 });
 
@@ -147,7 +119,7 @@ class Rounds {
   constructor() {
     this.#work = Promise.all(
       Array.from({ length: 4 }, async (_none, worker) => {
-        while (!this.#isOver) await this.#play(`worker-${String(worker)}`);
+        while (!this.#isOver) await this.#runRound(`worker-${String(worker)}`);
       }),
     );
   }
@@ -163,14 +135,16 @@ class Rounds {
     await this.#work;
   }
 
-  async #play(worker: string): Promise<void> {
+  async #runRound(worker: string): Promise<void> {
     const subject = `${worker}-${String(this.ended.length)}`;
     // A call that a failover cuts off is made again.
     const { session, token } = await eventually(async () => await issuer.create({ subject }));
     const secret = token.reveal();
     // A session that a failover has lost is no longer any of ours.
-    const kept = await Promise.all(services.map(async (service) => await isKept(service, secret)));
-    if (kept.includes(false)) return;
+    const cached = await Promise.all(
+      services.map(async (service) => await isCached(service, secret)),
+    );
+    if (cached.includes(false)) return;
     await eventually(async () => await issuer.revoke({ sessionId: session.sessionId }));
     const sinceMs = performance.now();
     const accepted = services.map(
@@ -182,7 +156,7 @@ class Rounds {
 }
 
 /** Validates until the answer comes from memory; false where there is no such session. */
-async function isKept(service: SessionClient, token: string): Promise<boolean> {
+async function isCached(service: SessionClient, token: string): Promise<boolean> {
   const answer = await eventually(async () => {
     const now = await service.validate(token);
     return (now.kind === "invalid" || (now.kind === "valid" && now.source === "cache")) && now;

@@ -1,10 +1,9 @@
-import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -19,26 +18,18 @@ const L_MS = 1_000;
 const RECOVERY_MS = 2_000;
 const BLACKHOLE_MS = 5_000;
 
-let authority: Authority;
 let proxy: TcpProxy;
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
-  authority = await createAuthority({ maxStalenessMs: L_MS });
-  proxy = await startTcpProxy({ targetPort: authority.port });
-  issuer = createTestClient(authority.address);
-  service = createTestClient(proxy.address);
+  const authority = await deployment.startAuthority({ maxStalenessMs: L_MS });
+  proxy = await deployment.startProxy(authority);
+  issuer = deployment.sdk(authority);
+  service = deployment.sdk(proxy);
   // Started without `ready`, so that the connection for calls is the last to be opened.
   service.peek(undefined);
   await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
-});
-
-afterEach(async () => {
-  await service.close();
-  await issuer.close();
-  await authority.close();
-  await proxy.close();
 });
 
 describe("a connection whose peer is gone without a word", () => {

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { describe, it, type TestContext } from "vitest";
 
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Child, startChild, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -230,20 +230,16 @@ describe("with a full pipe", () => {
   });
 
   it("the probe keeps measuring, and prints its results later", async (context) => {
-    const authority = await createAuthority({});
-    context.onTestFinished(() => authority.close());
+    const authority = await deployment.startAuthority();
     const pipe = createPipe(context);
     pipe.openFull();
     const metrics = await listen();
-    const child = startChild(COMMAND, {
+    const child = deployment.startChild(COMMAND, {
       output: pipe.writer(),
       args: [
         ...["--json", "probe", "--target", authority.address, "--metrics", metrics],
         ...["--instances", "1", "--interval", "100ms", "--keep-going"],
       ],
-    });
-    context.onTestFinished(async () => {
-      await child.kill();
     });
 
     await eventually(async () => {

@@ -1,19 +1,17 @@
 // Tests examples/gateway as a process of its own.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import type { CreatedSession, SessionClient } from "@coatcheck/client";
 import { startTestAuthority } from "@coatcheck/server/testing";
-import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
+import { beforeEach, expect, it } from "vitest";
 import { WebSocket } from "ws";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 interface Client {
@@ -22,31 +20,22 @@ interface Client {
   readonly received: string[];
 }
 
-let authority: Authority;
+let authority: Instance;
 let issuer: SessionClient;
 let folder = "";
 
 beforeEach(async () => {
-  authority = await createAuthority({ drainReconnectMs: 100 });
-  issuer = createTestClient(authority.address, { deadlineMs: 60_000 });
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-gateway-"));
-});
-
-afterEach(async () => {
-  await issuer.close();
-  await authority.close();
-  rmSync(folder, { recursive: true });
+  authority = await deployment.startAuthority({ drainReconnectMs: 100 });
+  issuer = deployment.sdk(authority, { deadlineMs: 60_000 });
+  folder = deployment.folder();
 });
 
 async function startGateway(env: object = {}): Promise<{ child: Child; url: string }> {
-  const child = startChild("examples/gateway/main.ts", {
+  const child = deployment.startChild("examples/gateway/main.ts", {
     env: {
       ...{ COATCHECK_TARGET: authority.address, STATE_FILE: join(folder, "state"), PORT: "0" },
       ...{ SWEEP_MS: "3600000", ...env },
     },
-  });
-  onTestFinished(async () => {
-    await child.kill();
   });
   const [url] = await child.waitForLine(/ws:\S+/);
   return { child, url };
@@ -88,8 +77,8 @@ async function requireKeys(roles: readonly string[]): Promise<string> {
   writeFileSync(configurationPath, JSON.stringify(callers));
   await issuer.close();
   await authority.close();
-  authority = await createAuthority({ drainReconnectMs: 100, configurationPath });
-  issuer = createTestClient(authority.address, { deadlineMs: 60_000, serviceKey });
+  authority = await deployment.startAuthority({ drainReconnectMs: 100, configurationPath });
+  issuer = deployment.sdk(authority, { deadlineMs: 60_000, serviceKey });
   return key;
 }
 

@@ -1,15 +1,11 @@
-import type { Authority } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type CreatedSession, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import { freshNamespace } from "../../kit/deployment/authority-process.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { GarblingProxy } from "../../kit/network/garbling-proxy.js";
+import { validationOutcome } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { SEED } from "../../kit/random/seed.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { GarblingAuthority } from "./garbling-authority.js";
 
 /*
  * J-33: an authority whose replies are garbled. A service has to believe what can be read of them, but
@@ -23,47 +19,32 @@ const PATIENCE_MS = 10_000;
 const ROUNDS = 300;
 const ENTRIES_MAX = 20;
 
-let authority: Authority;
-let proxy: GarblingProxy;
+let proxy: GarblingAuthority;
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
-  authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     maxStalenessMs: L_MS,
-    createStore: (options) =>
-      createRedisStore({
-        dangerousRedis: true,
-        ...options,
-        url: inject("redisUrl"),
-        clock: systemClock,
-        namespace: freshNamespace(),
-        commandTimeoutMs: PATIENCE_MS,
-      }),
+    redis: { url: inject("redisUrl"), commandTimeoutMs: PATIENCE_MS },
   });
-  proxy = await GarblingProxy.start(authority.address, SEED);
-  issuer = createTestClient(authority.address, { deadlineMs: PATIENCE_MS });
-  service = createTestClient(proxy.address, { cacheEntriesMax: ENTRIES_MAX });
+  proxy = deployment.use(await GarblingAuthority.start(authority.address, SEED));
+  issuer = deployment.sdk(authority, { deadlineMs: PATIENCE_MS });
+  service = deployment.sdk(proxy, { cacheEntriesMax: ENTRIES_MAX });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
-});
-
-afterEach(async () => {
-  await Promise.all([issuer.close(), service.close()]);
-  proxy.close();
-  await authority.close();
 });
 
 describe("an authority that says anything", () => {
   it(`is survived, seed ${String(SEED)}`, async () => {
-    await askOn(await createSessions());
+    await callWhileGarbling(await createSessions());
 
     expect(service.status().entries).toBeLessThanOrEqual(ENTRIES_MAX);
   });
 
   it(`of sessions is heard once it speaks the truth, seed ${String(SEED)}`, async () => {
-    proxy.isLogSpared = true;
+    proxy.isLogExempt = true;
     const created = await createSessions();
-    await askOn(created);
+    await callWhileGarbling(created);
 
     await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
     for (const { session, token } of created) {
@@ -81,7 +62,7 @@ async function createSessions(): Promise<readonly CreatedSession[]> {
 }
 
 /** Makes calls about sessions while the replies are garbled. Each has an answer, or an error of the contract. */
-async function askOn(created: readonly CreatedSession[]): Promise<void> {
+async function callWhileGarbling(created: readonly CreatedSession[]): Promise<void> {
   proxy.isGarbling = true;
   // The rounds do not wait for these, because one whose result is lost takes its whole deadline.
   const validations = [];

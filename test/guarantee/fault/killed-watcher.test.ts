@@ -1,25 +1,21 @@
 // Tests watchers that are processes of their own, with an authority process on Redis.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { SessionClient } from "@coatcheck/client";
 import { buildSync } from "esbuild";
-import { beforeAll, expect, inject, it, onTestFinished } from "vitest";
+import { beforeAll, expect, inject, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 import { createTemporaryFolder } from "../../kit/process/compile.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const KILLS = 50;
 const REVOCATIONS = 10_000;
 
-interface Stage {
+interface Setup {
   readonly issuer: SessionClient;
   readonly startWatcher: () => Child;
   /** The lines that the watchers have recorded: session ids and gaps. */
@@ -42,33 +38,17 @@ beforeAll(() => {
   });
 });
 
-async function createStage(limits: object = {}, redisUrl = inject("redisUrl")): Promise<Stage> {
+async function startSetup(limits: object = {}, redisUrl = inject("redisUrl")): Promise<Setup> {
   const patient = { store_wait_max: "10s", event_loop_delay_max: "0s" };
-  const configuration = new ConfigurationOnDisk({ limits: { ...patient, ...limits } });
-  const env = { COATCHECK_CONFIG: configuration.path };
-  const { child, address } = await startAuthorityProcess({
-    redisUrl,
-    namespace: freshNamespace(),
-    env,
-  });
-  const issuer = createTestClient(address, { deadlineMs: 60_000 });
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-watcher-"));
+  const configuration = { limits: { ...patient, ...limits } };
+  const folder = deployment.folder();
   writeFileSync(join(folder, "events"), "");
-  const children = [child];
-  onTestFinished(async () => {
-    await issuer.close();
-    await Promise.all(children.map((each) => each.kill()));
-    configuration.remove();
-    rmSync(folder, { recursive: true });
-  });
+  const { address } = await deployment.startAuthorityProcess({ redisUrl, configuration });
+  const issuer = deployment.sdk(address, { deadlineMs: 60_000 });
   await issuer.ready();
   return {
     issuer,
-    startWatcher: () => {
-      const watcher = startProcess(process.execPath, [bundle, address, folder]);
-      children.push(watcher);
-      return watcher;
-    },
+    startWatcher: () => deployment.adopt(startProcess(process.execPath, [bundle, address, folder])),
     recorded: () => readFileSync(join(folder, "events"), "utf8").split("\n").slice(0, -1),
   };
 }
@@ -90,7 +70,7 @@ async function createAndRevoke(issuer: SessionClient): Promise<string> {
 }
 
 it("a watcher that is killed 50 times during 10,000 revocations sees every one", async () => {
-  const { issuer, startWatcher, recorded } = await createStage();
+  const { issuer, startWatcher, recorded } = await startSetup();
   const revoked: string[] = [];
   let watcher = startWatcher();
   await watcher.waitForLine(/connected/);
@@ -115,7 +95,7 @@ it("a watcher that is killed 50 times during 10,000 revocations sees every one",
 }, 600_000);
 
 it("a watcher whose checkpoint has been trimmed sees a gap, and then new events", async () => {
-  const { issuer, startWatcher, recorded } = await createStage({
+  const { issuer, startWatcher, recorded } = await startSetup({
     log_events: 1_000,
     watch_ring_events: 1_024,
   });
@@ -133,9 +113,10 @@ it("a watcher whose checkpoint has been trimmed sees a gap, and then new events"
 });
 
 it("a watcher sees a gap after Redis has restarted", async () => {
-  const redis = await startRedisServer({ config: { appendonly: "yes", appendfsync: "always" } });
-  onTestFinished(() => redis.close());
-  const { startWatcher, recorded } = await createStage({}, redis.url);
+  const redis = await deployment.startRedis({
+    config: { appendonly: "yes", appendfsync: "always" },
+  });
+  const { startWatcher, recorded } = await startSetup({}, redis.url);
   const watcher = startWatcher();
   await watcher.waitForLine(/connected/);
 

@@ -1,16 +1,12 @@
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { credentials } from "@grpc/grpc-js";
-import { afterAll, afterEach, beforeAll, describe, expect, inject, it } from "vitest";
+import { afterEach, beforeAll, describe, expect, inject, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
-import { startTcpBalancer } from "../../kit/network/tcp-balancer.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { validationOutcome } from "../../kit/clients/sdk.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -18,7 +14,7 @@ import { eventually } from "../../kit/time/eventually.js";
  * fleet/lost-redis measures how soon calls succeed again.
  */
 
-interface Instance {
+interface ProxiedInstance {
   readonly process: AuthorityProcess;
   readonly toRedis: TcpProxy;
   /** The path from the SDK, which counts connections and bytes. */
@@ -26,60 +22,48 @@ interface Instance {
   readonly health: HealthClient;
 }
 
-let failing: Instance;
-let other: Instance;
+let failing: ProxiedInstance;
+let other: ProxiedInstance;
 let issuer: SessionClient;
-const cleanUps: (() => Promise<void>)[] = [];
+const suite = suiteDeployment();
 
-async function startInstance(namespace: string, env = {}): Promise<Instance> {
+async function startInstance(env = {}): Promise<ProxiedInstance> {
   const redisUrl = new URL(inject("redisUrl"));
-  const toRedis = await startTcpProxy({
-    targetPort: +redisUrl.port,
-    targetHost: redisUrl.hostname,
-  });
+  const toRedis = await suite.startProxy(
+    { port: +redisUrl.port },
+    { targetHost: redisUrl.hostname },
+  );
   redisUrl.host = toRedis.address;
-  const process = await startAuthorityProcess({ redisUrl: redisUrl.href, namespace, env });
-  const fromSdk = await startTcpProxy({ targetPort: process.port });
-  const health = new HealthClient(process.address, credentials.createInsecure());
+  const process = await suite.startAuthorityProcess({ redisUrl: redisUrl.href, env });
+  const fromSdk = await suite.startProxy(process);
+  const health = suite.use(new HealthClient(process.address, credentials.createInsecure()));
   return { process, toRedis, fromSdk, health };
 }
 
-async function storeCheckReturns(status: string, ...instances: Instance[]): Promise<void> {
+async function storeCheckReturns(status: string, ...instances: ProxiedInstance[]): Promise<void> {
   for (const { health } of instances) {
     await eventually(async () => (await health.check("store")) === status);
   }
 }
 
 beforeAll(async () => {
-  const namespace = freshNamespace();
   // The default store_wait_max applies to the instance whose Redis goes silent.
   [failing, other] = await Promise.all([
-    startInstance(namespace, { COATCHECK_CONFIG: undefined }),
-    startInstance(namespace),
+    startInstance({ COATCHECK_CONFIG: undefined }),
+    startInstance(),
   ]);
-  issuer = createTestClient(other.process.address, { deadlineMs: 30_000 });
+  issuer = suite.sdk(other.process, { deadlineMs: 30_000 });
   await storeCheckReturns("SERVING", failing, other);
 });
 
 afterEach(async () => {
-  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+  await deployment.stop();
   for (const proxy of [failing.toRedis, other.toRedis, other.fromSdk]) proxy.heal();
   await storeCheckReturns("SERVING", failing, other);
 });
 
-afterAll(async () => {
-  await issuer.close();
-  for (const { process, toRedis, fromSdk, health } of [failing, other]) {
-    health.close();
-    await process.child.kill();
-    await Promise.all([toRedis.close(), fromSdk.close()]);
-  }
-});
-
 function open(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
-  const service = createTestClient(target, { deadlineMs: 30_000, ...options });
-  cleanUps.push(() => service.close());
-  return service;
+  return deployment.sdk(target, { deadlineMs: 30_000, ...options });
 }
 
 async function bothAddresses(): Promise<string> {
@@ -88,10 +72,9 @@ async function bothAddresses(): Promise<string> {
 
 /** The first three connections, which are all that one SDK opens, go to the failing instance. */
 async function oneAddress(): Promise<string> {
-  const balancer = await startTcpBalancer(
-    (index) => (index < 3 || index % 2 === 0 ? failing : other).fromSdk.port,
-  );
-  cleanUps.push(() => balancer.close());
+  const balancer = await deployment.startProxy({
+    port: (index) => (index < 3 || index % 2 === 0 ? failing : other).fromSdk.port,
+  });
   return balancer.address;
 }
 

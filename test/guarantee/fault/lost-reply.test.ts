@@ -7,15 +7,11 @@ import {
   type Revision,
   type SyncRevocationsResponse,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { failure, type SessionApi } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -24,7 +20,6 @@ import { eventually } from "../../kit/time/eventually.js";
  * whichever of the two attempts arrives first.
  */
 
-let replica: AuthorityProcess;
 let proxy: TcpProxy;
 /** Through the proxy: the attempt that gets into trouble. */
 let shaky: SessionApi;
@@ -32,20 +27,10 @@ let shaky: SessionApi;
 let steady: SessionApi;
 
 beforeEach(async () => {
-  replica = await startAuthorityProcess({
-    redisUrl: inject("redisUrl"),
-    namespace: freshNamespace(),
-  });
-  proxy = await startTcpProxy({ targetPort: replica.port });
-  shaky = new SessionApi(proxy.address);
-  steady = new SessionApi(replica.address);
-});
-
-afterEach(async () => {
-  shaky.close();
-  steady.close();
-  await proxy.close();
-  await replica.child.kill();
+  const instance = await deployment.startAuthorityProcess({ redisUrl: inject("redisUrl") });
+  proxy = await deployment.startProxy(instance);
+  shaky = deployment.api(proxy);
+  steady = instance.api;
 });
 
 /** Sends a mutation; resolves with what identifies its effect. */
@@ -97,7 +82,7 @@ const MUTATIONS: readonly Mutation[] = [
         invalidateCaches: true,
         requestId: "once",
       };
-      return async (api) => place((await api.update(request)).revision);
+      return async (api) => formatRevision((await api.update(request)).revision);
     },
   },
   {
@@ -109,7 +94,7 @@ const MUTATIONS: readonly Mutation[] = [
       const request = { target, reason: RevocationReason.USER_LOGOUT, requestId: "once" };
       return async (api) => {
         const { alreadyRevoked, revision } = await api.revoke(request);
-        return `${String(alreadyRevoked)} ${place(revision)}`;
+        return `${String(alreadyRevoked)} ${formatRevision(revision)}`;
       };
     },
   },
@@ -169,6 +154,6 @@ async function liveSessions(subject: string): Promise<number> {
   return (await steady.list({ subject })).sessions.length;
 }
 
-function place(revision: Revision | undefined): string {
+function formatRevision(revision: Revision | undefined): string {
   return `${String(revision?.generation)}-${String(revision?.sequence)}`;
 }

@@ -1,10 +1,10 @@
 import { promises as dns, type LookupAddress } from "node:dns";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { validationOutcome } from "../../kit/clients/sdk.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -18,13 +18,13 @@ const DEAD = "127.0.0.2";
 /** Far above the interval at which the name may be looked up, far below the 30 s of grpc-js. */
 const PATIENCE_MS = 20_000;
 
-let authority: Authority;
+let authority: Instance;
 /** The address that the name leads to; undefined: none. */
 let address: string | undefined;
 let lookups: number;
 
 beforeEach(async () => {
-  authority = await createAuthority();
+  authority = await deployment.startAuthority();
   address = DEAD;
   lookups = 0;
   vi.spyOn(dns, "lookup").mockImplementation((async (name: string): Promise<LookupAddress[]> => {
@@ -36,14 +36,15 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
+  // The clients must stop before the mock does, or they would ask the real resolver.
+  await deployment.stop();
   vi.restoreAllMocks();
-  await authority.close();
 });
 
 describe("a name that leads to another address than before", () => {
   it("is looked up again soon, and calls reach the authority there", async () => {
     const { token } = await createAt(authority.address);
-    const service = createTestClient(`dns:///${NAME}:${String(authority.port)}`);
+    const service = deployment.sdk(`dns:///${NAME}:${String(authority.port)}`);
     await eventually(async () => (await validationOutcome(service, token)) === "unavailable");
     const lookupsBefore = lookups;
 
@@ -53,13 +54,12 @@ describe("a name that leads to another address than before", () => {
       timeoutMs: PATIENCE_MS,
     });
     expect(lookups).toBeGreaterThan(lookupsBefore);
-    await service.close();
   });
 
   it("logs nobody out while it cannot be looked up, and is asked for again", async () => {
     const { token } = await createAt(authority.address);
     address = undefined;
-    const service = createTestClient(`dns:///${NAME}:${String(authority.port)}`);
+    const service = deployment.sdk(`dns:///${NAME}:${String(authority.port)}`);
     await eventually(
       async () => (await validationOutcome(service, token)) === "unavailable" && lookups > 1,
     );
@@ -67,12 +67,11 @@ describe("a name that leads to another address than before", () => {
     address = "127.0.0.1";
 
     await eventually(async () => (await validationOutcome(service, token)) === "valid");
-    await service.close();
   });
 });
 
 async function createAt(target: string): Promise<{ token: string }> {
-  const issuer = createTestClient(target);
+  const issuer = deployment.sdk(target);
   const { token } = await issuer.create({ subject: "ada" });
   await issuer.close();
   return { token: token.reveal() };

@@ -5,11 +5,10 @@ import {
   type CreateSessionResponse,
   type RotateSessionResponse,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import type { Child } from "../../kit/process/child.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 /*
  * Races over the wire, through two replicas at once, so that nothing but the
@@ -18,22 +17,15 @@ import type { Child } from "../../kit/process/child.js";
 
 const AT_ONCE = 64;
 
-let children: Child[];
 let apis: SessionApi[];
 
 beforeEach(async () => {
-  const options = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
-  const replicas = await Promise.all([
-    startAuthorityProcess(options),
-    startAuthorityProcess(options),
+  const options = { redisUrl: inject("redisUrl") };
+  const instances = await Promise.all([
+    deployment.startAuthorityProcess(options),
+    deployment.startAuthorityProcess(options),
   ]);
-  children = replicas.map(({ child }) => child);
-  apis = replicas.map(({ address }) => new SessionApi(address));
-});
-
-afterEach(async () => {
-  for (const api of apis) api.close();
-  await Promise.all(children.map(async (child) => await child.kill()));
+  apis = instances.map(({ api }) => api);
 });
 
 describe("races through two replicas", () => {
@@ -85,7 +77,7 @@ describe("races through two replicas", () => {
 
 function one(at = 0): SessionApi {
   const api = apis[at % apis.length];
-  if (api === undefined) throw new Error("There is no replica");
+  if (api === undefined) throw new Error("There is no instance");
   return api;
 }
 

@@ -1,17 +1,14 @@
 import type { SessionClient } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import { validationOutcome } from "../../kit/clients/sdk.js";
+import { failure, type SessionApi } from "../../kit/clients/session-api.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -22,44 +19,34 @@ import { eventually } from "../../kit/time/eventually.js";
 const DEADLINE_MS = 1_500;
 
 let redis: RedisServer;
-let replica: AuthorityProcess;
 let api: SessionApi;
 let health: HealthClient;
 let service: SessionClient;
 
 beforeEach(async () => {
-  redis = await startRedisServer({ config: { appendonly: "yes", appendfsync: "always" } });
-  replica = await startImpatient();
-  api = new SessionApi(replica.address);
-  health = new HealthClient(replica.address, credentials.createInsecure());
-  service = createTestClient(replica.address);
+  redis = await deployment.startRedis({ config: { appendonly: "yes", appendfsync: "always" } });
+  const instance = await startImpatient();
+  api = instance.api;
+  health = healthOf(instance);
+  service = deployment.sdk(instance);
   await service.ready({ signal: AbortSignal.timeout(60_000) });
-});
-
-afterEach(async () => {
-  api.close();
-  health.close();
-  await service.close();
-  await replica.child.kill();
-  redis.resume();
-  await redis.close();
 });
 
 /** Starts a replica that waits for Redis no longer than by default. */
 async function startImpatient(): Promise<AuthorityProcess> {
   const env = { COATCHECK_CONFIG: undefined };
-  return await startAuthorityProcess({ redisUrl: redis.url, namespace: freshNamespace(), env });
+  return await deployment.startAuthorityProcess({ redisUrl: redis.url, env });
+}
+
+function healthOf({ address }: AuthorityProcess): HealthClient {
+  return deployment.use(new HealthClient(address, credentials.createInsecure()));
 }
 
 describe.each([
   {
     how: "killed with kill -9",
-    leave: async () => {
-      await redis.kill();
-    },
-    comeBack: async () => {
-      await redis.start();
-    },
+    leave: () => redis.kill(),
+    comeBack: () => redis.start(),
   },
   {
     how: "frozen with SIGSTOP",
@@ -89,12 +76,12 @@ describe.each([
     expect(new Set(statuses.map(({ code }) => code))).toEqual(new Set(["UNAVAILABLE"]));
     expect(await health.check("liveness")).toBe("SERVING");
     // The lease lapses; from then on the SDK cannot tell, and says so.
-    const said = new Set<string>();
+    const outcomes = new Set<string>();
     await eventually(async () => {
-      said.add(await validationOutcome(service, token));
-      return said.has("unavailable");
+      outcomes.add(await validationOutcome(service, token));
+      return outcomes.has("unavailable");
     });
-    expect([...said].filter((word) => word !== "valid")).toEqual(["unavailable"]);
+    expect([...outcomes].filter((word) => word !== "valid")).toEqual(["unavailable"]);
 
     await comeBack();
     await eventually(async () => (await health.check("")) === "SERVING");
@@ -105,15 +92,11 @@ describe.each([
 
   it("starts without Redis: alive, not ready, and serves once Redis is there", async () => {
     await leave();
-    const late = await startImpatient();
-    const lateHealth = new HealthClient(late.address, credentials.createInsecure());
+    const lateHealth = healthOf(await startImpatient());
 
     expect(await lateHealth.check("liveness")).toBe("SERVING");
     expect(await lateHealth.check("")).toBe("NOT_SERVING");
     await comeBack();
     await eventually(async () => (await lateHealth.check("")) === "SERVING");
-
-    lateHealth.close();
-    await late.child.kill();
   });
 });

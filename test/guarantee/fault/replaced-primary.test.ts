@@ -1,15 +1,9 @@
-import { Redis } from "ioredis";
-import { afterEach, expect, it } from "vitest";
+import type { SessionClient } from "@coatcheck/client";
+import { expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
-import {
-  failSaving,
-  type RedisServer,
-  startRedisServer,
-  untilFollowing,
-} from "../../kit/redis/start-redis.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -17,59 +11,29 @@ import { eventually } from "../../kit/time/eventually.js";
  * service; on the other side are its successor and another authority, where a session is revoked.
  */
 
-const CONFIG = {
-  "repl-diskless-sync-delay": "0",
-  "min-replicas-to-write": "1",
-  "min-replicas-max-lag": "3",
-};
-const cleanups: (() => Promise<unknown>)[] = [];
+const config = { "min-replicas-to-write": "1", "min-replicas-max-lag": "3" };
 
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-/** Starts a Redis that follows another one, if a port is given. */
-async function startRedis(primaryPort?: number): Promise<{ server: RedisServer; admin: Redis }> {
-  const replicaof = primaryPort === undefined ? {} : { replicaof: `127.0.0.1 ${primaryPort}` };
-  const server = await startRedisServer({ config: { ...CONFIG, ...replicaof } });
-  const admin = new Redis(server.url);
-  cleanups.push(async () => {
-    admin.disconnect();
-    await server.close();
-  });
-  if (primaryPort !== undefined) await untilFollowing(admin);
-  return { server, admin };
-}
-
-async function startAuthority(redisUrl: string, namespace: string): Promise<string> {
+async function connect({ url: redisUrl }: RedisServer): Promise<SessionClient> {
   const env = { COATCHECK_MAX_STALENESS: "1s" };
-  const { child, address } = await startAuthorityProcess({ redisUrl, namespace, env });
-  cleanups.push(async () => {
-    await child.kill();
-  });
-  return address;
+  return deployment.sdk(await deployment.startAuthorityProcess({ redisUrl, env }));
 }
 
-it("services beside a primary that was replaced accept nobody after effective_within", async () => {
-  const primary = await startRedis();
-  const link = await startTcpProxy({ targetPort: primary.server.port });
-  cleanups.push(async () => {
-    await link.close();
-  });
-  const successor = await startRedis(link.port);
+it("services at a replaced primary accept no session after effective_within", async () => {
+  const primary = await deployment.startRedis({ config });
+  const link = await deployment.startProxy(primary);
+  const successor = await deployment.startRedis({ config, replicaOf: primary, via: link });
   // The successor needs a replica too.
-  await startRedis(successor.server.port);
-  const namespace = freshNamespace();
-  const beside = createTestClient(await startAuthority(primary.server.url, namespace));
+  await deployment.startRedis({ config, replicaOf: successor });
+  const beside = await connect(primary);
   const { token, session } = await beside.create({ subject: "ada" });
   await warmCache(beside, token.reveal());
-  await primary.admin.set("settle", "all");
+  await primary.admin.set("marker", "all");
   await primary.admin.wait(1, 0);
-  await failSaving(primary.server);
+  await primary.failSaving();
 
   link.blackhole();
   await successor.admin.replicaof("NO", "ONE");
-  const other = createTestClient(await startAuthority(successor.server.url, namespace));
+  const other = await connect(successor);
   const { effectiveWithinMs } = await other.revoke({ sessionId: session.sessionId });
   const endsAtMs = performance.now() + effectiveWithinMs;
   await eventually(() => performance.now() > endsAtMs);
@@ -78,5 +42,4 @@ it("services beside a primary that was replaced accept nobody after effective_wi
   for (let attempt = 0; attempt < 20; attempt += 1) {
     expect((await beside.validate(token)).kind).toBe("unavailable");
   }
-  await Promise.all([other.close(), beside.close()]);
 });

@@ -1,13 +1,8 @@
 import type { SessionClient } from "@coatcheck/client";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -17,22 +12,20 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const SESSIONS = 40;
 
-let replicas: AuthorityProcess[];
+let instances: AuthorityProcess[];
 let issuer: SessionClient;
 let service: SessionClient;
 
 beforeEach(async () => {
-  const options = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
-  replicas = await Promise.all([startAuthorityProcess(options), startAuthorityProcess(options)]);
-  const target = `ipv4:${replicas.map(({ address }) => address).join(",")}`;
-  issuer = createTestClient(target, { deadlineMs: 60_000 });
-  service = createTestClient(target, { cacheEntriesMax: 0 });
+  const options = { redisUrl: inject("redisUrl") };
+  instances = await Promise.all([
+    deployment.startAuthorityProcess(options),
+    deployment.startAuthorityProcess(options),
+  ]);
+  const target = `ipv4:${instances.map(({ address }) => address).join(",")}`;
+  issuer = deployment.sdk(target, { deadlineMs: 60_000 });
+  service = deployment.sdk(target, { cacheEntriesMax: 0 });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
-});
-
-afterEach(async () => {
-  await Promise.all([issuer.close(), service.close()]);
-  await Promise.all(replicas.map(async ({ child }) => await child.kill()));
 });
 
 describe("two replicas behind one target", () => {
@@ -51,9 +44,7 @@ describe("two replicas behind one target", () => {
 
     // Both take their share before one of them goes.
     await eventually(async () => {
-      const shares = await Promise.all(
-        replicas.map(async ({ address }) => await validCount(address)),
-      );
+      const shares = await Promise.all(instances.map(({ api }) => api.validCount()));
       return Math.min(...shares) > 300;
     });
     const resetsBefore = service.status().counters.resets;
@@ -76,15 +67,15 @@ describe("two replicas behind one target", () => {
     frozen.child.pause();
     // Calls time out until the frozen one's connections are given up.
     // It never shakes hands on a new one, so keepalive's 30 s are not what ends this.
-    await eventually(async () => await answersRun(service, token, 50));
+    await eventually(async () => await validatesInARow(service, token, 50));
     await eventually(() => service.status().state === "fresh");
     frozen.child.resume();
 
     await eventually(async () => {
-      const before = await validCount(frozen.address);
+      const before = await frozen.api.validCount();
       // Enough validations to replace the stream every few rounds.
-      await Promise.all(tokens.map(async (each) => await answersRun(service, each, 50)));
-      return (await validCount(frozen.address)) > before;
+      await Promise.all(tokens.map(async (each) => await validatesInARow(service, each, 50)));
+      return (await frozen.api.validCount()) > before;
     });
   });
 });
@@ -98,7 +89,11 @@ async function createTokens(): Promise<string[]> {
 }
 
 /** True if so many validations in a row are answered. */
-async function answersRun(client: SessionClient, token: string, count: number): Promise<boolean> {
+async function validatesInARow(
+  client: SessionClient,
+  token: string,
+  count: number,
+): Promise<boolean> {
   for (let calls = 0; calls < count; calls += 1) {
     if ((await client.validate(token)).kind !== "valid") return false;
   }
@@ -107,21 +102,12 @@ async function answersRun(client: SessionClient, token: string, count: number): 
 
 /** Returns the instance that the service's validation stream goes to. */
 async function serving(token: string): Promise<AuthorityProcess> {
-  const before = await Promise.all(replicas.map(async ({ address }) => await validCount(address)));
-  await answersRun(service, token, 10);
+  const before = await Promise.all(instances.map(({ api }) => api.validCount()));
+  await validatesInARow(service, token, 10);
   const [first = 0, second = 0] = await Promise.all(
-    replicas.map(async ({ address }, at) => (await validCount(address)) - (before[at] ?? 0)),
+    instances.map(async ({ api }, at) => (await api.validCount()) - (before[at] ?? 0)),
   );
-  const replica = replicas[first > second ? 0 : 1];
-  if (replica === undefined) throw new Error("Two instances must be running");
-  return replica;
-}
-
-async function validCount(address: string): Promise<number> {
-  const api = new SessionApi(address);
-  try {
-    return await api.validCount();
-  } finally {
-    api.close();
-  }
+  const instance = instances[first > second ? 0 : 1];
+  if (instance === undefined) throw new Error("Two instances must be running");
+  return instance;
 }

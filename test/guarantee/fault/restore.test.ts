@@ -10,27 +10,27 @@ import {
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
 import type { SessionClient } from "@coatcheck/client";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterEach, beforeAll, describe, expect, it } from "vitest";
 
-import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const GUIDE = readFileSync(join(ROOT, "docs/operations/backup.md"), "utf8");
 
-let redis: RedisServer;
-let folder: string;
+const suite = suiteDeployment();
+const redis = await suite.startRedis({ config: { appendonly: "yes" } });
+const folder = suite.folder();
+/** The running instances and their clients. */
+const running = suiteDeployment();
 let kept: string;
 const ended: string[] = [];
-const stops: (() => Promise<unknown>)[] = [];
 
 /** Returns the shell block of the guide that contains `text`. */
 function block(text: string): string {
@@ -46,19 +46,15 @@ function shell(text: string, cwd: string): void {
   execFileSync("bash", ["-ec", block(text)], { cwd, env, stdio: "pipe" });
 }
 
-async function startAuthority(env: Record<string, string> = {}, port?: number) {
-  const replica = await startAuthorityProcess({ redisUrl: redis.url, namespace: "cc:", env, port });
-  const service = createTestClient(replica.address, { deadlineMs: 30_000 });
-  stops.push(
-    () => replica.child.kill("SIGKILL"),
-    () => service.close(),
-  );
+async function startAuthority(env: Record<string, string> = {}) {
+  const instance = await running.startAuthorityProcess({
+    redisUrl: redis.url,
+    namespace: "cc:",
+    env,
+  });
+  const service = running.sdk(instance, { deadlineMs: 30_000 });
   await eventually(() => service.create({ subject: "probe" }));
-  return { ...replica, service };
-}
-
-async function stopAll(): Promise<void> {
-  for (const stop of stops.splice(0).reverse()) await stop();
+  return { ...instance, service };
 }
 
 async function restoreBackup(): Promise<void> {
@@ -85,10 +81,6 @@ function copyOf(name: string): string {
 // Two instances end five tokens each. They never run together, and Redis loses the first
 // instance's events before the second starts, so neither journal has the other's events.
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-restore-"));
-  redis = await startRedisServer({
-    config: { appendonly: "yes", "repl-diskless-sync-delay": "0" },
-  });
   const a = await startAuthority({ COATCHECK_JOURNAL_DIR: join(folder, "journal-a") });
   const sessions = await Promise.all(
     Array.from({ length: 11 }, (_, index) => a.service.create({ subject: `user-${index}` })),
@@ -98,19 +90,14 @@ beforeAll(async () => {
   shell("--rdb", folder);
   for (const token of ended.slice(0, 4)) await a.service.revoke({ token });
   await a.service.rotate(ended[4] ?? "", { trigger: "login" });
-  await stopAll();
+  await running.stop();
   await restoreBackup();
   const b = await startAuthority({ COATCHECK_JOURNAL_DIR: join(folder, "journal-b") });
   for (let index = 5; index < 10; index += 1) await b.service.revokeSubject(`user-${index}`);
-  await stopAll();
+  await running.stop();
 });
 
-afterEach(stopAll);
-
-afterAll(async () => {
-  await redis.close();
-  rmSync(folder, { recursive: true });
-});
+afterEach(() => running.stop());
 
 describe("after a restore", () => {
   it("without a journal, the authority warns, raises the alert and revokes nothing", async () => {

@@ -1,15 +1,9 @@
-import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import {
-  createTestClient,
-  msUntilDropped,
-  validationOutcome,
-  warmCache,
-} from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import type { ValidationSummary } from "../../kit/services/messages.js";
 import { type ServiceProcess, startServiceProcess } from "../../kit/services/service-process.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -24,22 +18,15 @@ const L_MS = 1_000;
 /** 500 ppm of L is half a millisecond; the rest is this test's own polling. */
 const SLACK_MS = 60;
 
-let authority: Authority;
 let calls: TcpProxy;
 let streams: TcpProxy;
 let issuer: SessionClient;
 
 beforeEach(async () => {
-  authority = await createAuthority({ maxStalenessMs: L_MS });
-  calls = await startTcpProxy({ targetPort: authority.port });
-  streams = await startTcpProxy({ targetPort: authority.port });
-  issuer = createTestClient(authority.address);
-});
-
-afterEach(async () => {
-  await issuer.close();
-  await authority.close();
-  await Promise.all([calls.close(), streams.close()]);
+  const authority = await deployment.startAuthority({ maxStalenessMs: L_MS });
+  calls = await deployment.startProxy(authority);
+  streams = await deployment.startProxy(authority);
+  issuer = deployment.sdk(authority);
 });
 
 /** The ways a network takes the truth away from a client without telling it. */
@@ -76,7 +63,7 @@ const FAULTS: readonly { readonly name: string; readonly begin: () => void }[] =
 
 describe.each(FAULTS)("while $name", ({ begin }) => {
   it("a revoked session is gone from memory within L, then nobody can say, and all recovers", async () => {
-    const service = createTestClient(calls.address, { watchTarget: streams.address });
+    const service = deployment.sdk(calls, { watchTarget: streams.address });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const revoked = await issuer.create({ subject: "ada" });
     const other = await issuer.create({ subject: "bob" });
@@ -99,13 +86,12 @@ describe.each(FAULTS)("while $name", ({ begin }) => {
     await eventually(() => service.status().state === "fresh");
     expect(await validationOutcome(service, token)).toBe("revoked");
     expect(await validationOutcome(service, otherToken)).toBe("valid");
-    await service.close();
   });
 });
 
 describe("the stream alone", () => {
   it("does not keep the lease: with Sync blocked and the stream alive it lapses (F-07)", async () => {
-    const service = createTestClient(calls.address, { watchTarget: streams.address });
+    const service = deployment.sdk(calls, { watchTarget: streams.address });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const { token } = await issuer.create({ subject: "ada" });
     await warmCache(service, token.reveal());
@@ -115,7 +101,6 @@ describe("the stream alone", () => {
     await eventually(() => service.peek(token) === undefined);
 
     expect(service.status()).toMatchObject({ state: "jeopardy", isStreaming: true });
-    await service.close();
   });
 });
 
@@ -135,10 +120,10 @@ describe("a service process", () => {
 
   it("that was stopped (SIGSTOP) past L accepts nothing from memory when it goes on (F-03)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
-    async function ask(): Promise<ValidationSummary> {
+    async function validate(): Promise<ValidationSummary> {
       return await service.call("validate", { token: token.reveal() });
     }
-    await eventually(async () => (await ask()).source === "cache");
+    await eventually(async () => (await validate()).source === "cache");
     // The answer must come from memory or not at all: nobody is there to be asked.
     calls.stall("both");
     streams.stall("both");
@@ -149,9 +134,9 @@ describe("a service process", () => {
     await eventually(() => performance.now() - stoppedAtMs > L_MS + SLACK_MS);
     process.kill(service.pid, "SIGCONT");
 
-    expect(await ask()).toMatchObject({ kind: "unavailable" });
+    expect(await validate()).toMatchObject({ kind: "unavailable" });
     calls.heal();
     streams.heal();
-    await eventually(async () => (await ask()).outcome === "revoked");
+    await eventually(async () => (await validate()).outcome === "revoked");
   });
 });

@@ -1,18 +1,8 @@
-import type { Authority } from "#server/authority/create-authority.js";
-import { systemClock } from "#server/base/clock.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Rotation, SessionClient } from "@coatcheck/client";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import {
-  createTestClient,
-  msUntilDropped,
-  validationOutcome,
-  warmCache,
-} from "../../kit/clients/sdk.js";
-import { freshNamespace } from "../../kit/deployment/authority-process.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
@@ -27,39 +17,20 @@ describe.each([
   { name: "with everything in health", pubSub: true, streamBlocked: false },
   { name: "with Pub/Sub disabled and the stream blocked", pubSub: false, streamBlocked: true },
 ])("two replicas on one Redis, $name", ({ name, pubSub, streamBlocked }) => {
-  let a: Authority;
-  let b: Authority;
-  let streamToB: TcpProxy;
   let issuer: SessionClient;
   let service: SessionClient;
 
   beforeEach(async () => {
-    const namespace = freshNamespace();
-    async function start(): Promise<Authority> {
-      return await createAuthority({
-        maxStalenessMs: L_MS,
-        createStore: (options) =>
-          createRedisStore({
-            dangerousRedis: true,
-            ...options,
-            url: inject("redisUrl"),
-            clock: systemClock,
-            namespace,
-            pubSub,
-          }),
-      });
-    }
-    [a, b] = await Promise.all([start(), start()]);
-    streamToB = await startTcpProxy({ targetPort: b.port });
+    const options = { maxStalenessMs: L_MS, redis: { url: inject("redisUrl"), pubSub } };
+    const [a, b] = await Promise.all([
+      deployment.startAuthority(options),
+      deployment.startAuthority(options),
+    ]);
+    const streamToB = await deployment.startProxy(b);
     if (streamBlocked) streamToB.cut();
-    issuer = createTestClient(a.address, { deadlineMs: 10_000 });
-    service = createTestClient(b.address, { watchTarget: streamToB.address, deadlineMs: 10_000 });
+    issuer = deployment.sdk(a, { deadlineMs: 10_000 });
+    service = deployment.sdk(b, { watchTarget: streamToB.address, deadlineMs: 10_000 });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
-  });
-
-  afterEach(async () => {
-    await Promise.all([issuer.close(), service.close()]);
-    await Promise.all([a.close(), b.close(), streamToB.close()]);
   });
 
   it("a session created through A validates through B; revoked through A, B's SDK drops it", async () => {

@@ -13,10 +13,15 @@ import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 
 import { createTestClient } from "../clients/sdk.js";
 import { type ApiOptions, SessionApi } from "../clients/session-api.js";
-import { startTcpProxy, type TcpProxy } from "../network/tcp-proxy.js";
+import { startTcpProxy, type TcpProxy, type TcpProxyOptions } from "../network/tcp-proxy.js";
 import { type Child, type ChildOptions, ROOT, startChild } from "../process/child.js";
 import { freePort } from "../process/free-port.js";
-import { type RedisServer, startRedisServer } from "../redis/start-redis.js";
+import {
+  type RedisOptions,
+  type StartedRedis,
+  startRedis,
+  type TopologyName,
+} from "../redis/start-redis.js";
 import { storeUnderTest } from "../store/wrapped-store.js";
 import { TestCa } from "../tls/certificates.js";
 import { ConfigurationOnDisk } from "./callers.js";
@@ -133,13 +138,18 @@ export class Deployment implements AsyncDisposable {
     return { child, port, address, api: this.api(address) };
   }
 
-  async startRedis(options?: Parameters<typeof startRedisServer>[0]): Promise<RedisServer> {
-    return this.use(await startRedisServer(options));
+  async startRedis<Name extends TopologyName = "single">(
+    options?: RedisOptions<Name>,
+  ): Promise<StartedRedis<NoInfer<Name>>> {
+    return this.use(await startRedis<Name>(options));
   }
 
   /** Starts a fault-injecting TCP proxy in front of a loopback port. */
-  async startProxy({ port }: { readonly port: number }): Promise<TcpProxy> {
-    return this.use(await startTcpProxy({ targetPort: port }));
+  async startProxy(
+    { port }: { readonly port: TcpProxyOptions["targetPort"] },
+    options?: Omit<TcpProxyOptions, "targetPort">,
+  ): Promise<TcpProxy> {
+    return this.use(await startTcpProxy({ ...options, targetPort: port }));
   }
 
   /** Starts a TypeScript entry, given by its path from the repository's root. */

@@ -1,4 +1,5 @@
 import { connect, type Socket } from "node:net";
+import { TLSSocket } from "node:tls";
 
 import { systemClock, type Timer } from "#server/base/clock.js";
 
@@ -7,208 +8,228 @@ import { seededRandom } from "../random/seeded-random.js";
 
 const random = seededRandom(SEED);
 
-/** The way in which bytes travel. */
+/** A direction stops reading its source while more than this many bytes are queued. */
+const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
+const HANDSHAKE_BYTES_MAX = 1024;
+
 export type Direction = "client-to-server" | "server-to-client";
 
-/** The server behind a proxy. */
-export interface Target {
-  port: number;
-  readonly host: string;
-}
-
-/** Held bytes per lane, above which the source is no longer read. */
-const HELD_BYTES_MAX = 16 * 1024 * 1024;
-
-type Mode = "open" | "cut" | "blackhole";
-
-/** The state of the network that every connection obeys. */
-export interface Weather {
-  mode: Mode;
+/** The faults that a proxy currently injects into its connections. */
+export interface Faults {
+  mode: "open" | "cut" | "blackhole";
   delayMs: number;
   jitterMs: number;
-  /** The most bytes that are written at once. */
-  crumbBytes: number;
-  /** The bytes that a connection may still bring from the server before it is reset. */
+  fragmentBytes: number;
   resetAfterBytes: number;
-  readonly stalled: Set<Direction>;
-  readonly bytes: Record<Direction, number>;
-  /** The times that it hindered something. */
-  hindered: number;
+  /** Each stall affects the connections whose handshake contains `handshake`. */
+  readonly stalls: { readonly direction: Direction | "both"; readonly handshake: string }[];
 }
 
-/** A connection through the proxy: a socket at each end and a lane each way. */
-export class CutConnection {
-  /** A blackhole took some of its bytes, so it can never be right again. */
-  lost: boolean;
-  /** Bytes that came from the server, since somebody began to count. */
-  broughtBytes = 0;
-  readonly #client: Socket;
-  readonly #upstream: Socket | undefined;
-  readonly #lanes: readonly Lane[];
+/** The state that a proxy shares with its connections. */
+export interface ProxyState {
+  faults: Faults;
+  faultCount: number;
+  readonly bytes: Record<Direction, number>;
+}
 
-  constructor(client: Socket, target: Target, weather: Weather) {
-    this.#client = client;
-    this.lost = weather.mode === "blackhole";
-    if (this.lost) {
-      client.on("error", () => undefined).resume();
-      this.#lanes = [];
-      return;
-    }
-    const upstream = connect({ ...target, allowHalfOpen: true, noDelay: true });
-    this.#upstream = upstream;
-    const isLost = (): boolean => this.lost;
-    const both = { weather, isLost, onDelivered: () => undefined };
-    this.#lanes = [
-      new Lane({ source: client, sink: upstream, direction: "client-to-server", ...both }),
-      new Lane({
-        ...both,
-        source: upstream,
-        sink: client,
-        direction: "server-to-client",
-        onDelivered: (bytes) => {
-          this.broughtBytes += bytes;
-          if (this.broughtBytes <= weather.resetAfterBytes) return;
-          weather.hindered += 1;
-          this.reset();
-        },
-      }),
-    ];
-  }
+/** The outputs of a transform. */
+interface Link {
+  readonly toServer: (bytes: Buffer) => void;
+  readonly toClient: (bytes: Buffer) => void;
+  /** Replaces the server's socket with a connection to the proxy's current target. */
+  readonly reconnect: () => void;
+}
 
-  /** Runs `then` when both of its sockets are closed. */
-  onClosed(then: () => void): void {
-    const sockets = [this.#client, this.#upstream].filter((socket) => socket !== undefined);
-    for (const socket of sockets) {
-      socket.once("close", () => {
-        if (sockets.every((each) => each.closed)) then();
-      });
-    }
-  }
+/** Processes the bytes of one connection before the proxy's faults apply to them. */
+export type Transform = (link: Link) => {
+  fromClient(bytes: Buffer): void;
+  fromServer(bytes: Buffer): void;
+  /** Handles a change of the target. Without this method, the connection is reset. */
+  redirect?(): void;
+};
 
-  get clientIsOpen(): boolean {
-    return !this.#client.destroyed;
+function passThrough({ toServer, toClient }: Link): ReturnType<Transform> {
+  return { fromClient: toServer, fromServer: toClient };
+}
+
+interface ConnectionOptions {
+  readonly state: ProxyState;
+  readonly target: () => { readonly host: string; readonly port: number };
+  readonly transform: Transform | undefined;
+  /** Called when both sockets have closed. */
+  readonly onClosed: () => void;
+}
+
+/** One connection through the proxy: a socket at each end, and a queue in each direction. */
+export class ProxiedConnection {
+  readonly client: Socket;
+  server: Socket | undefined;
+  /** A blackholed connection drops everything, and never recovers. */
+  isBlackholed: boolean;
+  /** The bytes delivered to the client since `resetAfterBytes` was set. */
+  replyBytes = 0;
+  /** The first bytes that the client sent. */
+  handshake = "";
+  readonly #options: ConnectionOptions;
+  readonly #requests: DeliveryQueue;
+  readonly #replies: DeliveryQueue;
+  readonly #transform: ReturnType<Transform>;
+  #isReset = false;
+
+  constructor(client: Socket, options: ConnectionOptions) {
+    const { state, transform = passThrough } = options;
+    this.client = client;
+    this.#options = options;
+    this.isBlackholed = state.faults.mode === "blackhole";
+    this.#requests = new DeliveryQueue(this, "client-to-server", state);
+    this.#replies = new DeliveryQueue(this, "server-to-client", state);
+    this.#transform = transform({
+      toServer: this.#requests.write.bind(this.#requests),
+      toClient: this.#replies.write.bind(this.#replies),
+      reconnect: this.#connect.bind(this),
+    });
+    this.#watch(client, this.#requests, (bytes) => {
+      this.handshake += bytes.toString("latin1", 0, HANDSHAKE_BYTES_MAX - this.handshake.length);
+      this.#transform.fromClient(bytes);
+    });
+    if (!this.isBlackholed) this.#connect();
   }
 
   flush(): void {
-    for (const lane of this.#lanes) lane.flush();
+    this.#requests.flush();
+    this.#replies.flush();
+  }
+
+  redirect(): void {
+    if (this.#transform.redirect === undefined) this.reset();
+    else this.#transform.redirect();
   }
 
   reset(): void {
-    for (const lane of this.#lanes) lane.close();
-    this.#client.resetAndDestroy();
-    this.#upstream?.resetAndDestroy();
+    this.#isReset = true;
+    this.#requests.discard();
+    this.#replies.discard();
+    resetSocket(this.client);
+    resetSocket(this.server);
+  }
+
+  #connect(): void {
+    this.server?.removeAllListeners("close").destroy();
+    this.server = connect({ ...this.#options.target(), allowHalfOpen: true, noDelay: true });
+    this.#watch(this.server, this.#replies, (bytes) => {
+      this.#transform.fromServer(bytes);
+    });
+  }
+
+  #watch(socket: Socket, queue: DeliveryQueue, onData: (bytes: Buffer) => void): void {
+    socket.on("data", onData);
+    socket.on("drain", this.flush.bind(this));
+    socket.on("end", () => {
+      queue.push("end");
+    });
+    // A close event follows every error.
+    socket.on("error", () => undefined);
+    socket.on("close", (hadError) => {
+      if (!this.#isReset && (hadError || !socket.readableEnded)) queue.push("reset");
+      if (this.client.closed && this.server?.closed !== false) this.#options.onClosed();
+    });
   }
 }
 
-type Item =
-  | { readonly kind: "bytes"; readonly chunk: Buffer; readonly dueAtMs: number }
-  | { readonly kind: "end" | "reset"; readonly dueAtMs: number };
-
-interface LaneOptions {
-  readonly source: Socket;
-  readonly sink: Socket;
-  readonly direction: Direction;
-  readonly weather: Weather;
-  readonly isLost: () => boolean;
-  readonly onDelivered: (bytes: number) => void;
+export function resetSocket(socket: Socket | undefined): void {
+  // Node cannot send a TCP reset through a TLS socket.
+  if (socket instanceof TLSSocket) socket.destroy();
+  else socket?.resetAndDestroy();
 }
 
-/** One direction of one connection: a queue between two sockets. Ends queue behind bytes. */
-class Lane {
-  readonly #options: LaneOptions;
-  readonly #queue: Item[] = [];
-  #heldBytes = 0;
-  #lastDueAtMs = 0;
-  #ended = false;
+type Segment = Buffer | "end" | "reset";
+
+/** One direction of a connection. An end or a reset waits behind the bytes that preceded it. */
+class DeliveryQueue {
+  readonly #connection: ProxiedConnection;
+  readonly #direction: Direction;
+  readonly #state: ProxyState;
+  readonly #queue: { readonly segment: Segment; readonly dueAtMs: number }[] = [];
+  #queuedBytes = 0;
   #timer: Timer | undefined;
 
-  constructor(options: LaneOptions) {
-    this.#options = options;
-    const { source, sink } = options;
-    source.on("data", (chunk: Buffer) => {
-      this.#heldBytes += chunk.length;
-      if (this.#heldBytes > HELD_BYTES_MAX) source.pause();
-      const { crumbBytes, delayMs, jitterMs } = options.weather;
-      if (chunk.length > crumbBytes || delayMs + jitterMs > 0) options.weather.hindered += 1;
-      for (let from = 0; from < chunk.length; from += crumbBytes) {
-        const crumb = chunk.subarray(from, from + crumbBytes);
-        this.#push({ kind: "bytes", chunk: crumb, dueAtMs: this.#dueAtMs() });
-      }
-    });
-    source.on("end", () => {
-      this.#ended = true;
-      this.#push({ kind: "end", dueAtMs: this.#dueAtMs() });
-    });
-    source.on("close", (hadError) => {
-      if (hadError || !this.#ended) this.#push({ kind: "reset", dueAtMs: this.#dueAtMs() });
-    });
-    // The close event follows, and says all there is to pass on.
-    source.on("error", () => undefined);
-    sink.on("drain", () => {
-      this.flush();
-    });
+  constructor(connection: ProxiedConnection, direction: Direction, state: ProxyState) {
+    this.#connection = connection;
+    this.#direction = direction;
+    this.#state = state;
+  }
+
+  write(bytes: Buffer): void {
+    const { fragmentBytes, delayMs, jitterMs } = this.#state.faults;
+    if (bytes.length > fragmentBytes || delayMs + jitterMs > 0) this.#state.faultCount += 1;
+    for (let from = 0; from < bytes.length; from += fragmentBytes) {
+      this.push(bytes.subarray(from, from + fragmentBytes));
+    }
+  }
+
+  push(segment: Segment): void {
+    const { isBlackholed } = this.#connection;
+    if (isBlackholed || this.#isStalled) this.#state.faultCount += 1;
+    if (isBlackholed) return;
+    const { delayMs, jitterMs } = this.#state.faults;
+    const dueAtMs = systemClock.monotonicMs() + delayMs + jitterMs * random();
+    this.#queue.push({ segment, dueAtMs });
+    if (typeof segment !== "string") this.#queuedBytes += segment.length;
+    if (this.#queuedBytes > QUEUED_BYTES_MAX) this.#sockets.source?.pause();
+    this.flush();
   }
 
   flush(): void {
     this.#timer?.cancel();
-    for (let item = this.#queue[0]; item !== undefined; item = this.#queue[0]) {
-      if (this.#held || this.#options.sink.writableNeedDrain) return;
-      const waitMs = item.dueAtMs - systemClock.monotonicMs();
+    for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
+      if (this.#isStalled || this.#sockets.sink?.writableNeedDrain === true) return;
+      const waitMs = next.dueAtMs - systemClock.monotonicMs();
       if (waitMs > 0) {
-        this.#timer = systemClock.setTimer(waitMs, () => {
-          this.flush();
-        });
+        this.#timer = systemClock.setTimer(waitMs, this.flush.bind(this));
         return;
       }
       this.#queue.shift();
-      this.#deliver(item);
+      this.#deliver(next.segment);
     }
   }
 
-  close(): void {
+  discard(): void {
     this.#timer?.cancel();
     this.#queue.length = 0;
-    this.#ended = true;
   }
 
-  get #held(): boolean {
-    return this.#options.weather.stalled.has(this.#options.direction);
+  get #sockets(): Readonly<Record<"source" | "sink", Socket | undefined>> {
+    const { client, server } = this.#connection;
+    return this.#direction === "client-to-server"
+      ? { source: client, sink: server }
+      : { source: server, sink: client };
   }
 
-  #dueAtMs(): number {
-    const { delayMs, jitterMs } = this.#options.weather;
-    const dueAtMs = systemClock.monotonicMs() + delayMs + jitterMs * random();
-    this.#lastDueAtMs = Math.max(dueAtMs, this.#lastDueAtMs);
-    return this.#lastDueAtMs;
+  get #isStalled(): boolean {
+    return this.#state.faults.stalls.some(
+      ({ direction, handshake }) =>
+        (direction === "both" || direction === this.#direction) &&
+        this.#connection.handshake.includes(handshake),
+    );
   }
 
-  #push(item: Item): void {
-    if (this.#options.isLost() || this.#held) this.#options.weather.hindered += 1;
-    if (this.#options.isLost()) {
-      if (item.kind === "bytes") this.#heldBytes -= item.chunk.length;
-      return;
-    }
-    this.#queue.push(item);
-    this.flush();
+  #deliver(segment: Segment): void {
+    if (segment === "end") this.#sockets.sink?.end();
+    else if (segment === "reset") resetSocket(this.#sockets.sink);
+    else this.#deliverBytes(segment);
   }
 
-  #deliver(item: Item): void {
-    const { source, sink, direction, weather, onDelivered } = this.#options;
-    switch (item.kind) {
-      case "bytes":
-        this.#heldBytes -= item.chunk.length;
-        if (this.#heldBytes <= HELD_BYTES_MAX) source.resume();
-        if (!sink.writable) return;
-        weather.bytes[direction] += item.chunk.length;
-        sink.write(item.chunk);
-        onDelivered(item.chunk.length);
-        return;
-      case "end":
-        sink.end();
-        return;
-      case "reset":
-        sink.resetAndDestroy();
-        return;
-    }
+  #deliverBytes(bytes: Buffer): void {
+    const { source, sink } = this.#sockets;
+    this.#queuedBytes -= bytes.length;
+    if (this.#queuedBytes <= QUEUED_BYTES_MAX) source?.resume();
+    if (sink?.writable !== true) return;
+    this.#state.bytes[this.#direction] += bytes.length;
+    sink.write(bytes);
+    if (this.#direction === "client-to-server") return;
+    this.#connection.replyBytes += bytes.length;
+    if (this.#connection.replyBytes <= this.#state.faults.resetAfterBytes) return;
+    this.#state.faultCount += 1;
+    this.#connection.reset();
   }
 }

@@ -1,183 +1,205 @@
-// A TCP proxy on loopback that breaks the network on demand, in the ways that networks break.
-//
-//   cut        everything is reset, and so is every new connection
-//   stall      sockets stay open; bytes of one direction (or both) wait, and arrive on heal()
-//   blackhole  sockets stay open; nothing passes, not even their end, and what was sent is lost
-//   abandon    the same for the connections there are; new ones are served
-//   delay      every byte arrives late, and some later than others
-//   crumble    every byte arrives, a few at a time
-//   resetMidway a connection is reset in the middle of what comes from the server
-//
-// A stall is a slow path: after it a connection goes on without a gap. A blackhole is a dead
-// one: after it the peers no longer agree, so heal() resets every connection it touched. Most real
-// networks tell nobody: healSilently() leaves those connections as dead as they are.
+import { once } from "node:events";
+import { createServer, type Server, type Socket } from "node:net";
+import { createServer as createTlsServer, TLSSocket, type TlsOptions } from "node:tls";
 
-import { createServer, type AddressInfo, type Server } from "node:net";
+import { listeningPort } from "../process/free-port.js";
+import {
+  type Direction,
+  type Faults,
+  ProxiedConnection,
+  type ProxyState,
+  resetSocket,
+  type Transform,
+} from "./proxied-connection.js";
 
-import { CutConnection, type Direction, type Target, type Weather } from "./proxied-connection.js";
-
-/** The target of a proxy. */
-interface CutProxyOptions {
-  readonly targetPort: number;
+export interface TcpProxyOptions {
+  /**
+   * A function makes the proxy a load balancer without health checks. It returns the port for a
+   * new connection, given the number of earlier connections.
+   */
+  readonly targetPort: number | ((index: number) => number);
   /** @default "127.0.0.1" */
   readonly targetHost?: string;
+  /** Rewrites the bytes of each connection. `resp.ts` has transforms for the Redis protocol. */
+  readonly transform?: Transform;
+  /** Terminates TLS with this certificate, and forwards plaintext. */
+  readonly tls?: TlsOptions;
 }
 
-/** Starts a proxy on a free port of loopback. */
-export async function startTcpProxy(options: CutProxyOptions): Promise<TcpProxy> {
+/** Starts a proxy on a free loopback port. */
+export async function startTcpProxy(options: TcpProxyOptions): Promise<TcpProxy> {
   const proxy = new TcpProxy(options);
   await proxy.listen();
   return proxy;
 }
 
-/** A running proxy. */
-export class TcpProxy {
-  readonly #target: Target;
-  readonly #server: Server;
-  readonly #connections = new Set<CutConnection>();
-  #acceptedCount = 0;
-  readonly #weather: Weather = {
-    mode: "open",
-    delayMs: 0,
-    jitterMs: 0,
-    crumbBytes: Infinity,
-    resetAfterBytes: Infinity,
-    stalled: new Set(),
-    bytes: { "client-to-server": 0, "server-to-client": 0 },
-    hindered: 0,
-  };
+function noFaults(): Faults {
+  const limits = { fragmentBytes: Infinity, resetAfterBytes: Infinity };
+  return { mode: "open", delayMs: 0, jitterMs: 0, ...limits, stalls: [] };
+}
 
-  constructor({ targetPort, targetHost = "127.0.0.1" }: CutProxyOptions) {
-    this.#target = { port: targetPort, host: targetHost };
-    this.#server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-      this.#acceptedCount += 1;
-      if (this.#weather.mode === "cut") {
-        this.#weather.hindered += 1;
-        client.resetAndDestroy();
-        return;
-      }
-      const connection = new CutConnection(client, this.#target, this.#weather);
-      this.#connections.add(connection);
-      connection.onClosed(() => this.#connections.delete(connection));
-    });
+/** A TCP proxy that injects network faults. Each fault lasts until `heal()`. */
+export class TcpProxy {
+  /** The target of new connections. Unlike `redirect`, setting it leaves open connections alone. */
+  targetPort: TcpProxyOptions["targetPort"];
+  /** The SNI of each TLS connection so far, or false if it had none. */
+  readonly serverNames: TLSSocket["servername"][] = [];
+  readonly #options: TcpProxyOptions;
+  readonly #server: Server;
+  readonly #connections = new Set<ProxiedConnection>();
+  readonly #state: ProxyState = {
+    faults: noFaults(),
+    faultCount: 0,
+    bytes: { "client-to-server": 0, "server-to-client": 0 },
+  };
+  #acceptedCount = 0;
+  #port = 0;
+
+  constructor(options: TcpProxyOptions) {
+    this.#options = options;
+    this.targetPort = options.targetPort;
+    const settings = { allowHalfOpen: true, noDelay: true, ...options.tls };
+    const accept = this.#accept.bind(this);
+    this.#server = options.tls ? createTlsServer(settings, accept) : createServer(settings, accept);
   }
 
   /** Called once, by `startTcpProxy`. */
   async listen(): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#server.once("error", reject);
-      this.#server.listen(0, "127.0.0.1", resolve);
-    });
+    await once(this.#server.listen(0, "127.0.0.1"), "listening");
+    this.#port = listeningPort(this.#server.address());
   }
 
   get port(): number {
-    return (this.#server.address() as AddressInfo).port;
+    return this.#port;
   }
 
-  /** Host and port, as a gRPC target takes them. */
+  /** The `host:port`, for use as a gRPC target. */
   get address(): string {
     return `127.0.0.1:${this.port}`;
   }
 
-  /** Connections that are open on the client's side now. */
-  get connectionCount(): number {
-    return [...this.#connections].filter((connection) => connection.clientIsOpen).length;
+  /** The URL of a Redis behind the proxy. */
+  get redisUrl(): string {
+    return `redis://${this.address}`;
   }
 
-  /** Connections ever made, also those that a cut reset at once. */
+  /** The number of connections whose client side is open. */
+  get connectionCount(): number {
+    return [...this.#connections].filter(({ client }) => !client.destroyed).length;
+  }
+
+  /** The number of connections so far, including those that `cut` reset at once. */
   get acceptedCount(): number {
     return this.#acceptedCount;
   }
 
-  /** Bytes delivered so far, each way. Held and lost bytes are not among them. */
+  /** The bytes delivered so far in each direction, without stalled and dropped bytes. */
   get bytes(): Readonly<Record<Direction, number>> {
-    return { ...this.#weather.bytes };
+    return { ...this.#state.bytes };
   }
 
-  /** The times that a fault of this proxy hindered something: bytes, or a connection. */
+  /** The number of times that a fault has affected a write or a connection. */
   get faultCount(): number {
-    return this.#weather.hindered;
+    return this.#state.faultCount;
   }
 
-  /** Resets every connection, and every new one as soon as it is made. */
+  /** Resets every open connection, and every new one as soon as it is accepted. */
   cut(): void {
-    this.#weather.mode = "cut";
-    this.#weather.hindered += this.#connections.size;
+    this.#state.faults.mode = "cut";
+    this.#state.faultCount += this.#connections.size;
     this.resetAll();
   }
 
-  /** Holds the bytes of one direction, or both, of present and new connections. */
-  stall(direction: Direction | "both"): void {
-    const directions: Direction[] =
-      direction === "both" ? ["client-to-server", "server-to-client"] : [direction];
-    for (const each of directions) this.#weather.stalled.add(each);
+  /**
+   * Queues the bytes of open and new connections, and delivers them without loss after `heal()`.
+   * `handshake` selects the connections whose client sent that string in its first kilobyte.
+   */
+  stall(direction: Direction | "both", handshake = ""): void {
+    this.#state.faults.stalls.push({ direction, handshake });
   }
 
-  /** Loses everything, of present and new connections, without a sign to either peer. */
+  /** Drops everything on open and new connections, even a close, without notifying either peer. */
   blackhole(): void {
-    this.#weather.mode = "blackhole";
-    for (const connection of this.#connections) connection.lost = true;
+    this.#state.faults.mode = "blackhole";
+    this.blackholeExisting();
   }
 
-  /** Loses everything of present connections, as if their peer had gone without a word. */
+  /** Blackholes the open connections, as if their peer had vanished, and serves new ones. */
   blackholeExisting(): void {
-    for (const connection of this.#connections) connection.lost = true;
+    for (const connection of this.#connections) connection.isBlackholed = true;
   }
 
-  /** The same for the newest connection alone. */
+  /** Blackholes only the newest connection. */
   blackholeNewest(): void {
     const newest = [...this.#connections].at(-1);
-    if (newest !== undefined) newest.lost = true;
+    if (newest !== undefined) newest.isBlackholed = true;
   }
 
-  /** Delivers what arrives from now on `ms` late, or up to `jitterMs` more. The order stays. */
+  /** Delays every write by `ms` plus up to `jitterMs`, without reordering. */
   delay(ms: number, jitterMs = 0): void {
-    this.#weather.delayMs = ms;
-    this.#weather.jitterMs = jitterMs;
+    this.#state.faults.delayMs = ms;
+    this.#state.faults.jitterMs = jitterMs;
   }
 
-  /** Delivers at most so many bytes at once. */
+  /** Splits every write into writes of at most `bytes`. */
   fragment(bytes: number): void {
-    this.#weather.crumbBytes = bytes;
+    this.#state.faults.fragmentBytes = bytes;
   }
 
-  /** Resets each connection once it has brought so many more bytes from the server. */
+  /** Resets each connection once its client has received more than `bytes` further bytes. */
   resetAfterBytes(bytes: number): void {
-    this.#weather.resetAfterBytes = bytes;
-    for (const connection of this.#connections) connection.broughtBytes = 0;
+    this.#state.faults.resetAfterBytes = bytes;
+    for (const connection of this.#connections) connection.replyBytes = 0;
   }
 
-  /** Leads to another port of the target from now on, and resets what led to the one before. */
+  /** Changes the target port, and resets the open connections unless the transform moves them. */
   redirect(port: number): void {
-    this.#target.port = port;
-    this.resetAll();
+    this.targetPort = port;
+    for (const connection of this.#connections) connection.redirect();
   }
 
-  /** Ends every fault. Held bytes go out; connections that lost bytes are reset. */
+  /** Ends every fault, and resets the blackholed connections, whose peers are out of sync. */
   heal(): void {
     this.healWithoutReset();
-    for (const connection of this.#connections) if (connection.lost) connection.reset();
+    for (const connection of this.#connections) if (connection.isBlackholed) connection.reset();
   }
 
-  /** Ends every fault. Held bytes go out; connections that lost bytes stay, and stay dead. */
+  /** Ends every fault, but leaves the blackholed connections dead, as most real networks do. */
   healWithoutReset(): void {
-    this.#weather.mode = "open";
-    this.#weather.delayMs = 0;
-    this.#weather.jitterMs = 0;
-    this.#weather.crumbBytes = Infinity;
-    this.#weather.resetAfterBytes = Infinity;
-    this.#weather.stalled.clear();
-    for (const connection of this.#connections) if (!connection.lost) connection.flush();
+    this.#state.faults = noFaults();
+    for (const connection of this.#connections) if (!connection.isBlackholed) connection.flush();
   }
 
-  /** Resets every present connection; new ones are served. */
-  resetAll(): void {
-    for (const connection of this.#connections) connection.reset();
+  /** Resets the open connections, and serves new ones. `handshake` selects some, as in `stall`. */
+  resetAll(handshake = ""): void {
+    for (const each of this.#connections) if (each.handshake.includes(handshake)) each.reset();
   }
 
-  /** Stops listening and resets what is open. */
+  /** Stops listening, and resets the open connections. */
   async close(): Promise<void> {
     this.resetAll();
     await new Promise((resolve) => this.#server.close(resolve));
+  }
+
+  #accept(client: Socket): void {
+    const index = this.#acceptedCount;
+    this.#acceptedCount += 1;
+    if (client instanceof TLSSocket) this.serverNames.push(client.servername);
+    if (this.#state.faults.mode === "cut") {
+      this.#state.faultCount += 1;
+      resetSocket(client);
+      return;
+    }
+    const { targetHost: host = "127.0.0.1", transform } = this.#options;
+    const connection: ProxiedConnection = new ProxiedConnection(client, {
+      state: this.#state,
+      transform,
+      target: () => {
+        const { targetPort } = this;
+        return { host, port: typeof targetPort === "number" ? targetPort : targetPort(index) };
+      },
+      onClosed: () => this.#connections.delete(connection),
+    });
+    this.#connections.add(connection);
   }
 }

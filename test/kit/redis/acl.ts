@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { Redis } from "ioredis";
 
 import { ROOT } from "../process/child.js";
-import { type RedisServer, startRedisServer } from "./start-redis.js";
+import { type RedisServer, startRedis } from "./start-redis.js";
 
 const NAME = "coatcheck";
 
@@ -29,7 +29,7 @@ export interface RestrictedRedis {
   change(...rights: readonly string[]): Promise<void>;
   /** The connections to it, each as CLIENT LIST tells it. */
   clients(): Promise<readonly string[]>;
-  stop(): Promise<void>;
+  close(): Promise<void>;
 }
 
 // A test's namespace is "t", ten characters and a colon.
@@ -56,8 +56,8 @@ export async function withLeastPrivilege(url: string): Promise<string> {
 
 /** Starts a Redis whose user may do what the operator's page says, and nothing else. */
 export async function startRestrictedRedis(): Promise<RestrictedRedis> {
-  const server = await startRedisServer();
-  const admin = new Redis(server.url);
+  const server = await startRedis();
+  const { admin } = server;
   async function change(...words: readonly string[]): Promise<void> {
     await admin.call("ACL", "SETUSER", NAME, ...words);
   }
@@ -67,9 +67,6 @@ export async function startRestrictedRedis(): Promise<RestrictedRedis> {
     url: `redis://${NAME}:password@127.0.0.1:${server.port}`,
     change,
     clients: async () => String(await admin.client("LIST")).split("\n"),
-    stop: async () => {
-      admin.disconnect();
-      await server.close();
-    },
+    close: () => server.close(),
   };
 }

@@ -16,7 +16,7 @@ import {
   REDIS_PROGRAM,
   type RedisProduct,
 } from "./program.js";
-import { startRedisServer } from "./start-redis.js";
+import { startRedis } from "./start-redis.js";
 
 /** A Redis that answers, and the way to give it back. */
 export interface AcquiredRedis {
@@ -125,7 +125,7 @@ async function fromLocalServer(): Promise<AcquiredRedis | undefined> {
 }
 
 async function started(product: RedisProduct): Promise<AcquiredRedis> {
-  const server = await startRedisServer();
+  const server = await startRedis();
   return {
     url: server.url,
     product,

@@ -20,6 +20,7 @@ import { onTestFinished } from "vitest";
 
 import { CollectedLog } from "../telemetry/collected-log.js";
 import { eventually } from "../time/eventually.js";
+import { storeOptions } from "./harness.js";
 
 /** A Redis URL and the login settings that go with it. */
 export interface RedisAccess extends Partial<RedisCredentialFiles> {
@@ -33,16 +34,9 @@ function credentialsOf({ passwordPath, caPath, ...rest }: RedisAccess): () => Re
 /** Starts an authority's store, which is closed when the test ends. */
 export async function startStore(setup: RedisAccess): Promise<{ store: Store; log: CollectedLog }> {
   const log = new CollectedLog();
-  const store = createRedisStore({
-    dangerousRedis: true,
-    url: setup.url,
-    credentials: credentialsOf(setup),
-    clock: systemClock,
-    log,
-    maxStalenessMs: 3_000,
-    logRetention: 1_000,
-    commandTimeoutMs: 5_000,
-  });
+  const store = createRedisStore(
+    storeOptions(setup.url, { credentials: credentialsOf(setup), log }),
+  );
   onTestFinished(() => store.close());
   await store.start();
   return { store, log };

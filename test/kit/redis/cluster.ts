@@ -1,79 +1,101 @@
-import { Redis } from "ioredis";
-
 import { freePort } from "../process/free-port.js";
 import { eventually } from "../time/eventually.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "./start-redis.js";
+import {
+  closeOnFailure,
+  type RedisConfig,
+  RedisServer,
+  type RedisServerOptions,
+  type RedisTopology,
+} from "./redis-server.js";
 
-const RANGES = [
-  [0, 5_460],
-  [5_461, 10_922],
-  [10_923, 16_383],
-] as const;
+const SLOT_COUNT = 16_384;
+const PRIMARIES = 3;
 
-/** Three primaries that share the slots, each with a connection to look at it. */
-export interface RedisCluster {
-  readonly servers: readonly RedisServer[];
-  readonly admins: readonly Redis[];
-  /** `redis+cluster://…` of the first node. */
-  readonly url: string;
-  /** Starts a replica of the first node, waits until it has its data, and returns a connection to it. */
-  addReplica(config?: Readonly<Record<string, string>>): Promise<Redis>;
-  stop(): Promise<void>;
+export interface ClusterOptions extends Pick<RedisServerOptions, "config" | "login"> {
+  /** The primaries share the slots equally, in order. @default 3 */
+  readonly primaries?: number;
+  /** The number of replicas of the first primary. @default 0 */
+  readonly replicas?: number;
 }
 
-/** Starts a cluster of three and waits until each knows the others. */
-export async function startRedisCluster(
-  config: Readonly<Record<string, string>> = {},
-): Promise<RedisCluster> {
-  const servers: RedisServer[] = [];
-  const admins: Redis[] = [];
-  const busPorts: number[] = [];
-  async function startNode(settings: Readonly<Record<string, string>>): Promise<Redis> {
-    const busPort = await freePort();
-    const server = await startRedisServer({
-      config: { ...settings, "cluster-enabled": "yes", "cluster-port": String(busPort) },
+/** A Redis Cluster. `servers` lists the primaries first. */
+export class RedisCluster implements RedisTopology {
+  readonly servers: [RedisServer, ...RedisServer[]];
+  readonly #options: ClusterOptions;
+
+  private constructor(first: RedisServer, options: ClusterOptions) {
+    this.servers = [first];
+    this.#options = options;
+  }
+
+  static async create(options: ClusterOptions): Promise<RedisCluster> {
+    const { primaries = PRIMARIES, replicas = 0 } = options;
+    // A node learns its own address only from another node.
+    const address = primaries === 1 ? { "cluster-announce-ip": "127.0.0.1" } : {};
+    const cluster = new RedisCluster(await startNode(options, address, []), options);
+    return await closeOnFailure(cluster, async () => {
+      const { servers } = cluster;
+      while (servers.length < primaries) servers.push(await startNode(options, {}, servers));
+      for (const [index, { admin }] of servers.entries()) {
+        const [first = 0, next = 0] = [index, index + 1].map((n) => (n * SLOT_COUNT) / primaries);
+        await admin.cluster("ADDSLOTSRANGE", Math.round(first), Math.round(next) - 1);
+      }
+      await cluster.#untilConverged();
+      for (let count = 0; count < replicas; count += 1) await cluster.addReplica();
     });
-    const admin = new Redis(server.url);
-    servers.push(server);
-    admins.push(admin);
-    busPorts.push(busPort);
-    return admin;
   }
-  for (const [first, last] of RANGES) {
-    const admin = await startNode(config);
-    await admin.cluster("ADDSLOTSRANGE", first, last);
-    await admin.cluster("SET-CONFIG-EPOCH", servers.length);
+
+  get url(): string {
+    return `redis+cluster://127.0.0.1:${this.servers[0].port}`;
   }
-  for (const [index, { port }] of servers.entries()) {
-    await admins[0]?.call("CLUSTER", "MEET", "127.0.0.1", port, busPorts[index] ?? 0);
+
+  /** Starts a replica of the first primary, with `config` over the cluster's, and waits for it. */
+  async addReplica(config: RedisConfig = {}): Promise<RedisServer> {
+    const [primary] = this.servers;
+    const replica = await startNode(this.#options, config, this.servers);
+    this.servers.push(replica);
+    const id = await primary.admin.cluster("MYID");
+    await eventually(() => replica.admin.cluster("REPLICATE", id));
+    await replica.untilReplicaOf(primary);
+    await this.#untilConverged();
+    return replica;
   }
-  await eventually(async () => {
-    const infos = await Promise.all(admins.map(async (admin) => await admin.cluster("INFO")));
-    return infos.every(
-      (info) => info.includes("cluster_state:ok") && info.includes("cluster_known_nodes:3"),
-    );
-  });
-  return {
-    servers,
-    admins,
-    url: `redis+cluster://127.0.0.1:${servers[0]?.port ?? 0}`,
-    addReplica: async (settings = {}) => {
-      const primary = String(await admins[0]?.call("CLUSTER", "MYID"));
-      const replica = await startNode(settings);
-      const [port = 0, busPort = 0] = [servers.at(-1)?.port, busPorts.at(-1)];
-      await admins[0]?.call("CLUSTER", "MEET", "127.0.0.1", port, busPort);
-      await eventually(async () => await replica.cluster("REPLICATE", primary));
-      await untilFollowing(replica);
-      // Every node has to know it, or the next one that is asked for the slots leaves it out.
+
+  async close(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.close()));
+  }
+
+  /** Waits until every node knows all slots and replicas, because a client may ask any of them. */
+  async #untilConverged(): Promise<void> {
+    const replicas = this.servers.length - (this.#options.primaries ?? PRIMARIES);
+    for (const { admin } of this.servers) {
       await eventually(async () => {
-        const infos = await Promise.all(admins.map(async (admin) => await admin.cluster("INFO")));
-        return infos.every((info) => info.includes(`cluster_known_nodes:${admins.length}`));
+        const info = await admin.cluster("INFO");
+        const known = String(await admin.cluster("NODES")).match(/[ ,]slave /g) ?? [];
+        const isUp = /cluster_state:ok\s+cluster_slots_assigned:16384/.test(info);
+        return isUp && known.length === replicas;
       });
-      return replica;
-    },
-    stop: async () => {
-      for (const admin of admins) admin.disconnect();
-      for (const server of servers) await server.close();
-    },
-  };
+    }
+  }
+}
+
+/** Starts a node without slots, and introduces it to `others`. */
+async function startNode(
+  options: ClusterOptions,
+  overrides: RedisConfig,
+  others: readonly RedisServer[],
+): Promise<RedisServer> {
+  const busPort = String(await freePort());
+  const config = { ...options.config, ...overrides };
+  const node = await RedisServer.create({
+    ...options,
+    config: { ...config, "cluster-enabled": "yes", "cluster-port": busPort },
+  });
+  if (others.length < (options.primaries ?? PRIMARIES)) {
+    await node.admin.cluster("SET-CONFIG-EPOCH", others.length + 1);
+  }
+  for (const { admin } of others) {
+    await admin.call("CLUSTER", "MEET", "127.0.0.1", node.announcedPort, busPort);
+  }
+  return node;
 }

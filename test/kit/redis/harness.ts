@@ -1,3 +1,4 @@
+import { systemClock } from "#server/base/clock.js";
 import { randomBase62 } from "#server/base/random.js";
 import { partitionOf } from "#server/session/partition.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
@@ -15,9 +16,16 @@ export interface RedisHarness extends StoreHarness {
 }
 
 /** The options of the store, and of the connection beside it. */
-interface HarnessOptions extends Partial<RedisStoreOptions> {
+export interface HarnessOptions extends Partial<RedisStoreOptions> {
   /** The URL of that connection, where the store's user may not do what a test does. */
   readonly adminUrl?: string;
+}
+
+/** Returns the options of a test store, on a Redis that need not pass the preflight check. */
+export function storeOptions(url: string, options: Partial<RedisStoreOptions>): RedisStoreOptions {
+  // A busy test machine pauses for longer than production should wait.
+  const limits = { maxStalenessMs: 3_000, logRetention: 10_000, commandTimeoutMs: 5_000 };
+  return { dangerousRedis: true, clock: systemClock, ...limits, ...options, url };
 }
 
 /** Starts a Redis store that shares nothing with any other. Its reaper is off. */
@@ -28,19 +36,9 @@ export async function createRedisHarness(
   const namespace = options.namespace ?? `t${randomBase62(10)}:`;
   const keys = createKeySpace(namespace);
   const clock = new ManualClock();
-  const store = createRedisStore({
-    dangerousRedis: true,
-    clock,
-    maxStalenessMs: 3_000,
-    logRetention: 10_000,
-    // A busy test machine pauses for longer than production should wait.
-    commandTimeoutMs: 5_000,
-    reapIntervalMs: 0,
-    pubSub: false,
-    ...options,
-    url,
-    namespace,
-  });
+  const store = createRedisStore(
+    storeOptions(url, { clock, reapIntervalMs: 0, pubSub: false, ...options, namespace }),
+  );
   const redis = new Redis(adminUrl);
   redis.on("error", () => undefined);
   await store.start();

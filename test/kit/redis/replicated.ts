@@ -1,169 +1,140 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Redis } from "ioredis";
+import type { Redis } from "ioredis";
 
+import { startTcpProxy, type TcpProxy } from "../network/tcp-proxy.js";
 import { SEED } from "../random/seed.js";
 import { seededRandom } from "../random/seeded-random.js";
 import { eventually } from "../time/eventually.js";
-import { startRedisEndpoint } from "./endpoint.js";
-import { type RedisServer, startRedisServer } from "./start-redis.js";
+import {
+  closeOnFailure,
+  type RedisConfig,
+  RedisServer,
+  type RedisTopology,
+} from "./redis-server.js";
 
 const random = seededRandom(SEED);
 
-/** A Redis and a connection of the operator's to it. */
-interface Node {
-  readonly server: RedisServer;
-  readonly admin: Redis;
-}
-
-interface RedisTrioOptions {
-  /** Directives over the defaults. */
-  readonly config?: Readonly<Record<string, string>>;
+export interface ReplicatedOptions {
+  readonly config?: RedisConfig;
+  /** The environment of each of the three servers. */
   readonly envs?: readonly Readonly<Record<string, string>>[];
 }
 
-/** A Redis primary with two replicas, behind a name that leads to the primary. */
-export class ReplicatedRedis {
-  readonly #endpoint: Awaited<ReturnType<typeof startRedisEndpoint>>;
-  #primary: Node;
-  #replicas: readonly Node[];
+/** A primary and two replicas behind one endpoint, as at a managed service. The caller fails over. */
+export class ReplicatedRedis implements RedisTopology {
+  readonly #endpoint: TcpProxy;
+  /** The primary comes first, and the most recently replaced primary last. */
+  #servers: readonly [RedisServer, RedisServer, RedisServer];
 
-  private constructor(
-    endpoint: Awaited<ReturnType<typeof startRedisEndpoint>>,
-    [primary, ...replicas]: readonly [Node, ...Node[]],
-  ) {
+  private constructor(endpoint: TcpProxy, servers: ReplicatedRedis["servers"]) {
     this.#endpoint = endpoint;
-    this.#primary = primary;
-    this.#replicas = replicas;
+    this.#servers = servers;
   }
 
-  /** Starts three that know nothing of each other yet. Each may have an environment of its own. */
-  static async start({ config = {}, envs = [] }: RedisTrioOptions = {}): Promise<ReplicatedRedis> {
-    const endpoint = await startRedisEndpoint();
-    return new ReplicatedRedis(endpoint, [
-      await startNode(config, envs[0]),
-      await startNode(config, envs[1]),
-      await startNode(config, envs[2]),
-    ]);
+  static async start({ config = {}, envs = [] }: ReplicatedOptions = {}): Promise<ReplicatedRedis> {
+    const servers = [
+      await RedisServer.create({ config, env: envs[0] ?? {} }),
+      await RedisServer.create({ config, env: envs[1] ?? {} }),
+      await RedisServer.create({ config, env: envs[2] ?? {} }),
+    ] as const;
+    const endpoint = await startTcpProxy({ targetPort: servers[0].port });
+    const redis = new ReplicatedRedis(endpoint, servers);
+    return await closeOnFailure(redis, () => redis.reset());
   }
 
-  /** The name that leads to the primary. */
   get url(): string {
-    return this.#endpoint.url;
+    return this.#endpoint.redisUrl;
   }
 
-  /** The operator's connection to the primary. */
-  get admin(): Redis {
-    return this.#primary.admin;
+  get servers(): readonly [RedisServer, RedisServer, RedisServer] {
+    return this.#servers;
   }
 
   get primary(): RedisServer {
-    return this.#primary.server;
+    return this.#servers[0];
   }
 
   get replicas(): readonly RedisServer[] {
-    return this.#replicas.map(({ server }) => server);
+    return this.#servers.slice(1);
   }
 
-  /** Empties the primary, and resolves once both replicas follow it. */
+  /** The connection to the current primary. */
+  get admin(): Redis {
+    return this.primary.admin;
+  }
+
+  /** Waits until both replicas are online, deletes all data, and redirects the endpoint. */
   async reset(): Promise<void> {
-    const { admin, server } = this.#primary;
-    await Promise.all(this.#replicas.map((replica) => follow(replica, server)));
-    await eventually(async () => {
-      const online = (await admin.info("replication")).match(/state=online/g) ?? [];
-      return online.length === this.#replicas.length;
-    });
-    await eventually(async () => await admin.flushall());
-    this.#endpoint.turnTo(server);
+    await Promise.all(this.replicas.map((replica) => this.#attach(replica)));
+    for (const replica of this.replicas) await replica.untilReplicaOf(this.primary);
+    await eventually(() => this.admin.flushall());
+    this.redirectEndpoint();
   }
 
   /**
-   * Kills the primary and promotes any of the replicas. Each of them, as chance has it, stands still
-   * while `lag` runs, and does not read then what it is sent. The name still leads to the dead one.
+   * Kills the primary and promotes a random replica. Each replica is likely to be frozen while `lag`
+   * runs, so it may lack those writes. The endpoint still points to the dead primary.
    */
   async failOver(lag: () => Promise<void>): Promise<void> {
-    const late = this.#replicas.filter(() => random() < 0.75);
-    for (const { server } of late) server.pause();
+    const lagging = this.replicas.filter(() => random() < 0.75);
+    for (const replica of lagging) replica.pause();
     await lag();
-    await this.#primary.server.kill();
-    const [promoted, other] = random() < 0.5 ? this.#replicas : this.#replicas.toReversed();
-    if (promoted === undefined || other === undefined) throw new Error("There are two replicas");
-    // It waits in the socket of one that stands still, which then reads it among the first.
+    await this.primary.kill();
+    const promoted = this.#servers[random() < 0.5 ? 1 : 2];
+    // The command waits in a frozen replica's socket, so it runs before most pending writes.
     const promotion = promoted.admin.replicaof("NO", "ONE");
     await sleep(1);
-    for (const { server } of late) server.resume();
+    for (const replica of lagging) replica.resume();
     await promotion;
-    await this.#succeed(promoted, other);
+    await this.#switchTo(promoted);
   }
 
-  /**
-   * Kills the primary and promotes a replica that lacks all that was written while `lag` ran. The
-   * other one stands still meanwhile, so that nobody has it.
-   */
+  /** Kills the primary and promotes a replica. Both replicas lack everything that `lag` wrote. */
   async failOverLosingWrites(lag: () => Promise<void>): Promise<void> {
-    const [promoted, other] = this.#replicas;
-    if (promoted === undefined || other === undefined) throw new Error("There are two replicas");
-    other.server.pause();
+    const [primary, promoted, other] = this.#servers;
+    other.pause();
     await promoted.admin.replicaof("NO", "ONE");
     await lag();
-    await this.#primary.server.kill();
-    other.server.resume();
-    await this.#succeed(promoted, other);
+    await primary.kill();
+    other.resume();
+    await this.#switchTo(promoted);
   }
 
-  /** Promotes a replica while the primary lives on, as when that one was cut off. */
+  /** Promotes a replica while the primary keeps running, as in a network partition. */
   async promoteReplica(): Promise<void> {
-    const [promoted, other] = this.#replicas;
-    if (promoted === undefined || other === undefined) throw new Error("There are two replicas");
-    await promoted.admin.replicaof("NO", "ONE");
-    await this.#succeed(promoted, other);
+    await this.#servers[1].admin.replicaof("NO", "ONE");
+    await this.#switchTo(this.#servers[1]);
   }
 
-  /** Has the one that was replaced last follow the primary. */
+  /** Makes the most recently replaced primary a replica. */
   async demoteOldPrimary(): Promise<void> {
-    const last = this.#replicas.at(-1);
-    if (last !== undefined) await follow(last, this.#primary.server);
+    await this.#attach(this.#servers[2]);
   }
 
-  /** Has the name lead to the promoted one. */
-  redirectEndpoint(): void {
-    this.#endpoint.turnTo(this.#primary.server);
-  }
-
-  /** Starts the one that was killed last, as a replica. */
+  /** Starts the most recently killed primary, as a replica. */
   async restartOldPrimary(): Promise<void> {
-    await this.#replicas.at(-1)?.server.start();
+    await this.#servers[2].start();
     await this.demoteOldPrimary();
   }
 
-  async #succeed(promoted: Node, other: Node): Promise<void> {
-    await follow(other, promoted.server);
-    this.#replicas = [other, this.#primary];
-    this.#primary = promoted;
+  /** Points the endpoint to the current primary, and resets its connections. */
+  redirectEndpoint(): void {
+    this.#endpoint.redirect(this.primary.port);
   }
 
   async close(): Promise<void> {
-    await this.#endpoint.close();
-    for (const { server, admin } of [this.#primary, ...this.#replicas]) {
-      admin.disconnect();
-      await server.close();
-    }
+    await Promise.all([this.#endpoint, ...this.#servers].map((each) => each.close()));
   }
-}
 
-async function startNode(
-  config: Readonly<Record<string, string>>,
-  env: Readonly<Record<string, string>> = {},
-): Promise<Node> {
-  const server = await startRedisServer({
-    config: { "repl-diskless-sync-delay": "0", ...config },
-    env,
-  });
-  const admin = new Redis(server.url, { retryStrategy: () => 20, maxRetriesPerRequest: null });
-  admin.on("error", () => undefined);
-  return { server, admin };
-}
+  async #switchTo(promoted: RedisServer): Promise<void> {
+    const [old, first, second] = this.#servers;
+    const other = promoted === first ? second : first;
+    await other.admin.replicaof("127.0.0.1", promoted.port);
+    this.#servers = [promoted, other, old];
+  }
 
-async function follow({ admin }: Node, { port }: RedisServer): Promise<void> {
-  await admin.replicaof("127.0.0.1", port);
+  async #attach({ admin }: RedisServer): Promise<void> {
+    await admin.replicaof("127.0.0.1", this.primary.port);
+  }
 }

@@ -3,29 +3,18 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { Redis } from "ioredis";
+import type { Redis } from "ioredis";
 
-import { type Child, ROOT, startProcess } from "../process/child.js";
-import { freePort } from "../process/free-port.js";
-import { eventually } from "../time/eventually.js";
+import { ROOT } from "../process/child.js";
 import type { TestCa } from "../tls/certificates.js";
-import { REDIS_PROGRAM } from "./program.js";
-import { type RedisServer, startRedisServer } from "./start-redis.js";
+import type { RedisConfig, RedisServerOptions, RedisTopology } from "./redis-server.js";
+import { type RedisServer, startRedis } from "./start-redis.js";
 
-type Config = Readonly<Record<string, string>>;
-
-/** A Redis node, and a connection to it as the user `admin`. */
+/** A Redis node or a Sentinel, and a connection to it as the user `admin`. */
 export interface SampleNode {
   readonly server: RedisServer;
   readonly admin: Redis;
   /** The TLS port if the node has one, and otherwise the plain port. */
-  readonly port: number;
-}
-
-/** A Sentinel, and a connection to it as the user `admin`. */
-export interface SampleSentinel {
-  readonly process: Child;
-  readonly admin: Redis;
   readonly port: number;
 }
 
@@ -36,6 +25,8 @@ interface SentinelChanges {
   /** Replaces the users `default` and `coatcheck`. */
   readonly users?: readonly string[];
 }
+
+const ADMIN = { username: "admin", password: passwordOf("admin") };
 
 /** The password that a user of the sample files has in tests. */
 export function passwordOf(user: string): string {
@@ -48,7 +39,7 @@ export function readSample(name: string): string {
 }
 
 /** Returns the directives that give a server a certificate for `names`. */
-export function tlsConfig(ca: TestCa, names: string): Config {
+export function tlsConfig(ca: TestCa, names: string): RedisConfig {
   const { certPath, keyPath } = ca.issue({ names });
   return {
     "tls-cert-file": certPath,
@@ -61,7 +52,7 @@ export function tlsConfig(ca: TestCa, names: string): Config {
 /** Starts Redis nodes and Sentinels from the files in server/redis, and stops them together. */
 export class SampleRedis {
   readonly #folder = mkdtempSync(join(tmpdir(), "coatcheck-samples-"));
-  readonly #cleanups: (() => unknown)[] = [];
+  readonly #started: RedisTopology[] = [];
 
   constructor() {
     for (const name of ["redis.conf", "cluster.conf", "users.acl"]) {
@@ -77,87 +68,51 @@ export class SampleRedis {
   }
 
   /** Starts a node. With a certificate in `config`, it also has a TLS port. */
-  async startNode(config: Config = {}, file = "redis.conf"): Promise<SampleNode> {
-    const tlsPort = "tls-cert-file" in config ? await freePort() : undefined;
-    const server = await startRedisServer({
-      config: {
-        include: join(this.#folder, file),
-        "repl-diskless-sync-delay": "0",
-        ...config,
-        ...(tlsPort !== undefined && { "tls-port": String(tlsPort) }),
-      },
-    });
-    this.#cleanups.push(() => server.close());
-    return { server, admin: this.#connect(server.port), port: tlsPort ?? server.port };
+  async startNode(config: RedisConfig = {}): Promise<SampleNode> {
+    return await this.#start({ config: { ...this.#include("redis.conf"), ...config } });
   }
 
   /** Starts a replica, and waits until it has the primary's data. */
-  async startReplica(primary: SampleNode): Promise<SampleNode> {
-    const replica = await this.startNode({ replicaof: `127.0.0.1 ${primary.port}` });
-    await eventually(async () => (await primary.admin.info()).includes(online(replica)));
-    return replica;
+  async startReplica({ server }: SampleNode): Promise<SampleNode> {
+    return await this.#start({ config: this.#include("redis.conf"), replicaOf: server });
   }
 
   /** Starts a Sentinel that calls the primary "main". */
   async startSentinel(
     primary: SampleNode,
     { lines = [], users }: SentinelChanges = {},
-  ): Promise<SampleSentinel> {
-    const port = await freePort();
+  ): Promise<SampleNode> {
     const sample = this.#fill("sentinel.conf")
-      .replace("port 26379", `port ${port}`)
       .replace("PRIMARY_HOST 6379", `127.0.0.1 ${primary.port}`)
       .replace(/^user default .*\nuser coatcheck .*/m, (both) => users?.join("\n") ?? both);
-    const path = this.write(`sentinel-${port}.conf`, [sample, ...lines, ""].join("\n"));
-    const process = startProcess(REDIS_PROGRAM, [path, "--sentinel"]);
-    this.#cleanups.push(() => process.kill());
-    await process.waitForLine(/\+monitor/);
-    return { process, admin: this.#connect(port), port };
+    return await this.#start({ sentinelConf: [sample, ...lines] });
   }
 
   /** Starts a cluster of primaries that share the slots, followed by replicas of the first. */
   async startCluster(
-    { primaries, replicas = 0 }: { readonly primaries: number; readonly replicas?: number },
-    config: Config = {},
+    size: { readonly primaries: number; readonly replicas?: number },
+    overrides: RedisConfig = {},
   ): Promise<readonly [SampleNode, ...SampleNode[]]> {
-    const share = Math.ceil(16_384 / primaries);
-    const nodes: SampleNode[] = [];
-    for (let index = 0; index < primaries + replicas; index += 1) {
-      const busPort = String(await freePort());
-      const node = await this.startNode({ ...config, "cluster-port": busPort }, "cluster.conf");
-      if (index < primaries) {
-        const last = Math.min((index + 1) * share, 16_384) - 1;
-        await node.admin.cluster("ADDSLOTSRANGE", index * share, last);
-        await node.admin.cluster("SET-CONFIG-EPOCH", index + 1);
-      }
-      for (const { admin } of nodes) {
-        await admin.call("CLUSTER", "MEET", "127.0.0.1", node.port, busPort);
-      }
-      nodes.push(node);
-    }
-    const [first, ...others] = nodes;
-    if (first === undefined) throw new Error("A cluster needs a primary");
-    const id = await first.admin.cluster("MYID");
-    for (const replica of nodes.slice(primaries)) {
-      await eventually(async () => await replica.admin.cluster("REPLICATE", id));
-      await eventually(async () => (await first.admin.info()).includes(online(replica)));
-    }
-    for (const { admin } of nodes) {
-      await eventually(async () => {
-        const info = await admin.cluster("INFO");
-        const known = String(await admin.cluster("NODES"));
-        return (
-          /cluster_state:ok\s+cluster_slots_assigned:16384/.test(info) &&
-          known.split(" slave ").length + Number(known.includes("myself,slave")) === replicas + 1
-        );
-      });
-    }
-    return [first, ...others];
+    const config = { ...this.#include("cluster.conf"), ...overrides };
+    const cluster = await startRedis({ topology: "cluster", ...size, config, login: ADMIN });
+    this.#started.push(cluster);
+    const [first, ...others] = cluster.servers;
+    return [nodeOf(first), ...others.map(nodeOf)];
   }
 
-  async stop(): Promise<void> {
-    for (const cleanup of this.#cleanups.toReversed()) await cleanup();
+  async close(): Promise<void> {
+    await Promise.all(this.#started.map((each) => each.close()));
     rmSync(this.#folder, { recursive: true, force: true });
+  }
+
+  async #start(options: RedisServerOptions): Promise<SampleNode> {
+    const server = await startRedis({ ...options, login: ADMIN });
+    this.#started.push(server);
+    return nodeOf(server);
+  }
+
+  #include(name: string): RedisConfig {
+    return { include: join(this.#folder, name) };
   }
 
   /** Fills in a sample's passwords and paths, as an operator does. */
@@ -169,18 +124,8 @@ export class SampleRedis {
       })
       .replaceAll(/\/etc\/redis|\/var\/lib\/redis/g, this.#folder);
   }
-
-  #connect(port: number): Redis {
-    const login = { username: "admin", password: passwordOf("admin") };
-    const admin = new Redis({ host: "127.0.0.1", port, ...login, maxRetriesPerRequest: null });
-    admin.on("error", () => undefined);
-    this.#cleanups.push(() => {
-      admin.disconnect();
-    });
-    return admin;
-  }
 }
 
-function online({ port }: SampleNode): string {
-  return `port=${port},state=online`;
+function nodeOf(server: RedisServer): SampleNode {
+  return { server, admin: server.admin, port: server.announcedPort };
 }

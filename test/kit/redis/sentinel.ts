@@ -1,19 +1,15 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
-import { Redis } from "ioredis";
-
-import { type Child, startProcess } from "../process/child.js";
-import { freePort } from "../process/free-port.js";
 import { eventually } from "../time/eventually.js";
-import { REDIS_PROGRAM } from "./program.js";
-import { type RedisServer, startRedisServer } from "./start-redis.js";
+import {
+  closeOnFailure,
+  type RedisConfig,
+  RedisServer,
+  type RedisTopology,
+} from "./redis-server.js";
 
 /**
- * The periods at which Sentinels look and talk, in ms. Their own are up to 10 s. One that hears
- * nothing of a promotion for four periods of publishing takes it back. One that stood still for
- * longer than its trigger does nothing for a while, which is no fault of what we test.
+ * Shorter Sentinel periods, in ms; the defaults are up to 10 s. A Sentinel that misses a promotion
+ * for four publish periods reverts it. One that stalls for longer than the trigger enters TILT mode,
+ * which a busy machine must not cause.
  */
 const PERIODS = {
   "info-period": 300,
@@ -22,142 +18,103 @@ const PERIODS = {
   "tilt-trigger": 60_000,
 };
 
-/**
- * The time after which each Sentinel calls the primary dead, in ms. Those that do so at once may each
- * vote for itself, and try again after ten seconds. So one does, and the others vote for it.
- */
-const DOWN_AFTER_MS = [1_000, 60_000, 60_000];
-
 const NAME = "main";
 
-/** A primary with two replicas, and the three Sentinels that watch them. */
-export class SentinelDeployment {
-  readonly servers: readonly RedisServer[];
-  readonly #admins: readonly Redis[];
-  readonly #sentinels: readonly Redis[];
-  readonly #processes: readonly Child[];
-  readonly #folder: string;
+export interface SentinelOptions {
+  /** The directives of the primary and the replicas. */
+  readonly config?: RedisConfig;
+  /** TLS directives for every process. */
+  readonly tls?: RedisConfig;
+  /** @default 0 */
+  readonly replicas?: number;
+  /** The `down-after-milliseconds` of each Sentinel. The quorum is 1. @default one, with 30 s */
+  readonly downAfterMs?: readonly number[];
+}
 
-  private constructor(parts: {
-    readonly servers: readonly RedisServer[];
-    readonly sentinels: readonly Redis[];
-    readonly processes: readonly Child[];
-    readonly folder: string;
-  }) {
-    this.servers = parts.servers;
-    this.#admins = parts.servers.map(({ url }) => quietly(new Redis(url)));
-    this.#sentinels = parts.sentinels;
-    this.#processes = parts.processes;
-    this.#folder = parts.folder;
+/** A primary named "main", its replicas and its Sentinels. */
+export class SentinelRedis implements RedisTopology {
+  readonly servers: [RedisServer, ...RedisServer[]];
+  readonly #sentinels: RedisServer[] = [];
+  readonly #scheme: string;
+
+  private constructor(primary: RedisServer, scheme: string) {
+    this.servers = [primary];
+    this.#scheme = scheme;
   }
 
-  /** Starts all, and waits until the Sentinels could promote a replica. */
-  static async start(): Promise<SentinelDeployment> {
-    const config = { "repl-diskless-sync-delay": "0" };
-    const primary = await startRedisServer({ config });
-    const replicaof = `127.0.0.1 ${primary.port}`;
-    const replicas = [
-      await startRedisServer({ config: { ...config, replicaof } }),
-      await startRedisServer({ config: { ...config, replicaof } }),
-    ];
-    const folder = mkdtempSync(join(tmpdir(), "coatcheck-sentinels-"));
-    const processes: Child[] = [];
-    const sentinels: Redis[] = [];
-    for (const downAfterMs of DOWN_AFTER_MS) {
-      const port = await freePort();
-      const lines = [
-        `port ${port}`,
-        `sentinel monitor ${NAME} 127.0.0.1 ${primary.port} 1`,
-        `sentinel down-after-milliseconds ${NAME} ${downAfterMs}`,
-        `sentinel failover-timeout ${NAME} 5000`,
-      ];
-      const path = join(folder, `${port}.conf`);
-      writeFileSync(path, `${lines.join("\n")}\n`);
-      processes.push(startProcess(REDIS_PROGRAM, [path, "--sentinel"]));
-      const sentinel = quietly(new Redis({ host: "127.0.0.1", port }));
-      await eventually(
-        async () => await sentinel.call("SENTINEL", "DEBUG", ...Object.entries(PERIODS).flat()),
-      );
-      sentinels.push(sentinel);
-    }
-    const made = new SentinelDeployment({
-      servers: [primary, ...replicas],
-      sentinels,
-      processes,
-      folder,
+  /** Resolves once the Sentinels know each other and could promote any replica. */
+  static async create(options: SentinelOptions): Promise<SentinelRedis> {
+    const { tls, replicas = 0, downAfterMs = [30_000] } = options;
+    const config = { ...tls, ...options.config };
+    const primary = await RedisServer.create({ config });
+    const redis = new SentinelRedis(primary, tls ? "rediss" : "redis");
+    return await closeOnFailure(redis, async () => {
+      while (redis.servers.length <= replicas) {
+        redis.servers.push(await RedisServer.create({ config, replicaOf: primary }));
+      }
+      for (const ms of downAfterMs) await redis.addSentinel(tls, ms);
+      for (const { admin } of redis.#sentinels) {
+        await eventually(async () => {
+          const known = JSON.stringify(await admin.call("SENTINEL", "REPLICAS", NAME));
+          const others = (await admin.call("SENTINEL", "SENTINELS", NAME)) as unknown[];
+          const online = known.match(/"master-link-status","ok"/g) ?? [];
+          return others.length === downAfterMs.length - 1 && online.length === replicas;
+        });
+      }
     });
-    await eventually(async () => await made.#isReady());
-    return made;
   }
 
-  /** `redis+sentinel://…` with all three. */
+  /** Lists every Sentinel. */
   get url(): string {
-    const hosts = this.#sentinels.map(({ options }) => `127.0.0.1:${String(options.port)}`);
-    return `redis+sentinel://${hosts.join(",")}/${NAME}`;
+    const hosts = this.#sentinels.map(({ announcedPort }) => `127.0.0.1:${announcedPort}`);
+    return `${this.#scheme}+sentinel://${hosts.join(",")}/${NAME}`;
   }
 
-  /** The server that a Sentinel names as the primary. */
+  async addSentinel(config: RedisConfig = {}, downAfterMs = 30_000): Promise<void> {
+    const sentinelConf = [
+      `sentinel monitor ${NAME} 127.0.0.1 ${this.servers[0].announcedPort} 1`,
+      `sentinel down-after-milliseconds ${NAME} ${downAfterMs}`,
+      `sentinel failover-timeout ${NAME} 5000`,
+    ];
+    const sentinel = await RedisServer.create({ config, sentinelConf });
+    this.#sentinels.push(sentinel);
+    await sentinel.admin.call("SENTINEL", "DEBUG", ...Object.entries(PERIODS).flat());
+  }
+
+  /** Returns the server that the first Sentinel reports as the primary. */
   async primary(): Promise<RedisServer> {
-    const address = await this.#sentinels[0]?.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME);
-    const port = Number(Array.isArray(address) ? address[1] : undefined);
-    const server = this.servers.find((each) => each.port === port);
-    if (server === undefined) throw new Error(`Cannot find the primary at port ${port}`);
+    const [, port] = (await this.#call("GET-MASTER-ADDR-BY-NAME")) as string[];
+    const server = this.servers.find(({ announcedPort }) => announcedPort === Number(port));
+    if (server === undefined) throw new Error(`Cannot find the primary at port ${String(port)}`);
     return server;
   }
 
-  /** Has the Sentinels replace a primary that is well, and waits until they name another. */
+  /** Forces a failover of a healthy primary, and waits until the Sentinel reports another. */
   async failOver(): Promise<void> {
     const old = await this.primary();
     await eventually(async () => {
-      // Refused while one goes on. One that fails has to be asked for again.
-      await this.#sentinels[0]?.call("SENTINEL", "FAILOVER", NAME).catch(() => undefined);
+      // Sentinel rejects the command during a failover, and does not retry one that failed.
+      await this.#call("FAILOVER").catch(() => undefined);
       return (await this.primary()) !== old;
     });
   }
 
-  /**
-   * Cuts the replicas off: what the primary takes until `reach` is called is in no replica. They
-   * stand still meanwhile, and would read the rest of a link that is there.
-   */
-  async cutOff(primary: RedisServer): Promise<{ readonly reach: () => void }> {
+  /** Stops replication from `primary` by freezing its replicas. Returns a function to resume them. */
+  async isolate(primary: RedisServer): Promise<() => void> {
     const replicas = this.servers.filter((server) => server !== primary);
     for (const replica of replicas) replica.pause();
-    await this.#adminOf(primary)?.call("CLIENT", "KILL", "TYPE", "replica");
-    return {
-      reach: () => {
-        for (const replica of replicas) replica.resume();
-      },
+    // Otherwise a resumed replica would read the writes that wait in its socket.
+    await primary.admin.call("CLIENT", "KILL", "TYPE", "replica");
+    return () => {
+      for (const replica of replicas) replica.resume();
     };
   }
 
-  async stop(): Promise<void> {
-    for (const connection of [...this.#admins, ...this.#sentinels]) connection.disconnect();
-    for (const process of this.#processes) await process.kill("SIGKILL");
-    for (const server of this.servers) await server.close().catch(() => undefined);
-    rmSync(this.#folder, { recursive: true, force: true });
+  async close(): Promise<void> {
+    await Promise.all([...this.#sentinels, ...this.servers].map((server) => server.close()));
   }
 
-  #adminOf(server: RedisServer): Redis | undefined {
-    return this.#admins[this.servers.indexOf(server)];
+  async #call(subcommand: string): Promise<unknown> {
+    return await this.#sentinels[0]?.admin.call("SENTINEL", subcommand, NAME);
   }
-
-  /** True if every Sentinel knows the others, and replicas that follow. */
-  async #isReady(): Promise<boolean> {
-    const states = await Promise.all(
-      this.#sentinels.map(async (sentinel) => {
-        const replicas = JSON.stringify(await sentinel.call("SENTINEL", "REPLICAS", NAME));
-        const others = await sentinel.call("SENTINEL", "SENTINELS", NAME);
-        const following = replicas.match(/"master-link-status","ok"/g)?.length ?? 0;
-        return (
-          Array.isArray(others) && others.length === DOWN_AFTER_MS.length - 1 && following === 2
-        );
-      }),
-    );
-    return states.every(Boolean);
-  }
-}
-
-function quietly(redis: Redis): Redis {
-  redis.on("error", () => undefined);
-  return redis;
 }

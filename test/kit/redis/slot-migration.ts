@@ -20,7 +20,8 @@ export class SlotMigration {
   }
 
   /** Prepares the move of the slot of a key that is there. */
-  static async of({ admins }: RedisCluster, key: string): Promise<SlotMigration> {
+  static async of({ servers }: RedisCluster, key: string): Promise<SlotMigration> {
+    const admins = servers.map(({ admin }) => admin);
     const slot = Number(await admins[0]?.call("CLUSTER", "KEYSLOT", key));
     const holds = await Promise.all(
       admins.map(async (admin) => await admin.exists(key).then(Boolean, () => false)),

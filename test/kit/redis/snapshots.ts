@@ -1,7 +1,7 @@
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { Redis } from "ioredis";
+import type { Redis } from "ioredis";
 
 import { scanKeys } from "./harness.js";
 import type { RedisServer } from "./start-redis.js";
@@ -37,10 +37,7 @@ export async function restoreKeys(
 
 /** Takes a snapshot of a Redis without an append-only file. Returns a function that restores it. */
 export async function backUp(server: RedisServer): Promise<() => Promise<void>> {
-  const admin = new Redis(server.url);
-  await admin.save().finally(() => {
-    admin.disconnect();
-  });
+  await server.admin.save();
   const path = join(server.folder, "dump.rdb");
   const snapshot = await readFile(path);
   return async () => {

@@ -5,31 +5,25 @@ import { systemClock } from "#server/base/clock.js";
 import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { AGEING_DELAY_MS } from "#server/store/revocation-log.js";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { type RestrictedRedis, startRestrictedRedis } from "../../kit/redis/acl.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { startRestrictedRedis } from "../../kit/redis/acl.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
 import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { appendDenied, AUDIT, readTrail } from "../contract/audit-helpers.js";
-import { PARTITION, START_MS, World } from "../contract/world.js";
+import { PARTITION, START_MS, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 const RETENTION_MS = 60_000;
 const DUE_MS = RETENTION_MS + AGEING_DELAY_MS;
 const NAME = "ada@example.org";
 
-let redis: RestrictedRedis;
-
-beforeAll(async () => {
-  redis = await startRestrictedRedis();
-});
-
-afterAll(async () => {
-  await redis.stop();
-});
+const redis = suiteDeployment().use(await startRestrictedRedis());
 
 async function open(options: Partial<RedisStoreOptions> = {}): Promise<[World, RedisHarness]> {
-  const harness = await createRedisHarness(redis.url, {
+  const { harness, world } = await openWorld(redis.url, {
     adminUrl: redis.server.url,
     logRetentionMs: RETENTION_MS,
     auditRetentionMs: RETENTION_MS,
@@ -37,8 +31,6 @@ async function open(options: Partial<RedisStoreOptions> = {}): Promise<[World, R
   });
   // A compressed dump could hide the name.
   await harness.redis.config("SET", "rdbcompression", "no");
-  const world = await World.open(() => Promise.resolve(harness));
-  onTestFinished(() => world.close());
   return [world, harness];
 }
 

@@ -3,11 +3,13 @@
 import { systemClock } from "#server/base/clock.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { DAY_MS } from "#server/store/statistics.js";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { beforeEach, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
-import { PARTITION, World } from "../contract/world.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
+import { PARTITION, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 const STEP = {
   partition: PARTITION,
@@ -23,14 +25,8 @@ let harness: RedisHarness;
 let world: World;
 
 beforeEach(async () => {
-  server = await startRedisServer({ config: { maxmemory: "64mb" } });
-  harness = await createRedisHarness(server.url);
-  world = await World.open(() => Promise.resolve(harness));
-});
-
-afterEach(async () => {
-  await world.close();
-  await server.close();
+  server = await deployment.startRedis({ config: { maxmemory: "64mb" } });
+  ({ harness, world } = await openWorld(server.url));
 });
 
 async function createKey(): Promise<string> {

@@ -10,15 +10,12 @@ import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
 import { expect, it, onTestFinished } from "vitest";
 
 import { createTestClient } from "../../kit/clients/sdk.js";
-import {
-  type AuthorityProcess,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
 import { callersSection } from "../../kit/deployment/callers.js";
-import { type Child, ROOT, startChild } from "../../kit/process/child.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { type Child, ROOT } from "../../kit/process/child.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { type Certificate, RenewedFiles, TestCa } from "../../kit/tls/certificates.js";
+import { type Certificate, RenewedFiles } from "../../kit/tls/certificates.js";
 
 /*
  * Replaces every certificate and the CA of a deployment under load, as the manual describes: two
@@ -49,7 +46,7 @@ interface Proxy {
   identity: Certificate;
 }
 
-interface Deployment {
+interface Fleet {
   readonly target: string;
   readonly edge: { readonly child: Child; http: string; grpc: string; health: string };
   readonly instances: AuthorityProcess[];
@@ -58,23 +55,12 @@ interface Deployment {
   readonly stopRedis: () => Promise<unknown>;
 }
 
-function newCa(name: string): TestCa {
-  const ca = new TestCa(name);
-  onTestFinished(ca.remove.bind(ca));
-  return ca;
-}
-
 function startCommand(args: readonly string[]): Child {
-  const child = startChild("server/src/cli/coatcheck.ts", { args });
-  onTestFinished(async () => {
-    await child.kill();
-  });
-  return child;
+  return deployment.startChild("server/src/cli/coatcheck.ts", { args });
 }
 
-async function deploy(folder: string, files: Files): Promise<Deployment> {
-  const redis = await startRedisServer();
-  onTestFinished(() => redis.close());
+async function deploy(folder: string, files: Files): Promise<Fleet> {
+  const redis = await deployment.startRedis();
   const roles = ["validator", "issuer", "revoker"];
   const callers = callersSection([{ name: "service", roles, tenants: "*", dnsNames: ["service"] }]);
   const limits = { event_loop_delay_max: "0s", store_wait_max: "10s" };
@@ -90,16 +76,11 @@ async function deploy(folder: string, files: Files): Promise<Deployment> {
     COATCHECK_TLS_CLIENT_CA: files.authority.caPath,
   };
   async function start(port?: number): Promise<AuthorityProcess> {
-    const instance = await startAuthorityProcess({
+    return await deployment.startAuthorityProcess({
       redisUrl: redis.url,
-      namespace: "t:",
       env,
       ...(port !== undefined && { port }),
     });
-    onTestFinished(async () => {
-      await instance.child.kill();
-    });
-    return instance;
   }
   const instances = await Promise.all([start(), start()]);
   const target = `ipv4:${instances.map(({ address }) => address).join()}`;
@@ -163,7 +144,7 @@ async function overGrpc(address: string, { ca, identity }: Proxy, token: string)
 }
 
 /** Creates, checks and revokes sessions until it is stopped. Each session is a cache miss. */
-function startLoad(service: SessionClient, { edge }: Deployment, proxy: Proxy) {
+function startLoad(service: SessionClient, { edge }: Fleet, proxy: Proxy) {
   const load = { rounds: 0, failures: [] as string[], isStopped: false };
   const agent = new Agent({ keepAlive: true });
   const url = `https://${edge.http}/v1/auth/user`;
@@ -200,7 +181,7 @@ function startLoad(service: SessionClient, { edge }: Deployment, proxy: Proxy) {
 
 /** Changes the files of every party, and waits until the servers have loaded theirs. */
 async function renewAll(
-  { instances, edge }: Deployment,
+  { instances, edge }: Fleet,
   files: Files,
   change: (names: string) => Parameters<RenewedFiles["renew"]>[0],
 ): Promise<void> {
@@ -216,7 +197,10 @@ function reloadsOf({ stdout, stderr }: Child): number {
 }
 
 it("fails no request while every certificate and the CA are replaced", async () => {
-  const [oldCa, ca] = [newCa("old"), newCa("new")];
+  const [oldCa, ca] = [
+    deployment.certificateAuthority("old"),
+    deployment.certificateAuthority("new"),
+  ];
   const files = Object.fromEntries(
     Object.entries(PARTIES).map(([party, { names, renewal }]) => {
       const first = oldCa.issue({ names });
@@ -225,33 +209,33 @@ it("fails no request while every certificate and the CA are replaced", async () 
   ) as Files;
   const oldProxy = oldCa.issue({ names: "DNS:proxy" });
   const proxy = { ca: oldCa.cert, identity: oldProxy };
-  const deployment = await deploy(ca.folder, files);
-  const { edge, watch, target } = deployment;
+  const fleet = await deploy(ca.folder, files);
+  const { edge, watch, target } = fleet;
   // Issuing certificates blocks this process, so its own calls get a long deadline.
   const own = { credentials: files.service.credentials, deadlineMs: 30_000 };
   await using service = createTestClient(target, own);
-  const stop = startLoad(service, deployment, proxy);
+  const stop = startLoad(service, fleet, proxy);
 
   proxy.ca = Buffer.concat([oldCa.cert, ca.cert]);
-  await renewAll(deployment, files, () => ({ ca: proxy.ca }));
+  await renewAll(fleet, files, () => ({ ca: proxy.ca }));
   const expiresAtMs = Date.now() + LIFETIME_MS;
-  await renewAll(deployment, files, (names) => oldCa.issueBetween(names, Date.now(), expiresAtMs));
-  await using early = createTestClient(deployment.instances[1]?.address ?? "", own);
+  await renewAll(fleet, files, (names) => oldCa.issueBetween(names, Date.now(), expiresAtMs));
+  await using early = createTestClient(fleet.instances[1]?.address ?? "", own);
   await early.create({});
   proxy.identity = ca.issue({ names: "DNS:proxy" });
-  await renewAll(deployment, files, (names) => ca.issue({ names }));
+  await renewAll(fleet, files, (names) => ca.issue({ names }));
   proxy.ca = ca.cert;
-  await renewAll(deployment, files, () => ({ ca: ca.cert }));
-  for (const { address } of deployment.instances) {
+  await renewAll(fleet, files, () => ({ ca: ca.cert }));
+  for (const { address } of fleet.instances) {
     await using newcomer = createTestClient(address, own);
     await newcomer.ready();
   }
   // The restarts end every connection that was opened with an old certificate.
-  await deployment.restart(0);
+  await fleet.restart(0);
   await sleep(Math.max(0, expiresAtMs - Date.now()));
   // An open connection outlives its certificates.
   await early.create({});
-  await deployment.restart(1);
+  await fleet.restart(1);
   await sleep(1000);
   const { rounds, failures } = await stop();
 
@@ -262,6 +246,6 @@ it("fails no request while every certificate and the CA are replaced", async () 
   const stale = { ca: ca.cert, identity: oldProxy, agent: false } as const;
   await expect(overHttps(`https://${edge.http}/livez`, stale, "")).rejects.toThrow();
   expect(await readiness(edge.health)).toBe("ok\n");
-  await deployment.stopRedis();
+  await fleet.stopRedis();
   await eventually(async () => (await readiness(edge.health)).includes("store-unavailable"));
 });

@@ -1,13 +1,11 @@
 // Redis only: the time of a partition across replicas, restarts and a full disk (R6, F-24).
 
-import { mkdirSync } from "node:fs";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
-
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
-import { eventually } from "../../kit/time/eventually.js";
-import { freshDigest, PARTITION, START_MS, World } from "../contract/world.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import { freshDigest, PARTITION, START_MS, type World } from "../contract/world.js";
+import { joinWorld, openWorld } from "./fixtures.js";
 
 const IDLE = { idleTimeoutMs: 60_000 };
 const HOUR_MS = 3_600_000;
@@ -16,24 +14,12 @@ let harness: RedisHarness;
 let world: World;
 
 beforeEach(async () => {
-  harness = await createRedisHarness(inject("redisUrl"));
-  world = await World.open(async () => await Promise.resolve(harness));
+  ({ harness, world } = await openWorld());
 });
 
-afterEach(async () => {
-  await world.close();
-});
-
-/** Another replica on the same data, which was told nothing before. */
-async function withReplica<T>(use: (other: World) => Promise<T>): Promise<T> {
-  const { namespace } = harness;
-  const other = await createRedisHarness(inject("redisUrl"), { namespace });
-  try {
-    return await use(await World.join(other));
-  } finally {
-    await other.store.close();
-    other.redis.disconnect();
-  }
+/** Starts another authority instance on the same data. */
+async function startOther(): Promise<World> {
+  return (await joinWorld(undefined, { namespace: harness.namespace })).world;
 }
 
 async function storedMs(): Promise<number> {
@@ -49,7 +35,7 @@ describe("a replica that starts after the clock was set back", () => {
     await world.setTime(-HOUR_MS);
     expect(await world.outcome(session)).toBe("expired-idle");
 
-    expect(await withReplica(async (other) => await other.outcome(session))).toBe("expired-idle");
+    expect(await (await startOther()).outcome(session)).toBe("expired-idle");
   });
 
   it("answers a token as rotated whose grace another one told was over", async () => {
@@ -60,7 +46,7 @@ describe("a replica that starts after the clock was set back", () => {
     await world.setTime(0);
     expect(await world.outcome(session)).toBe("rotated");
 
-    expect(await withReplica(async (other) => await other.outcome(session))).toBe("rotated");
+    expect(await (await startOther()).outcome(session)).toBe("rotated");
   });
 
   it("goes on from the time that a pull stored", async () => {
@@ -70,21 +56,20 @@ describe("a replica that starts after the clock was set back", () => {
     await world.setTime(0);
     await world.head();
 
-    expect(await withReplica(async (other) => await other.outcome(session))).toBe("expired-idle");
+    expect(await (await startOther()).outcome(session)).toBe("expired-idle");
   });
 });
 
 describe("two replicas", () => {
   it("hold no deadline up for each other", async () => {
     const session = await world.create({ policy: IDLE });
-    await withReplica(async (other) => {
-      await other.head();
-      await world.setTime(-HOUR_MS);
-      await world.elapse(60_100);
-      await world.head();
+    const other = await startOther();
+    await other.head();
+    await world.setTime(-HOUR_MS);
+    await world.elapse(60_100);
+    await world.head();
 
-      expect(await other.outcome(session)).toBe("expired-idle");
-    });
+    expect(await other.outcome(session)).toBe("expired-idle");
   });
 });
 
@@ -104,27 +89,14 @@ describe("the stored time", () => {
 
 describe("a Redis that cannot write to its disk", () => {
   it("revives nothing where its clock is set back, J-18", async () => {
-    const server = await startRedisServer({ config: { dbfilename: "in-the-way" } });
-    const full = await createRedisHarness(server.url);
-    const there = await World.open(async () => await Promise.resolve(full));
-    try {
-      const session = await there.create({ policy: IDLE });
-      await there.setTime(60_000);
-      await there.head();
-      await there.setTime(0);
-      mkdirSync(`${server.folder}/in-the-way/x`, { recursive: true });
-      await full.redis.config("SET", "stop-writes-on-bgsave-error", "yes");
-      await full.redis.config("SET", "save", "3600 1");
-      await full.redis.bgsave();
-      await eventually(async () =>
-        (await full.redis.info("persistence")).includes("rdb_last_bgsave_status:err"),
-      );
+    const server = await deployment.startRedis();
+    const { world: there } = await openWorld(server.url);
+    const session = await there.create({ policy: IDLE });
+    await there.setTime(60_000);
+    await there.head();
+    await there.setTime(0);
+    await server.failSaving();
 
-      expect(await there.outcome(session)).toBe("expired-idle");
-    } finally {
-      await full.store.close();
-      full.redis.disconnect();
-      await server.close();
-    }
+    expect(await there.outcome(session)).toBe("expired-idle");
   });
 });

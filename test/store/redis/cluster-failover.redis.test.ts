@@ -5,11 +5,13 @@ import type { Revision } from "#server/session/revision.js";
 import type { Redis } from "ioredis";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
 import { SlotMigration } from "../../kit/redis/slot-migration.js";
+import type { RedisCluster } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { World } from "../contract/world.js";
+import { startHarness } from "./fixtures.js";
 import { SessionLoad } from "./session-load.js";
 
 /** Of the first node, which has a replica. The hash tags of partitions are in the order of the slots. */
@@ -26,10 +28,10 @@ describe("a cluster under load", () => {
   let other: SessionLoad;
 
   beforeEach(async () => {
-    cluster = await startRedisCluster({ "repl-diskless-sync-delay": "0" });
-    replica = await cluster.addReplica({ "repl-diskless-sync-delay": "0" });
-    harness = await createRedisHarness(cluster.url, {
-      adminUrl: cluster.servers[0]?.url ?? "",
+    cluster = await deployment.startRedis({ topology: "cluster" });
+    replica = (await cluster.addReplica()).admin;
+    harness = await startHarness(cluster.url, {
+      adminUrl: cluster.servers[0].url,
       clock: systemClock,
       commandTimeoutMs: 1_000,
     });
@@ -42,9 +44,6 @@ describe("a cluster under load", () => {
 
   afterEach(async () => {
     await Promise.all([load.stop(), other.stop()]);
-    await harness.store.close();
-    harness.redis.disconnect();
-    await cluster.stop();
   });
 
   async function headOf(partition: number): Promise<Revision> {
@@ -69,7 +68,7 @@ describe("a cluster under load", () => {
   }
 
   /** Waits for a new generation, and ends the load when there was enough of it since. */
-  async function goOnAfter(before: Revision): Promise<void> {
+  async function finishAfter(before: Revision): Promise<void> {
     await eventually(async () => (await headOf(REPLACED)).generation > before.generation);
     await load.revokeMore();
     await other.revokeMore();
@@ -80,7 +79,7 @@ describe("a cluster under load", () => {
     const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
 
     await replica.call("CLUSTER", "FAILOVER");
-    await goOnAfter(before);
+    await finishAfter(before);
 
     expect([...load.violations, ...other.violations]).toEqual([]);
     expect(await load.endedOutcomes()).not.toContain("valid");
@@ -98,7 +97,7 @@ describe("a cluster under load", () => {
     await replica.call("CLIENT", "KILL", "TYPE", "master");
     await load.revokeMore();
     await replica.call("CLUSTER", "FAILOVER", "FORCE");
-    await goOnAfter(before);
+    await finishAfter(before);
 
     expect([...load.violations, ...other.violations]).toEqual([]);
     expect(await load.endedOutcomes()).not.toContain("valid");
@@ -115,7 +114,7 @@ describe("a cluster under load", () => {
     await move.begin((name) => name.endsWith(":x"));
     await other.revokeMore();
     await move.finish();
-    await goOnAfter(before);
+    await finishAfter(before);
 
     expect([...load.violations, ...other.violations]).toEqual([]);
     expect(await load.endedOutcomes()).not.toContain("valid");

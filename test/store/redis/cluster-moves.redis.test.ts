@@ -2,15 +2,13 @@
 
 import { systemClock } from "#server/base/clock.js";
 import { mintSessionId } from "#server/session/token.js";
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import type { Store } from "#server/store/store.js";
 import { Cluster } from "ioredis";
-import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { SlotMigration } from "../../kit/redis/slot-migration.js";
-import type { StoreHarness } from "../../kit/store/store-harness.js";
 import { eventually } from "../../kit/time/eventually.js";
 import {
   PARTITION,
@@ -20,34 +18,27 @@ import {
   TENANT,
   World,
 } from "../contract/world.js";
+import { createStore, harnessOf } from "./fixtures.js";
 
 const NAMESPACE = "cc:";
 const AUDIT = { method: "coatcheck.v1.SessionService/Test", caller: "shop" };
 const FIRST_PAGE = { tenantId: TENANT, subject: SUBJECT, limit: 10, after: undefined };
+const OPTIONS = { namespace: NAMESPACE, commandTimeoutMs: 1_000, reapIntervalMs: 0 };
 const HEAD = createKeySpace(NAMESPACE).head(PARTITION);
 
+const cluster = await suiteDeployment().startRedis({ topology: "cluster" });
+
 describe("a slot that is being moved, J-30", () => {
-  let cluster: RedisCluster;
   let store: Store;
   let world: World;
   let move: SlotMigration;
 
-  beforeAll(async () => {
-    cluster = await startRedisCluster();
-  });
-
-  afterAll(async () => {
-    await cluster.stop();
-  });
-
   beforeEach(async () => {
-    await Promise.all(cluster.admins.map(async (admin) => await admin.flushall()));
-    store = createRedisStore(options());
+    await Promise.all(cluster.servers.map(({ admin }) => admin.flushall()));
+    store = createStore(cluster.url, OPTIONS);
     await store.start();
     // A cluster that still tells its nodes of the last move may break a connection.
-    world = await eventually(
-      async () => await World.open(async () => await Promise.resolve(harnessOf(store))),
-    );
+    world = await eventually(() => World.join(harnessOf(store)));
     // A key that no node has is refused by itself, and would hide what the others do.
     await world.create({ tenantId: "globex", subject: "bob" });
     await world.revoke(await world.create({ subject: "carol", audit: AUDIT }), { audit: AUDIT });
@@ -56,21 +47,7 @@ describe("a slot that is being moved, J-30", () => {
 
   afterEach(async () => {
     await move.finish();
-    await store.close();
   });
-
-  function options(): RedisStoreOptions {
-    return {
-      dangerousRedis: true,
-      url: cluster.url,
-      namespace: NAMESPACE,
-      clock: systemClock,
-      maxStalenessMs: 3_000,
-      logRetention: 1_000,
-      commandTimeoutMs: 1_000,
-      reapIntervalMs: 0,
-    };
-  }
 
   /** The revocations of a session in the log. */
   async function revocationsOf({ sessionId }: SessionCredential): Promise<number> {
@@ -211,13 +188,13 @@ describe("a slot that is being moved, J-30", () => {
     await world.revokeTenant();
     await move.begin((name) => name.includes(":u:"));
 
-    async function settle(): Promise<unknown> {
+    async function sweep(): Promise<unknown> {
       return await world.store.sessions.sweep(PARTITION, 0);
     }
 
-    await expect(settle()).rejects.toMatchObject({ applied: "no" });
+    await expect(sweep()).rejects.toMatchObject({ applied: "no" });
     await move.finish();
-    expect(await eventually(settle)).toMatchObject({ swept: 1 });
+    expect(await eventually(sweep)).toMatchObject({ swept: 1 });
     expect(await liveCount()).toBe(1);
   });
 
@@ -237,7 +214,7 @@ describe("a slot that is being moved, J-30", () => {
   });
 
   it("keeps the reaper from no other partition", async () => {
-    const reaping = createRedisStore({ ...options(), reapIntervalMs: 10 });
+    const reaping = createStore(cluster.url, { ...OPTIONS, reapIntervalMs: 10 });
     await move.begin(() => false);
     const next = PARTITION + 1;
     const sessionId = mintSessionId(next);
@@ -247,11 +224,7 @@ describe("a slot that is being moved, J-30", () => {
 
     await reaping.start();
 
-    try {
-      await eventually(async () => (await store.sessions.read(sessionId)) === undefined);
-    } finally {
-      await reaping.close();
-    }
+    await eventually(async () => (await store.sessions.read(sessionId)) === undefined);
   });
 
   it.each([
@@ -336,26 +309,3 @@ describe("a slot that is being moved, J-30", () => {
     }
   });
 });
-
-/** The harness that `World` needs where time is not set. */
-function harnessOf(store: Store): StoreHarness {
-  return {
-    store,
-    elapse: async () => {
-      await Promise.resolve();
-    },
-    setNow: async () => {
-      await Promise.resolve();
-    },
-    recoveryDigest: async () => {
-      await Promise.resolve();
-      return undefined;
-    },
-    openGeneration: async () => {
-      await Promise.resolve();
-    },
-    close: async () => {
-      await Promise.resolve();
-    },
-  };
-}

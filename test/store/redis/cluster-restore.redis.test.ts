@@ -1,32 +1,22 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
 import { mintSessionId } from "#server/session/token.js";
 import { applyJournals } from "#server/store/redis/restore.js";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
-import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { createRedisHarness } from "../../kit/redis/harness.js";
 import { backUp } from "../../kit/redis/snapshots.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { subjectOf, World } from "../contract/world.js";
 
 it("applies a journal to the one cluster node that was restored (F-23)", async () => {
-  const cluster = await startRedisCluster();
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-journal-"));
-  onTestFinished(async () => {
-    await cluster.stop();
-    rmSync(folder, { recursive: true });
-  });
-  for (const admin of cluster.admins) admin.on("error", () => undefined);
+  const cluster = await deployment.startRedis({ topology: "cluster" });
+  const folder = deployment.folder();
   const [first] = cluster.servers;
-  if (first === undefined) throw new Error("The cluster has no node");
   const options = { url: cluster.url, namespace: "cc:", maxStalenessMs: 3_000, logRetention: 100 };
   async function withWorld<Result>(work: (world: World) => Promise<Result>, journalPath?: string) {
     const harness = await createRedisHarness(cluster.url, {
       ...options,
-      adminUrl: first?.url ?? "",
+      adminUrl: first.url,
       journalPath,
     });
     try {
@@ -50,7 +40,7 @@ it("applies a journal to the one cluster node that was restored (F-23)", async (
     return { sessions: created, restore: backup };
   }, folder);
   await restore();
-  await eventually(async () => (await cluster.admins[0]?.cluster("INFO"))?.includes("state:ok"));
+  await eventually(async () => (await first.admin.cluster("INFO")).includes("state:ok"));
 
   expect(await applyJournals(options, [folder])).toMatchObject({ revocations: 1 });
 

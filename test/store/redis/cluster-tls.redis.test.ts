@@ -5,8 +5,9 @@ import tls, { type TLSSocket } from "node:tls";
 
 import { SLOT_MAP_TIMEOUT_MS } from "#server/store/redis/connection/create-client.js";
 import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import {
   allowImport,
   connectionsTo,
@@ -18,17 +19,16 @@ import {
 } from "../../kit/redis/clients.js";
 import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
 describe("rediss+cluster://", () => {
-  let ca: TestCa;
-  let redis: SampleRedis;
+  const suite = suiteDeployment();
+  const ca = suite.certificateAuthority();
+  const redis = suite.use(new SampleRedis());
   /** Clusters whose certificates have only a host name, and only an IP address. */
   let named: readonly [SampleNode, ...SampleNode[]];
   let numbered: readonly [SampleNode, ...SampleNode[]];
 
   beforeAll(async () => {
-    [ca, redis] = [new TestCa(), new SampleRedis()];
     const common = { "tls-cluster": "yes", "tls-auth-clients": "no" };
     [named, numbered] = await Promise.all([
       redis.startCluster(
@@ -42,11 +42,6 @@ describe("rediss+cluster://", () => {
       ),
       redis.startCluster({ primaries: 2 }, { ...common, ...tlsConfig(ca, "IP:127.0.0.1") }),
     ]);
-  });
-
-  afterAll(async () => {
-    await redis.stop();
-    ca.remove();
   });
 
   function setupFor(host: string, port: number, mode = "+cluster"): RedisAccess {

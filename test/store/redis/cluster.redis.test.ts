@@ -6,65 +6,37 @@ import { mintSessionId } from "#server/session/token.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
 import { TestValidationStream } from "../../kit/clients/validation-stream.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
-import type { StoreHarness } from "../../kit/store/store-harness.js";
+import { storeOptions } from "../../kit/redis/harness.js";
+import { type RedisCluster, withLogin } from "../../kit/redis/start-redis.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { cause, freshDigest, request, subjectOf, TENANT, World } from "../contract/world.js";
+import { createStore, harnessOf } from "./fixtures.js";
 
 describe("the store on a Redis Cluster of three nodes", () => {
+  const suite = suiteDeployment();
   let cluster: RedisCluster;
   let store: Store;
   const log = new CollectedLog();
 
   beforeAll(async () => {
-    cluster = await startRedisCluster();
+    cluster = await suite.startRedis({ topology: "cluster" });
     // The store's Redis user has only the permissions that the manual lists (S-33).
-    for (const admin of cluster.admins) {
-      await admin.call(
-        "ACL",
-        "SETUSER",
-        "coatcheck",
-        "on",
-        ">pw",
-        ...ACL_RULES,
-        ...CLUSTER_ACL_RULES,
-      );
-    }
-    store = createRedisStore({
-      dangerousRedis: true,
-      url: cluster.url.replace("://", "://coatcheck:pw@"),
-      log,
-      clock: systemClock,
-      maxStalenessMs: 3_000,
-      logRetention: 1_000,
-      commandTimeoutMs: 5_000,
-      reapIntervalMs: 0,
-    });
+    const rules = ["on", ">pw", ...ACL_RULES, ...CLUSTER_ACL_RULES];
+    for (const { admin } of cluster.servers)
+      await admin.call("ACL", "SETUSER", "coatcheck", ...rules);
+    const url = withLogin(cluster.url, "coatcheck:pw");
+    store = suite.use(createRedisStore(storeOptions(url, { log, reapIntervalMs: 0 })));
     await store.start();
   });
 
-  afterAll(async () => {
-    await store.close();
-    await cluster.stop();
-  });
-
   it("fails calls to a frozen node immediately after one timeout, and keeps serving other nodes", async () => {
-    const impatient = createRedisStore({
-      dangerousRedis: true,
-      url: cluster.url,
-      clock: systemClock,
-      maxStalenessMs: 3_000,
-      logRetention: 1_000,
-      commandTimeoutMs: 1_000,
-      reapIntervalMs: 0,
-    });
+    const impatient = createStore(cluster.url, { commandTimeoutMs: 1_000, reapIntervalMs: 0 });
     await impatient.start();
     async function read(partition: number): Promise<string> {
       return await impatient.sessions.read(mintSessionId(partition)).then(() => "none", String);
@@ -73,10 +45,9 @@ describe("the store on a Redis Cluster of three nodes", () => {
     const [frozen, other] = [0, PARTITION_COUNT - 1];
     await eventually(async () => (await read(frozen)) === "none" && (await read(other)) === "none");
 
-    cluster.servers[0]?.pause();
+    cluster.servers[0].pause();
     const answers = [await read(frozen), await read(frozen), await read(other)];
-    cluster.servers[0]?.resume();
-    await impatient.close();
+    cluster.servers[0].resume();
 
     expect(answers).toEqual([
       expect.stringContaining("Redis did not reply within store_wait_max"),
@@ -86,40 +57,30 @@ describe("the store on a Redis Cluster of three nodes", () => {
   });
 
   it("sends the results of a validation stream past those of a frozen node (P-120)", async () => {
-    const authority = await createAuthority({
-      createStore: (options) =>
-        createRedisStore({
-          ...options,
-          dangerousRedis: true,
-          url: cluster.url,
-          namespace: "items:",
-        }),
-    });
-    const api = new SessionApi(authority.address);
-    onTestFinished(async () => {
-      cluster.servers[0]?.resume();
-      api.close();
-      await authority.close();
+    const authority = await deployment.startAuthority({ redis: { url: cluster.url } });
+    const { api } = authority;
+    deployment.defer(() => {
+      cluster.servers[0].resume();
     });
     await eventually(() => authority.isReady);
     const frozen = await api.create({ tenantId: TENANT, subject: subjectOf(0) });
     const other = await api.create({ tenantId: TENANT, subject: subjectOf(PARTITION_COUNT - 1) });
     const stream = new TestValidationStream(api);
 
-    cluster.servers[0]?.pause();
+    cluster.servers[0].pause();
     stream.send([frozen, other].map(({ token }) => ({ tenantId: TENANT, token })));
 
     expect(await stream.outcomeOf(2)).toBe("VALID");
     expect(stream.results.map(({ id }) => id)).toEqual([2]);
-    cluster.servers[0]?.resume();
+    cluster.servers[0].resume();
     expect(await stream.outcomeOf(1)).toBe("VALID");
   });
 
   it("serves every partition, each from the node of its slot", async () => {
-    const deployment = await store.deploymentId();
+    const deploymentId = await store.deploymentId();
 
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
-      const world = await World.open(async () => await Promise.resolve(harnessOf(store)));
+      const world = await World.join(harnessOf(store));
       const command = world.createCommand({
         sessionId: mintSessionId(partition),
         subject: subjectOf(partition),
@@ -153,8 +114,8 @@ describe("the store on a Redis Cluster of three nodes", () => {
       expect(await store.sessions.reap(partition, 10)).toBe(0);
     }
 
-    expect(deployment).toHaveLength(22);
-    const sizes = await Promise.all(cluster.admins.map(async (admin) => await admin.dbsize()));
+    expect(deploymentId).toHaveLength(22);
+    const sizes = await Promise.all(cluster.servers.map(({ admin }) => admin.dbsize()));
     expect(Math.min(...sizes)).toBeGreaterThan(0);
   });
 
@@ -179,12 +140,12 @@ describe("the store on a Redis Cluster of three nodes", () => {
   });
 
   it("receives a Pub/Sub notification of a new event from every partition, on any node", async () => {
-    const nudged = new Set<number>();
-    const unsubscribe = store.log.onNotification((partition) => nudged.add(partition));
+    const notified = new Set<number>();
+    const unsubscribe = store.log.onNotification((partition) => notified.add(partition));
 
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       await eventually(async () => {
-        if (nudged.has(partition)) return true;
+        if (notified.has(partition)) return true;
         const revoked = store.sessions.revokeScope({
           partition,
           scope: { kind: "all" },
@@ -194,56 +155,23 @@ describe("the store on a Redis Cluster of three nodes", () => {
         });
         // Discard the notification that the store emits locally when it sends the command, because
         // it does not come through Pub/Sub.
-        nudged.delete(partition);
+        notified.delete(partition);
         await revoked;
-        return nudged.has(partition);
+        return notified.has(partition);
       });
     }
 
     unsubscribe();
-    expect(nudged.size).toBe(PARTITION_COUNT);
+    expect(notified.size).toBe(PARTITION_COUNT);
   });
 });
 
-/** Wraps a store in the harness that `World` needs, for tests that do not control time. */
-function harnessOf(store: Store): StoreHarness {
-  return {
-    store,
-    setNow: async () => {
-      await Promise.resolve();
-    },
-    elapse: async () => {
-      await Promise.resolve();
-    },
-    recoveryDigest: async () => {
-      await Promise.resolve();
-      return undefined;
-    },
-    openGeneration: async () => {
-      await Promise.resolve();
-    },
-    close: async () => {
-      await Promise.resolve();
-    },
-  };
-}
-
 describe("the store on a cluster in which one node has min-replicas-to-write set", () => {
   it("serves that node's partitions only while its replica is alive, and other partitions regardless", async () => {
-    const config = { "repl-diskless-sync-delay": "0" };
-    const cluster = await startRedisCluster(config);
-    await cluster.addReplica(config);
-    await cluster.admins[0]?.config("SET", "min-replicas-max-lag", "1");
-    await cluster.admins[0]?.config("SET", "min-replicas-to-write", "1");
-    const store = createRedisStore({
-      dangerousRedis: true,
-      url: cluster.url,
-      clock: systemClock,
-      maxStalenessMs: 3_000,
-      logRetention: 1_000,
-      commandTimeoutMs: 2_000,
-      reapIntervalMs: 0,
-    });
+    const cluster = await deployment.startRedis({ topology: "cluster", replicas: 1 });
+    await cluster.servers[0].admin.config("SET", "min-replicas-max-lag", "1");
+    await cluster.servers[0].admin.config("SET", "min-replicas-to-write", "1");
+    const store = createStore(cluster.url, { commandTimeoutMs: 2_000, reapIntervalMs: 0 });
     await store.start();
     async function read(partition: number): Promise<string> {
       return await store.sessions.read(mintSessionId(partition)).then(() => "none", String);
@@ -258,10 +186,7 @@ describe("the store on a cluster in which one node has min-replicas-to-write set
 
     await cluster.servers.at(-1)?.kill();
     await eventually(async () => (await read(demanding)).includes("NOREPLICAS"));
-    const answer = await read(other);
-    await store.close();
-    await cluster.stop();
 
-    expect(answer).toBe("none");
+    expect(await read(other)).toBe("none");
   });
 });

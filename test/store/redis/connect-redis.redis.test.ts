@@ -17,8 +17,8 @@ import {
   type Site,
   startApplication,
 } from "../../adapters/web/site.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 
 const SECRET = "keyboard cat";
 
@@ -52,8 +52,7 @@ async function startOld(url: string): Promise<(user: string) => Promise<string>>
 
 /** Logs users in to the old application, imports their sessions and returns their old cookies. */
 async function importUsers(users: readonly string[]): Promise<Site & { oldCookies: string[] }> {
-  const redis = await startRedisServer();
-  onTestFinished(() => redis.close());
+  const redis = await deployment.startRedis();
   const oldCookies = await Promise.all(users.map(await startOld(redis.url)));
   const site = await openSite(onNode);
   const { code, stderr } = await runCli(

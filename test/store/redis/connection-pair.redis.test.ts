@@ -5,55 +5,40 @@ import { createAuthority } from "#server/authority/create-authority.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
-import { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import type { Redis } from "ioredis";
+import { describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis/start-redis.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { CALLS, REVOCATIONS } from "../../kit/network/resp.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
-import { PARTITION, World } from "../contract/world.js";
+import { PARTITION } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 /** The time that a call waits in tests that wait for its end: long for a busy machine. */
 const WAIT_MS = 1_000;
 
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(): Promise<RedisServer> {
-  const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0" } });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
+async function start(options: Partial<RedisStoreOptions> = {}, server?: RedisServer) {
+  server ??= await deployment.startRedis();
+  const proxy = await deployment.startProxy(server);
+  return { proxy, ...(await openWorld(proxy.redisUrl, { adminUrl: server.url, ...options })) };
 }
 
-interface Started {
-  readonly proxy: ConnectionProxy;
-  readonly harness: RedisHarness;
-  readonly world: World;
-}
-
-async function start(
-  options: Partial<RedisStoreOptions> = {},
-  server?: RedisServer,
-): Promise<Started> {
-  server ??= await startServer();
-  const proxy = await ConnectionProxy.start(server.port);
-  cleanups.push(async () => {
-    await proxy.close();
-  });
-  const harness = await createRedisHarness(proxy.url, { adminUrl: server.url, ...options });
-  cleanups.push(async () => {
-    await harness.close();
-  });
-  const world = await World.open(async () => await Promise.resolve(harness));
-  return { proxy, harness, world };
+/** Starts a store on a primary that has a replica, and creates a session. */
+async function startReplicated(options: Partial<RedisStoreOptions> = {}) {
+  const primary = await deployment.startRedis();
+  const successor = await deployment.startRedis({ replicaOf: primary });
+  const started = await start(options, primary);
+  async function promote(): Promise<void> {
+    await eventually(
+      async () => (await successor.admin.dbsize()) === (await primary.admin.dbsize()),
+    );
+    await successor.admin.replicaof("NO", "ONE");
+  }
+  return { ...started, primary, successor, promote, session: await started.world.create() };
 }
 
 /** Reads every partition, as an authority does all the time. */
@@ -88,7 +73,7 @@ describe("a stalled connection for calls", () => {
     const { proxy, harness, world } = await start();
     const session = await world.create();
 
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     const stuck = failureOf(world.validate(session));
     const history = failureOf(world.store.log.pullHistory(PARTITION, world.start, 10));
 
@@ -96,7 +81,7 @@ describe("a stalled connection for calls", () => {
     expect((await world.revokeSubject()).kind).toBe("revoked");
     expect((await world.head()).sequence).toBe(2);
     expect(harness.store.health().outstanding).toBe(2);
-    proxy.release("calls");
+    proxy.heal();
     expect(await Promise.all([stuck, history])).toEqual([undefined, undefined]);
   });
 
@@ -105,7 +90,7 @@ describe("a stalled connection for calls", () => {
     const session = await world.create();
     await harness.redis.config("RESETSTAT");
 
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     const late = await Promise.all([1, 2, 3].map(() => failureOf(world.validate(session))));
     const owed = harness.store.health().outstanding;
     const refused = await failureOf(world.validate(session));
@@ -121,10 +106,10 @@ describe("a stalled connection for calls", () => {
   it("serves again with the first answer, and no call has to find that out", async () => {
     const { proxy, harness, world } = await start({ commandTimeoutMs: WAIT_MS });
     const session = await world.create();
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     await failureOf(world.validate(session));
 
-    proxy.release("calls");
+    proxy.heal();
     await eventually(() => harness.store.health().outstanding === 0);
 
     expect(await world.outcome(session)).toBe("valid");
@@ -140,13 +125,13 @@ describe("a stalled connection for calls", () => {
     await readAll(harness);
     await eventually(() => unserved().every((ms) => ms === 0));
 
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     await failureOf(world.validate(session));
     clock.advance(1_000);
     await readAll(harness);
     expect(unserved()).toEqual(Array(PARTITION_COUNT).fill(1_000));
 
-    proxy.release("calls");
+    proxy.heal();
     await eventually(async () => {
       await readAll(harness);
       return unserved().every((ms) => ms === 0);
@@ -154,26 +139,22 @@ describe("a stalled connection for calls", () => {
   });
 
   it("makes a replica not ready, and Syncs go on", async () => {
-    const server = await startServer();
-    const proxy = await ConnectionProxy.start(server.port);
-    const authority = await createAuthority({
-      createStore: (options) =>
-        createRedisStore({ ...options, dangerousRedis: true, url: proxy.url }),
-    });
-    const api = new SessionApi(authority.address);
-    cleanups.push(async () => {
-      api.close();
-      await authority.close();
-      await proxy.close();
-    });
+    const proxy = await deployment.startProxy(await deployment.startRedis());
+    const authority = deployment.use(
+      await createAuthority({
+        createStore: (options) =>
+          createRedisStore({ ...options, dangerousRedis: true, url: proxy.redisUrl }),
+      }),
+    );
+    const api = deployment.api(authority);
     await eventually(() => authority.isReady);
     const { token } = await eventually(async () => await api.create());
 
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     await failure(api.validate(token));
     await eventually(() => !authority.isReady);
     const { heads } = await eventually(async () => await api.sync());
-    proxy.release("calls");
+    proxy.heal();
     await eventually(() => authority.isReady);
 
     expect(heads).toHaveLength(PARTITION_COUNT);
@@ -181,7 +162,7 @@ describe("a stalled connection for calls", () => {
 });
 
 describe("a partition", () => {
-  it.each(["calls", "revocations"] as const)(
+  it.each([CALLS, REVOCATIONS])(
     "is closed on both connections when that of %s breaks, and pulls open it on both",
     async (connection) => {
       const { proxy, harness } = await start();
@@ -191,7 +172,7 @@ describe("a partition", () => {
       }
       await eventually(() => open() === PARTITION_COUNT);
 
-      proxy.reset(connection);
+      proxy.resetAll(connection);
       await eventually(() => open() === 0);
       await eventually(async () => {
         await readAll(harness);
@@ -204,20 +185,20 @@ describe("a partition", () => {
     const scripts: string[] = [];
     const { proxy, harness, world } = await start({ meter: (name) => scripts.push(name) });
     const session = await world.create();
-    proxy.reset("revocations");
+    proxy.resetAll(REVOCATIONS);
     await eventually(() => harness.store.health().openPartitions === 0);
     expect(await world.outcome(session)).toBe("valid");
     await eventually(() => harness.store.health().isConnected);
-    proxy.hold("revocations");
+    proxy.stall("server-to-client", REVOCATIONS);
     await harness.redis.config("RESETSTAT");
     scripts.length = 0;
 
     const revoking = world.revoke(session);
     await eventually(async () => (await scriptsRun(harness.redis)) > 0);
     const { disconnects: breaks } = harness.store.health();
-    proxy.reset("calls");
+    proxy.resetAll(CALLS);
     await eventually(() => harness.store.health().disconnects > breaks);
-    proxy.release("revocations");
+    proxy.heal();
 
     expect((await revoking).kind).toBe("revoked");
     // One pull during which it was closed, another one after that, and one on the calls connection
@@ -227,30 +208,21 @@ describe("a partition", () => {
   });
 
   it("is not answered for by a replaced primary, where a revocation went to its successor", async () => {
-    const [primary, successor] = [await startServer(), await startServer()];
-    const admin = new Redis(successor.url);
-    await admin.replicaof("127.0.0.1", primary.port);
-    await untilFollowing(admin);
-    const { proxy, harness, world } = await start({}, primary);
-    const session = await world.create();
+    const { proxy, world, primary, successor, promote, session } = await startReplicated();
     expect(await world.outcome(session)).toBe("valid");
-    await eventually(async () => (await admin.dbsize()) === (await harness.redis.dbsize()));
-    await admin.replicaof("NO", "ONE");
-    admin.disconnect();
+    await promote();
 
     proxy.targetPort = successor.port;
-    proxy.reset("revocations");
+    proxy.resetAll(REVOCATIONS);
     const revoked = await eventually(async () => await world.revoke(session));
     proxy.targetPort = primary.port;
     const asked = await failureOf(world.validate(session));
     await world.head();
     // However often one connection is refused, the other does not have to reopen anything.
-    const direct = new Redis(successor.url);
-    await direct.config("RESETSTAT");
+    await successor.admin.config("RESETSTAT");
     await failureOf(world.validate(session));
     await world.revokeSubject();
-    const scripts = await scriptsRun(direct);
-    direct.disconnect();
+    const scripts = await scriptsRun(successor.admin);
 
     expect(revoked.kind).toBe("revoked");
     expect(asked).toBeInstanceOf(StoreUnavailableError);
@@ -259,18 +231,11 @@ describe("a partition", () => {
   });
 
   it("is served again once the connection that stayed at a replaced primary was dialled anew", async () => {
-    const [primary, successor] = [await startServer(), await startServer()];
-    const admin = new Redis(successor.url);
-    await admin.replicaof("127.0.0.1", primary.port);
-    await untilFollowing(admin);
-    const { proxy, harness, world } = await start({}, primary);
-    const session = await world.create();
-    await eventually(async () => (await admin.dbsize()) === (await harness.redis.dbsize()));
-    await admin.replicaof("NO", "ONE");
-    admin.disconnect();
+    const { proxy, world, successor, promote, session } = await startReplicated();
+    await promote();
 
     proxy.targetPort = successor.port;
-    proxy.reset("revocations");
+    proxy.resetAll(REVOCATIONS);
     await eventually(async () => await world.revoke(session));
 
     await eventually(async () => {
@@ -281,26 +246,21 @@ describe("a partition", () => {
   });
 
   it("loses no revocation that follows the break of the other connection", async () => {
-    const [primary, successor] = [await startServer(), await startServer()];
-    const admin = new Redis(successor.url);
-    await admin.replicaof("127.0.0.1", primary.port);
-    await untilFollowing(admin);
     // On a busy machine the calls connection needs longer than revocations wait by default.
-    const { proxy, harness, world } = await start({ callsFirstMs: 30_000 }, primary);
-    const session = await world.create();
+    const { proxy, harness, world, successor, promote, session } = await startReplicated({
+      callsFirstMs: 30_000,
+    });
     expect(await world.outcome(session)).toBe("valid");
-    await eventually(async () => (await admin.dbsize()) === (await harness.redis.dbsize()));
-    await admin.replicaof("NO", "ONE");
-    await admin.config("RESETSTAT");
+    await promote();
+    await successor.admin.config("RESETSTAT");
 
     proxy.targetPort = successor.port;
     const { disconnects: breaks } = harness.store.health();
-    proxy.reset("calls");
+    proxy.resetAll(CALLS);
     await eventually(() => harness.store.health().disconnects > breaks, { intervalMs: 1 });
     await eventually(() => harness.store.health().isConnected, { intervalMs: 1 });
     const revoked = await eventually(async () => await world.revoke(session));
-    const appended = await commandsRun(admin, /^xadd$/);
-    admin.disconnect();
+    const appended = await commandsRun(successor.admin, /^xadd$/);
 
     expect(revoked.kind).toBe("revoked");
     // Not only once this replica repeats what the successor lacks: others answer from there.
@@ -320,28 +280,23 @@ describe("a partition", () => {
   });
 
   it("is told apart also where its answer to a pull was overtaken by its successor's", async () => {
-    const [primary, successor] = [await startServer(), await startServer()];
-    const admin = new Redis(successor.url);
-    await admin.replicaof("127.0.0.1", primary.port);
-    await untilFollowing(admin);
-    const { proxy, harness, world } = await start({ commandTimeoutMs: WAIT_MS }, primary);
-    const session = await world.create();
+    const { proxy, harness, world, primary, successor, promote, session } = await startReplicated({
+      commandTimeoutMs: WAIT_MS,
+    });
     expect(await world.outcome(session)).toBe("valid");
-    await eventually(async () => (await admin.dbsize()) === (await harness.redis.dbsize()));
-    await admin.replicaof("NO", "ONE");
-    admin.disconnect();
+    await promote();
 
     proxy.targetPort = successor.port;
     const { disconnects: breaks } = harness.store.health();
     await harness.redis.config("RESETSTAT");
-    proxy.reset("revocations");
+    proxy.resetAll(REVOCATIONS);
     await eventually(() => harness.store.health().disconnects > breaks);
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     const overtaken = failureOf(world.validate(session));
     await eventually(async () => (await scriptsRun(harness.redis)) > 0);
     const revoked = await eventually(async () => await world.revoke(session));
     proxy.targetPort = primary.port;
-    proxy.release("calls");
+    proxy.heal();
     const first = await overtaken;
     const second = await failureOf(world.validate(session));
 

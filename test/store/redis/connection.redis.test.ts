@@ -5,13 +5,13 @@ import { inspect } from "node:util";
 import { toStoreError } from "#server/store/redis/connection/redis-error.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { StoreFullError, StoreUnavailableError } from "#server/store/store-error.js";
-import { describe, expect, inject, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { startChild } from "../../kit/process/child.js";
-import { createRedisHarness } from "../../kit/redis/harness.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
-import { PARTITION, START_MS, World } from "../contract/world.js";
+import { PARTITION, START_MS } from "../contract/world.js";
+import { openWorld, startHarness } from "./fixtures.js";
 
 describe("a Redis URL", () => {
   it.each([
@@ -133,7 +133,7 @@ describe("a failure of Redis", () => {
 describe("a store that was closed", () => {
   it("fails every call, and leaves no timer", async () => {
     const clock = new ManualClock();
-    const harness = await createRedisHarness(inject("redisUrl"), { clock, reapIntervalMs: 1_000 });
+    const harness = await startHarness(undefined, { clock, reapIntervalMs: 1_000 });
     // The reaper's and the settler's.
     expect(clock.timerCount).toBe(2);
 
@@ -143,15 +143,13 @@ describe("a store that was closed", () => {
     await expect(harness.store.log.pull(PARTITION, undefined, 1)).rejects.toBeInstanceOf(
       StoreUnavailableError,
     );
-    await harness.close();
   });
 });
 
 describe("the reaper's timer", () => {
   it("deletes what is over, round after round", async () => {
     const clock = new ManualClock();
-    const harness = await createRedisHarness(inject("redisUrl"), { clock, reapIntervalMs: 1_000 });
-    const world = await World.open(async () => await Promise.resolve(harness));
+    const { harness, world } = await openWorld(undefined, { clock, reapIntervalMs: 1_000 });
     const session = await world.create({ policy: { retentionMs: 1_000 } });
     await world.revoke(session);
     expect(await world.state(session)).toBe("revoked");
@@ -163,6 +161,5 @@ describe("the reaper's timer", () => {
     });
 
     expect(clock.timerCount).toBeLessThanOrEqual(1);
-    await world.close();
   });
 });

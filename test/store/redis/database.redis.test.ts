@@ -7,16 +7,14 @@ import { PARTITION_COUNT } from "#server/session/partition.js";
 import { createPlainClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { productOfProgram, REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
+import { createStore } from "./fixtures.js";
 
 const PRODUCT = productOfProgram(REDIS_PROGRAM);
 /** Valkey 9 has databases in cluster mode, and allows SELECT while a script blocks it. */
@@ -25,37 +23,22 @@ const IS_VALKEY_9 = PRODUCT?.name === "Valkey" && PRODUCT.major >= 9;
 const ADVICE = /\/0 keeps the existing sessions.*stop every instance first/s;
 
 /** Starts a Redis with a user `app`, who has every permission except for `rules`. */
-async function startRedis(rules: readonly string[], config: Record<string, string> = {}) {
-  const server = await startRedisServer({ config });
-  const admin = new Redis(server.url);
-  onTestFinished(async () => {
-    admin.disconnect();
-    await server.close();
-  });
+async function startWithUser(rules: readonly string[], config: Record<string, string> = {}) {
+  const { admin, port } = await deployment.startRedis({ config });
   await admin.call("ACL", "SETUSER", "app", "on", ">hunter2", "~*", "&*", "+@all", ...rules);
-  return { admin, url: `redis://app:hunter2@127.0.0.1:${server.port}` };
+  return { admin, url: `redis://app:hunter2@127.0.0.1:${port}` };
 }
 
 function storeOf(url: string) {
   const log = new CollectedLog();
-  const store = createRedisStore({
-    url,
-    log,
-    clock: systemClock,
-    dangerousRedis: true,
-    maxStalenessMs: 3_000,
-    logRetention: 100,
-    commandTimeoutMs: 5_000,
-  });
-  onTestFinished(() => store.close());
-  return { store, log };
+  return { store: createStore(url, { log }), log };
 }
 
 describe("a database that Redis refuses to select", () => {
   it("stops the authority at start with exit code 2, even with COATCHECK_DANGEROUS_REDIS", async () => {
-    const { admin, url } = await startRedis(["-select"]);
+    const { admin, url } = await startWithUser(["-select"]);
 
-    const child = startChild("server/src/main.ts", {
+    const child = deployment.startChild("server/src/main.ts", {
       env: {
         COATCHECK_LISTEN: "127.0.0.1:0",
         COATCHECK_REDIS_URL: `${url}/2`,
@@ -87,7 +70,7 @@ describe("a database that Redis refuses to select", () => {
       config: { "cluster-enabled": "yes" },
     },
   ])("is refused by the store and the doctor: $cause, $path", async (row) => {
-    const { url } = await startRedis(row.rules, {
+    const { url } = await startWithUser(row.rules, {
       "cluster-port": String(await freePort()),
       ...row.config,
     });
@@ -102,7 +85,7 @@ describe("a database that Redis refuses to select", () => {
   });
 
   it("keeps a running store from serving after a reconnect, until SELECT works again", async () => {
-    const { admin, url } = await startRedis([]);
+    const { admin, url } = await startWithUser([]);
     const { store, log } = storeOf(`${url}/2`);
     await store.start();
     const { head } = await store.log.pull(0, undefined, 1);
@@ -121,7 +104,7 @@ describe("a database that Redis refuses to select", () => {
   });
 
   it("is selected later if Redis was busy with a script", async () => {
-    const { admin, url } = await startRedis([], { "busy-reply-threshold": "1" });
+    const { admin, url } = await startWithUser([], { "busy-reply-threshold": "1" });
     const blocker = admin.duplicate();
     const blocked = blocker.eval("while true do end", 0).catch(() => undefined);
     await eventually(() => admin.ping().then(() => false, Boolean));
@@ -148,7 +131,7 @@ describe("a database that Redis refuses to select", () => {
   });
 
   it("is not reported as the cause if the password is wrong", async () => {
-    const { url } = await startRedis([]);
+    const { url } = await startWithUser([]);
     const target = parseRedisUrl(`${url.replace("hunter2", "wrong")}/99`);
     const client = createPlainClient(target, { name: "test", commandTimeoutMs: 5_000 });
 
@@ -162,7 +145,7 @@ describe("a database that Redis refuses to select", () => {
 
 describe("database 0", () => {
   it.each(["", "/", "/0"])("needs no +select, with the path %j", async (path) => {
-    const { admin, url } = await startRedis(["-select"]);
+    const { admin, url } = await startWithUser(["-select"]);
     const { store } = storeOf(url + path);
 
     await store.start();

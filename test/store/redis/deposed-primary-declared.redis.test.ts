@@ -8,17 +8,16 @@ import { systemClock } from "#server/base/clock.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import type { DeclaredReplicas } from "#server/store/redis/connection/replica-declaration.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { startStore } from "../../kit/redis/clients.js";
-import { startRedisCluster } from "../../kit/redis/cluster.js";
-import { createRedisHarness } from "../../kit/redis/harness.js";
-import { startRedisOfKind } from "../../kit/redis/kinds.js";
-import { startNode, startReplicaOf, withoutCommands } from "../../kit/redis/vitest.js";
+import type { HarnessOptions } from "../../kit/redis/harness.js";
+import { withoutCommands } from "../../kit/redis/provider-rewrites.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { mustBe, World } from "../contract/world.js";
+import { startHarness } from "./fixtures.js";
 
 const NO_CONFIG = withoutCommands("CONFIG");
 const SINGLE = { total: 0, required: 0, maxLagMs: 3_000 };
@@ -28,14 +27,10 @@ const TWO = { total: 2, required: 2, maxLagMs: 3_000 };
 async function start(
   url: string,
   replicas: DeclaredReplicas | undefined,
-  options: Partial<RedisStoreOptions> & { readonly adminUrl?: string } = {},
+  options: HarnessOptions = {},
 ) {
   const log = new CollectedLog();
-  const harness = await createRedisHarness(url, { replicas, log, ...options });
-  onTestFinished(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
+  const harness = await startHarness(url, { replicas, log, ...options });
   return {
     harness,
     store: harness.store,
@@ -49,21 +44,18 @@ async function revokeOne(world: World) {
 
 describe("declared Redis replicas", () => {
   it("give a bound only if a replaced primary cannot keep the required number", async () => {
-    const redis = await startRedisOfKind("sentinel", {
-      ...NO_CONFIG,
-      "repl-diskless-sync-delay": "0",
+    const redis = await deployment.startRedis({
+      topology: "sentinel",
+      config: NO_CONFIG,
+      replicas: 2,
     });
-    onTestFinished(async () => {
-      await redis.stop();
-    });
-    await Promise.all([startReplicaOf(redis.server), startReplicaOf(redis.server)]);
-    const { url } = redis.server;
+    const [{ url }] = redis.servers;
     const half = { ...TWO, required: 1 };
 
     const undeclared = await start(url, undefined);
     const all = await start(url, TWO);
     const some = await start(url, half);
-    const withSentinels = await start(redis.url(), half, { adminUrl: url });
+    const withSentinels = await start(redis.url, half, { adminUrl: url });
     const tooFew = await start(url, ONE, { dangerousRedis: false });
 
     expect(undeclared.store.stalePrimaryWindowMs()).toBe(Infinity);
@@ -76,11 +68,16 @@ describe("declared Redis replicas", () => {
   });
 
   it("must all follow and confirm, even if Redis's readable settings require fewer", async () => {
-    const { server } = await startNode({
-      "min-replicas-to-write": "1",
-      "min-replicas-max-lag": "30",
+    const server = await deployment.startRedis({
+      config: {
+        "min-replicas-to-write": "1",
+        "min-replicas-max-lag": "30",
+      },
     });
-    const [promoted] = await Promise.all([startReplicaOf(server), startReplicaOf(server)]);
+    const [promoted] = await Promise.all([
+      deployment.startRedis({ replicaOf: server }),
+      deployment.startRedis({ replicaOf: server }),
+    ]);
     const patient = await start(server.url, { ...TWO, maxLagMs: 60_000 });
     const strict = await start(
       server.url,
@@ -106,18 +103,22 @@ describe("declared Redis replicas", () => {
   });
 
   it("lose their bound for good once an extra replica starts to synchronize", async () => {
-    const { server, admin } = await startNode({ ...NO_CONFIG, "repl-diskless-sync-delay": "600" });
+    const server = await deployment.startRedis({
+      config: { ...NO_CONFIG, "repl-diskless-sync-delay": "600" },
+    });
     const { harness, store, logged } = await start(server.url, SINGLE);
     const revision = await revokeOne(await World.join(harness));
     expect(store.stalePrimaryWindowMs()).toBe(0);
 
     // The periodic check never runs, because the store's clock stands still.
-    const extra = await startNode({ replicaof: `127.0.0.1 ${server.port}` });
+    const extra = await deployment.startRedis({
+      config: { replicaof: `127.0.0.1 ${server.port}` },
+    });
     await eventually(() => store.health().failedChecks.includes("replicas"), {
       timeoutMs: 30_000,
     });
-    await extra.server.kill();
-    await eventually(async () => (await admin.info()).includes("connected_slaves:0"));
+    await extra.kill();
+    await eventually(async () => (await server.admin.info()).includes("connected_slaves:0"));
 
     expect(await store.replicate([revision], 100)).toBe("pending");
     expect(store.stalePrimaryWindowMs()).toBe(Infinity);
@@ -125,25 +126,24 @@ describe("declared Redis replicas", () => {
   });
 
   it("lose their bound in the wait that first sees an extra replica", async () => {
-    const { server } = await startNode(NO_CONFIG);
+    const server = await deployment.startRedis({ config: NO_CONFIG });
     const revision = await revokeOne(
       await World.join((await start(server.url, undefined, { namespace: "cc:" })).harness),
     );
     // This store has run no script, so it sends no probes.
     const { store } = await start(server.url, SINGLE, { namespace: "cc:" });
-    await startReplicaOf(server);
+    await deployment.startRedis({ replicaOf: server });
 
     expect(await store.replicate([revision], 20_000)).toBe("replicated");
     expect(store.stalePrimaryWindowMs()).toBe(Infinity);
   });
 
   it("fail the check while one is frozen, without blocking a start or changing the bound", async () => {
-    const { server, admin } = await startNode(NO_CONFIG);
-    const { pid } = (await startReplicaOf(server)).server;
+    const server = await deployment.startRedis({ config: NO_CONFIG });
+    const replica = await deployment.startRedis({ replicaOf: server });
     const replicas = { ...ONE, maxLagMs: 1_000 };
-    process.kill(pid, "SIGSTOP");
-    onTestFinished(() => void process.kill(pid, "SIGCONT"));
-    await eventually(async () => /lag=(?:[2-9]|\d\d)/.test(await admin.info("replication")));
+    replica.pause();
+    await eventually(async () => /lag=(?:[2-9]|\d\d)/.test(await server.admin.info("replication")));
 
     const { url } = server;
     const findings = await inspectRedis({ url, namespace: "cc:", clock: systemClock, replicas });
@@ -158,13 +158,12 @@ describe("declared Redis replicas", () => {
   });
 
   it("are proven for each primary of a cluster", async () => {
-    const cluster = await startRedisCluster({ ...NO_CONFIG, "repl-diskless-sync-delay": "0" });
-    onTestFinished(async () => {
-      await cluster.stop();
+    const cluster = await deployment.startRedis({
+      topology: "cluster",
+      config: NO_CONFIG,
+      replicas: 1,
     });
-    await cluster.addReplica(NO_CONFIG);
-    const [first] = cluster.admins;
-    const adminUrl = cluster.servers[0]?.url ?? "";
+    const [{ admin: first, url: adminUrl }] = cluster.servers;
     const { harness, store, logged } = await start(cluster.url, ONE, {
       adminUrl,
       commandTimeoutMs: 1_000,
@@ -173,7 +172,7 @@ describe("declared Redis replicas", () => {
     await Promise.all(
       Array.from({ length: PARTITION_COUNT }, async (_, partition) => {
         const hasReplica =
-          Number(await first?.cluster("KEYSLOT", harness.keys.head(partition))) <= 5_460;
+          Number(await first.cluster("KEYSLOT", harness.keys.head(partition))) <= 5_460;
         await eventually(async () => {
           const outcome = await store.log
             .pull(partition, undefined, 1)
@@ -200,8 +199,8 @@ describe("a declared temporary Redis replica", () => {
   }
 
   it.each([0, 1])("must give proofs while it is attached beside %i others", async (total) => {
-    const { server, admin } = await startNode(NO_CONFIG);
-    if (total > 0) await startReplicaOf(server);
+    const server = await deployment.startRedis({ config: NO_CONFIG });
+    if (total > 0) await deployment.startRedis({ replicaOf: server });
     const started = await start(
       server.url,
       { ...MAINTAINED, total, required: total },
@@ -210,16 +209,16 @@ describe("a declared temporary Redis replica", () => {
     const { store } = started;
     await untilPull(started, "served");
     const world = await World.join(started.harness);
-    const temporary = await startReplicaOf(server);
+    const temporary = await deployment.startRedis({ replicaOf: server });
     expect(await store.replicate([await revokeOne(world)], 20_000)).toBe("replicated");
 
-    temporary.server.pause();
+    temporary.pause();
     expect(await store.replicate([await revokeOne(world)], 200)).toBe("pending");
     await untilPull(started, "NOREPLICAS");
-    await temporary.server.kill();
+    await temporary.kill();
 
     await untilPull(started, "served");
-    expect(await admin.info("replication")).toContain(`connected_slaves:${total}`);
+    expect(await server.admin.info("replication")).toContain(`connected_slaves:${total}`);
     expect(await store.replicate([await revokeOne(world)], 20_000)).toBe(
       total === 0 ? "alone" : "replicated",
     );
@@ -227,17 +226,17 @@ describe("a declared temporary Redis replica", () => {
   });
 
   it("is not required while it synchronizes, and a second one withdraws the bound", async () => {
-    const { server, admin } = await startNode();
-    await startReplicaOf(server);
-    await admin.config("SET", "repl-diskless-sync-delay", "600");
-    await startNode({ replicaof: `127.0.0.1 ${server.port}` });
-    await eventually(async () => (await admin.info()).includes("connected_slaves:2"));
+    const server = await deployment.startRedis();
+    await deployment.startRedis({ replicaOf: server });
+    await server.admin.config("SET", "repl-diskless-sync-delay", "600");
+    await deployment.startRedis({ config: { replicaof: `127.0.0.1 ${server.port}` } });
+    await eventually(async () => (await server.admin.info()).includes("connected_slaves:2"));
 
     const started = await start(server.url, MAINTAINED, { commandTimeoutMs: 1_000 });
     await untilPull(started, "served");
     expect(started.store.stalePrimaryWindowMs()).toBe(3_000);
 
-    await startNode({ replicaof: `127.0.0.1 ${server.port}` });
+    await deployment.startRedis({ config: { replicaof: `127.0.0.1 ${server.port}` } });
     await eventually(() => started.logged().includes("1 temporary, but a primary was seen with 3"));
     expect(started.store.stalePrimaryWindowMs()).toBe(Infinity);
   });
@@ -245,11 +244,11 @@ describe("a declared temporary Redis replica", () => {
 
 describe("a shortage of Redis replicas", () => {
   it("stops counting as a failed check long before the next regular check", async () => {
-    const { server } = await startNode({ "min-replicas-to-write": "1" });
+    const server = await deployment.startRedis({ config: { "min-replicas-to-write": "1" } });
     const { store } = await startStore({ url: server.url });
     await eventually(() => store.health().failedChecks.includes("replicas"));
 
-    await startReplicaOf(server);
+    await deployment.startRedis({ replicaOf: server });
 
     await eventually(() => !store.health().failedChecks.includes("replicas"), {
       timeoutMs: 25_000,
@@ -261,7 +260,7 @@ describe("a shortage of Redis replicas", () => {
 describe("a declared single node", () => {
   it("ignores a backup with redis-cli --rdb, whose backlog counts without the declaration", async () => {
     // The delay lets several probes see the running backup.
-    const { server, admin } = await startNode({ "repl-diskless-sync-delay": "2" });
+    const server = await deployment.startRedis({ config: { "repl-diskless-sync-delay": "2" } });
     const declared = await start(server.url, SINGLE);
     const world = await World.join(declared.harness);
     await world.head();
@@ -277,7 +276,7 @@ describe("a declared single node", () => {
     const undeclared = await start(server.url, undefined, { namespace });
     const revision = await revokeOne(world);
 
-    expect(await admin.info("replication")).toContain("repl_backlog_active:1");
+    expect(await server.admin.info("replication")).toContain("repl_backlog_active:1");
     for (const { store } of [declared, later]) {
       expect(await store.replicate([revision], 20_000)).toBe("alone");
       expect(store.stalePrimaryWindowMs()).toBe(0);
@@ -287,10 +286,10 @@ describe("a declared single node", () => {
   });
 
   it("has no bound if it was promoted, because its old primary may still respond", async () => {
-    const promoted = await startReplicaOf((await startNode()).server);
+    const promoted = await deployment.startRedis({ replicaOf: await deployment.startRedis() });
     await promoted.admin.replicaof("NO", "ONE");
 
-    const { store, logged } = await start(promoted.server.url, SINGLE);
+    const { store, logged } = await start(promoted.url, SINGLE);
 
     expect(store.stalePrimaryWindowMs()).toBe(Infinity);
     expect(logged()).toContain("this node took over another primary's data");

@@ -1,86 +1,32 @@
 // Redis only: a primary that was replaced, and goes on serving who still reaches it (F-19).
 
-import { mkdtempSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { systemClock } from "#server/base/clock.js";
 import { randomBase62 } from "#server/base/random.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
-import { ExchangeProxy } from "../../kit/network/resp-relay.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
-import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import {
-  failSaving,
-  type RedisServer,
-  startRedisServer,
-  untilFollowing,
-} from "../../kit/redis/start-redis.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { CALLS, REVOCATIONS, seamlessRedirect } from "../../kit/network/resp.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { WallClock } from "../../kit/time/wall-clock.js";
-import { World } from "../contract/world.js";
+import { joinWorld, type WorldFixture } from "./fixtures.js";
 import { SessionLoad } from "./session-load.js";
 
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(
-  config: Record<string, string> = {},
-  env: Readonly<Record<string, string>> = {},
-): Promise<RedisServer> {
-  const server = await startRedisServer({
-    config: { "repl-diskless-sync-delay": "0", ...config },
-    env,
-  });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
-}
-
-/** Starts a Redis that follows a port, and a plain connection to it. */
-async function startFollower(port: number): Promise<{ server: RedisServer; admin: Redis }> {
-  const server = await startServer({ replicaof: `127.0.0.1 ${port}` });
-  const admin = new Redis(server.url);
-  cleanups.push(async () => {
-    admin.disconnect();
-    await Promise.resolve();
-  });
-  await untilFollowing(admin);
-  return { server, admin };
-}
-
-async function startProxy(port: number): Promise<ConnectionProxy> {
-  const proxy = await ConnectionProxy.start(port);
-  cleanups.push(async () => {
-    await proxy.close();
-  });
-  return proxy;
-}
+const REQUIRES_REPLICA = { "min-replicas-to-write": "1", "min-replicas-max-lag": "3" };
 
 async function startStore(
   url: string,
   options: Partial<RedisStoreOptions> = {},
-): Promise<{ harness: RedisHarness; world: World }> {
-  const harness = await createRedisHarness(url, { clock: systemClock, ...options });
-  cleanups.push(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
-  return { harness, world: await World.join(harness) };
+): Promise<WorldFixture> {
+  return await joinWorld(url, { clock: systemClock, ...options });
 }
 
 /** Waits until a follower has all that was written until now. */
-async function settle({ redis }: RedisHarness): Promise<void> {
-  await redis.set("settle", randomBase62(5));
+async function untilReplicated({ redis }: RedisHarness): Promise<void> {
+  await redis.set("marker", randomBase62(5));
   await redis.wait(1, 0);
 }
 
@@ -91,28 +37,26 @@ describe("a revocation that a replaced primary takes", () => {
   ])(
     "is said again where its answer comes after the successor was %s",
     async (_name, isWritten) => {
-      const primary = await startServer();
-      const { server: successor, admin } = await startFollower(primary.port);
-      const proxy = await startProxy(primary.port);
-      const { harness, world } = await startStore(proxy.url);
+      const primary = await deployment.startRedis();
+      const successor = await deployment.startRedis({ replicaOf: primary });
+      const proxy = await deployment.startProxy(primary);
+      const { harness, world } = await startStore(proxy.redisUrl);
       const [session, other] = [await world.create(), await world.create()];
-      await settle(harness);
-      await admin.replicaof("NO", "ONE");
+      await untilReplicated(harness);
+      await successor.admin.replicaof("NO", "ONE");
 
-      proxy.hold("revocations");
+      proxy.stall("server-to-client", REVOCATIONS);
       const revoking = world.revoke(session);
-      const direct = new Redis(primary.url);
       await eventually(
         async () =>
-          (await direct.hget(harness.keys.head(session.revision.partition), "seq")) === "1",
+          (await primary.admin.hget(harness.keys.head(session.revision.partition), "seq")) === "1",
       );
-      direct.disconnect();
       proxy.targetPort = successor.port;
-      proxy.reset("calls");
+      proxy.resetAll(CALLS);
       // Nobody knows of the revocation yet.
       await eventually(async () => (await world.outcome(session)) === "valid");
       if (isWritten) await world.rotate(other, "login");
-      proxy.release("revocations");
+      proxy.heal();
 
       expect((await revoking).kind).toBe("revoked");
       expect(await eventually(async () => await world.outcome(session))).toBe("revoked");
@@ -122,25 +66,25 @@ describe("a revocation that a replaced primary takes", () => {
 
 describe("a revocation that is read from a replaced primary", () => {
   it("is said again where it is read after the successor was found", async () => {
-    const primary = await startServer();
-    const { server: successor, admin } = await startFollower(primary.port);
-    const proxy = await startProxy(primary.port);
-    const { harness, world } = await startStore(proxy.url);
+    const primary = await deployment.startRedis();
+    const successor = await deployment.startRedis({ replicaOf: primary });
+    const proxy = await deployment.startProxy(primary);
+    const { harness, world } = await startStore(proxy.redisUrl);
     const session = await world.create();
     const other = await startStore(primary.url, { namespace: harness.namespace });
-    await settle(harness);
-    await admin.replicaof("NO", "ONE");
+    await untilReplicated(harness);
+    await successor.admin.replicaof("NO", "ONE");
     await other.world.revoke(session);
     await other.harness.store.close();
 
-    proxy.hold("revocations");
+    proxy.stall("server-to-client", REVOCATIONS);
     const reading = world.events();
     await eventually(() => harness.store.health().outstanding > 0);
     proxy.targetPort = successor.port;
-    proxy.reset("calls");
+    proxy.resetAll(CALLS);
     // Nobody here knows of the revocation yet.
     await eventually(async () => (await world.outcome(session)) === "valid");
-    proxy.release("revocations");
+    proxy.heal();
 
     await reading.catch(() => undefined);
     expect(await eventually(async () => await world.outcome(session))).toBe("revoked");
@@ -149,25 +93,17 @@ describe("a revocation that is read from a replaced primary", () => {
 
 describe("a primary that was cut off from its successor", () => {
   it("ends to answer by itself, for good, and what it took meanwhile is said again", async () => {
-    const primary = await startServer({
-      "min-replicas-to-write": "1",
-      "min-replicas-max-lag": "3",
-    });
-    const link = await startTcpProxy({ targetPort: primary.port });
-    cleanups.push(async () => {
-      await link.close();
-    });
-    const { server: successor, admin } = await startFollower(link.port);
-    const endpoint = await startRedisEndpoint();
-    cleanups.push(endpoint.close);
-    endpoint.turnTo(primary);
-    const first = await startStore(endpoint.url);
+    const primary = await deployment.startRedis({ config: REQUIRES_REPLICA });
+    const link = await deployment.startProxy(primary);
+    const successor = await deployment.startRedis({ replicaOf: primary, via: link });
+    const endpoint = await deployment.startProxy(primary);
+    const first = await startStore(endpoint.redisUrl);
     const [session, other] = [await first.world.create(), await first.world.create()];
-    await settle(first.harness);
+    await untilReplicated(first.harness);
     expect(first.harness.store.stalePrimaryWindowMs()).toBeLessThan(Infinity);
 
     link.blackhole();
-    await admin.replicaof("NO", "ONE");
+    await successor.admin.replicaof("NO", "ONE");
     await first.world.revoke(other);
     const second = await startStore(successor.url, { namespace: first.harness.namespace });
     await second.world.revoke(session);
@@ -183,7 +119,7 @@ describe("a primary that was cut off from its successor", () => {
       expect(await second.world.outcome(session)).toBe("revoked");
     }
 
-    endpoint.turnTo(successor);
+    endpoint.redirect(successor.port);
     expect(await eventually(async () => await first.world.outcome(other))).toBe("revoked");
     expect(await first.world.outcome(session)).toBe("revoked");
     expect(await eventually(async () => await second.world.outcome(other))).toBe("revoked");
@@ -196,29 +132,20 @@ describe("a primary that was cut off, and that Redis does not end to have answer
     "it stood still",
     ...(WallClock.canStep ? ["its wall clock is set back"] : []),
   ])("is not answered for longer than promised where %s", async (trouble) => {
-    const clock = new WallClock(join(mkdtempSync(join(tmpdir(), "coatcheck-clock-")), "clock"));
-    const primary = await startServer(
-      {
-        "min-replicas-to-write": "1",
-        "min-replicas-max-lag": "3",
-      },
-      clock.env,
-    );
-    const link = await startTcpProxy({ targetPort: primary.port });
-    cleanups.push(async () => {
-      await link.close();
-    });
-    const { server: successor, admin } = await startFollower(link.port);
+    const clock = new WallClock(join(deployment.folder(), "clock"));
+    const primary = await deployment.startRedis({ config: REQUIRES_REPLICA, env: clock.env });
+    const link = await deployment.startProxy(primary);
+    const successor = await deployment.startRedis({ replicaOf: primary, via: link });
     const first = await startStore(primary.url, { commandTimeoutMs: 2_000 });
     const session = await first.world.create();
-    await settle(first.harness);
-    if (trouble === "its disk is full") await failSaving(primary);
+    await untilReplicated(first.harness);
+    if (trouble === "its disk is full") await primary.failSaving();
     expect(await first.world.outcome(session)).toBe("valid");
 
     link.blackhole();
     if (trouble === "it stood still") primary.pause();
     if (trouble === "its wall clock is set back") clock.step(-3_600);
-    await admin.replicaof("NO", "ONE");
+    await successor.admin.replicaof("NO", "ONE");
     const second = await startStore(successor.url, { namespace: first.harness.namespace });
     await second.world.revoke(session);
     const endsAtMs = performance.now() + first.harness.store.stalePrimaryWindowMs();
@@ -237,47 +164,41 @@ describe("a primary that was cut off, and that Redis does not end to have answer
 
 describe("a primary that is replaced behind an open connection", () => {
   it("takes no revocation with it", async () => {
-    const primary = await startServer();
-    const { server: successor, admin } = await startFollower(primary.port);
-    const proxy = await ExchangeProxy.start(primary);
-    cleanups.push(async () => {
-      await proxy.close();
-    });
-    const { harness, world } = await startStore(proxy.url);
+    const primary = await deployment.startRedis();
+    const successor = await deployment.startRedis({ replicaOf: primary });
+    const proxy = await deployment.startProxy(primary, { transform: seamlessRedirect() });
+    const { harness, world } = await startStore(proxy.redisUrl);
     const [revoked, replaced, kept] = [
       await world.create(),
       await world.create(),
       await world.create(),
     ];
-    await settle(harness);
-    await admin.replicaof("NO", "ONE");
+    await untilReplicated(harness);
+    await successor.admin.replicaof("NO", "ONE");
     await world.revoke(revoked);
     await world.rotate(replaced, "login");
-    const { accepted } = proxy;
+    const { acceptedCount } = proxy;
 
-    proxy.turnTo(successor);
+    proxy.redirect(successor.port);
 
     expect(await world.outcome(revoked)).toBe("revoked");
     expect(await world.outcome(replaced)).toBe("revoked");
     expect(await world.outcome(kept)).toBe("valid");
     expect(harness.store.health()).toMatchObject({ eventsLost: 2, eventsReplayed: 2 });
-    expect(proxy.accepted).toBe(accepted);
+    expect(proxy.acceptedCount).toBe(acceptedCount);
   });
 
   it("is told from its successor under load, whichever line comes there first", async () => {
-    const primary = await startServer();
-    const { server: successor, admin } = await startFollower(primary.port);
-    const proxy = await ExchangeProxy.start(primary);
-    cleanups.push(async () => {
-      await proxy.close();
-    });
-    const { harness, world } = await startStore(proxy.url);
+    const primary = await deployment.startRedis();
+    const successor = await deployment.startRedis({ replicaOf: primary });
+    const proxy = await deployment.startProxy(primary, { transform: seamlessRedirect() });
+    const { harness, world } = await startStore(proxy.redisUrl);
     const load = SessionLoad.start(world);
     await load.revokeMore();
-    await admin.replicaof("NO", "ONE");
+    await successor.admin.replicaof("NO", "ONE");
     await load.revokeMore();
 
-    proxy.turnTo(successor);
+    proxy.redirect(successor.port);
     await load.revokeMore();
     await load.stop();
 

@@ -3,25 +3,19 @@
 
 import { systemClock } from "#server/base/clock.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { Propagation, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startChild } from "../../kit/process/child.js";
+import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { type Rewrite, rewriteCommands } from "../../kit/network/resp.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import {
-  beforeScriptCalls,
-  editInfo,
-  type Rewrite,
-  startProviderProxy,
-} from "../../kit/redis/provider-rewrites.js";
-import { startNode, startReplicaOf, withoutCommands } from "../../kit/redis/vitest.js";
+import { beforeScriptCalls, editInfo, withoutCommands } from "../../kit/redis/provider-rewrites.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -39,29 +33,18 @@ const ADMINISTRATIVE = [
 
 async function startAuthority(url: string, options: Partial<RedisStoreOptions> = {}) {
   const log = new CollectedLog();
-  const authority = await createAuthority({
-    createStore: (given) => createRedisStore({ ...given, ...options, url, log }),
-  });
-  const api = new SessionApi(authority.address);
-  const health = new HealthClient(authority.address, credentials.createInsecure());
-  onTestFinished(async () => {
-    for (const client of [api, health]) client.close();
-    await authority.close();
-  });
+  const redis = { ...options, url, log, dangerousRedis: false };
+  const { address, api } = await deployment.startAuthority({ redis });
+  const health = deployment.use(new HealthClient(address, credentials.createInsecure()));
   return { api, health, logged: () => log.entries.map(({ message }) => message).join("\n") };
 }
 
 /** Starts an authority process, and returns a function that logs a new session out. */
 async function startRevoking(redisUrl: string, env: Readonly<Record<string, string>>) {
-  const { child, address } = await startAuthorityProcess({
+  const { api } = await deployment.startAuthorityProcess({
     redisUrl,
     namespace: freshNamespace(),
     env,
-  });
-  const api = new SessionApi(address);
-  onTestFinished(async () => {
-    api.close();
-    await child.kill();
   });
   return async (propagation: Propagation) => {
     const { token } = await eventually(() => api.create());
@@ -84,8 +67,15 @@ async function diagnose(url: string, options = {}): Promise<Readonly<Record<stri
   );
 }
 
+async function startProviderProxy(server: RedisServer, rewrite: Rewrite): Promise<string> {
+  return (await deployment.startProxy(server, { transform: rewriteCommands(rewrite) })).redisUrl;
+}
+
 async function startBehind(rewrite: Rewrite, config = {}): Promise<string> {
-  return await startProviderProxy((await startNode({ ...SAFE, ...config })).server.port, rewrite);
+  return await startProviderProxy(
+    await deployment.startRedis({ config: { ...SAFE, ...config } }),
+    rewrite,
+  );
 }
 
 describe("an emulated provider", () => {
@@ -93,8 +83,10 @@ describe("an emulated provider", () => {
     ["ElastiCache", ["SLAVEOF", "SYNC"]],
     ["Memorystore", ["ACL", "CLIENT", "CLUSTER", "COMMAND", "LASTSAVE", "MONITOR", "OBJECT"]],
   ])("%s serves sessions with a bound if its replica is declared", async (_name, blocked) => {
-    const { server } = await startNode(withoutCommands(...ADMINISTRATIVE, ...blocked));
-    await startReplicaOf(server);
+    const server = await deployment.startRedis({
+      config: withoutCommands(...ADMINISTRATIVE, ...blocked),
+    });
+    await deployment.startRedis({ replicaOf: server });
     const replicas = { total: 1, required: 1, maxLagMs: 3_000 };
     const { api } = await startAuthority(server.url, { replicas });
     const { token } = await api.create();
@@ -112,18 +104,18 @@ describe("an emulated provider", () => {
   });
 
   it("Memorystore keeps the bound while maintenance replaces its replica", async () => {
-    const { server } = await startNode(withoutCommands(...ADMINISTRATIVE));
-    const old = await startReplicaOf(server);
+    const server = await deployment.startRedis({ config: withoutCommands(...ADMINISTRATIVE) });
+    const old = await deployment.startRedis({ replicaOf: server });
     const declared = { COATCHECK_REDIS_REPLICAS: "1" };
     const [revoke, revokeWithoutOptIn] = await Promise.all([
       startRevoking(server.url, { ...declared, COATCHECK_REDIS_TEMPORARY_REPLICAS: "1" }),
       startRevoking(server.url, declared),
     ]);
 
-    await startReplicaOf(server);
+    await deployment.startRedis({ replicaOf: server });
     const during = await revoke(Propagation.REPLICATED);
     await revokeWithoutOptIn(Propagation.REPLICATED);
-    await old.server.kill();
+    await old.kill();
     const after = await revoke(Propagation.REPLICATED);
 
     expect([during, after]).toMatchObject([
@@ -136,8 +128,10 @@ describe("an emulated provider", () => {
 
   it("a durable service needs neither replica proofs nor WAIT", async () => {
     // Its replicas follow a transaction log, so the primary may list some that never acknowledge.
-    const { server } = await startNode(withoutCommands(...ADMINISTRATIVE, "WAIT"));
-    (await startReplicaOf(server)).server.pause();
+    const server = await deployment.startRedis({
+      config: withoutCommands(...ADMINISTRATIVE, "WAIT"),
+    });
+    (await deployment.startRedis({ replicaOf: server })).pause();
     const env = { COATCHECK_REDIS_DURABILITY: "synchronous", COATCHECK_MAX_STALENESS: "1s" };
     const revoke = await startRevoking(server.url, env);
 
@@ -155,7 +149,7 @@ describe("an emulated provider", () => {
   });
 
   it("a self-managed Redis that is declared durable gets a warning", async () => {
-    const { server } = await startNode(SAFE);
+    const server = await deployment.startRedis({ config: SAFE });
 
     const { stdout } = await runCli(["doctor"], {
       COATCHECK_REDIS_URL: server.url,
@@ -171,11 +165,11 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
   const noInfo = beforeScriptCalls("if words[1] == 'INFO' then words[1] = 'AUTH' end");
 
   it("makes the doctor exit 1 and the authority log it if INFO is forbidden in scripts", async () => {
-    const { server, admin } = await startNode(SAFE);
-    const url = await startProviderProxy(server.port, noInfo);
+    const server = await deployment.startRedis({ config: SAFE });
+    const url = await startProviderProxy(server, noInfo);
 
     const run = await runCli(["doctor"], { COATCHECK_REDIS_URL: url });
-    expect(await admin.info("persistence")).toContain("rdb_changes_since_last_save:0\r");
+    expect(await server.admin.info("persistence")).toContain("rdb_changes_since_last_save:0\r");
     const { health, logged } = await startAuthority(url);
 
     expect(run.code).toBe(1);
@@ -208,9 +202,9 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
   });
 
   it("is not confused with an ACL that denies INFO", async () => {
-    const { server, admin } = await startNode(SAFE);
+    const server = await deployment.startRedis({ config: SAFE });
     const url = await withLeastPrivilege(server.url);
-    await admin.call("ACL", "SETUSER", "coatcheck", "-info");
+    await server.admin.call("ACL", "SETUSER", "coatcheck", "-info");
 
     const findings = await diagnose(url);
 
@@ -221,15 +215,17 @@ describe("a Redis that cannot run Coatcheck's scripts", () => {
 
 describe("the doctor reports as unknown", () => {
   it.each(["denied", "removed", "empty"])("the settings if CONFIG is %s", async (kind) => {
-    const { server } = await startNode({
-      save: "900 1",
-      "min-replicas-to-write": "1",
-      ...(kind === "removed" ? withoutCommands("CONFIG") : {}),
+    const server = await deployment.startRedis({
+      config: {
+        save: "900 1",
+        "min-replicas-to-write": "1",
+        ...(kind === "removed" ? withoutCommands("CONFIG") : {}),
+      },
     });
-    await startReplicaOf(server);
+    await deployment.startRedis({ replicaOf: server });
     let url = kind === "denied" ? await withLeastPrivilege(server.url) : server.url;
     if (kind === "empty") {
-      url = await startProviderProxy(server.port, (words) =>
+      url = await startProviderProxy(server, (words) =>
         words[0] === "config" ? ["CONFIG", "GET", "no-such-setting"] : words,
       );
     }
@@ -262,11 +258,10 @@ describe("the doctor reports as unknown", () => {
 
 describe("COATCHECK_REDIS_SKIP_CHECKS", () => {
   it("overrides a provider's low version number, but not the eviction check", async () => {
-    const { server, admin } = await startNode({ ...SAFE, "maxmemory-policy": "volatile-lru" });
-    const url = await startProviderProxy(
-      server.port,
-      editInfo("_version:[%d.]+", "_version:7.2.4"),
-    );
+    const server = await deployment.startRedis({
+      config: { ...SAFE, "maxmemory-policy": "volatile-lru" },
+    });
+    const url = await startProviderProxy(server, editInfo("_version:[%d.]+", "_version:7.2.4"));
     const env = {
       COATCHECK_REDIS_URL: url,
       COATCHECK_LISTEN: "127.0.0.1:0",
@@ -276,9 +271,9 @@ describe("COATCHECK_REDIS_SKIP_CHECKS", () => {
     await expect(startAuthority(url, { skippedChecks: ["version"] })).rejects.toThrow(
       /^[^\n]+\n {2}eviction-policy: [^\n]+\n.* COATCHECK_REDIS_SKIP_CHECKS=version,eviction-policy$/,
     );
-    await admin.config("SET", "maxmemory-policy", "noeviction");
+    await server.admin.config("SET", "maxmemory-policy", "noeviction");
     await expect(startAuthority(url)).rejects.toThrow(/ COATCHECK_REDIS_SKIP_CHECKS=version$/);
-    const child = startChild("server/src/main.ts", { env });
+    const child = deployment.startChild("server/src/main.ts", { env });
     const [run] = await Promise.all([runCli(["doctor"], env), child.waitForLine(/listens on/)]);
     await child.kill("SIGTERM");
 
@@ -288,7 +283,9 @@ describe("COATCHECK_REDIS_SKIP_CHECKS", () => {
   });
 
   it.each(["eviction-policy", "clock"])("overrides only the check %s", async (check) => {
-    const { server } = await startNode({ ...SAFE, "maxmemory-policy": "volatile-lru" });
+    const server = await deployment.startRedis({
+      config: { ...SAFE, "maxmemory-policy": "volatile-lru" },
+    });
     const clock = { ...systemClock, wallMs: () => systemClock.wallMs() + 3_700_000 };
     const other = check === "clock" ? "eviction-policy" : "clock";
 

@@ -5,31 +5,25 @@ import { InspectionError } from "#server/store/redis/connection/with-client.js";
 import type { Finding } from "#server/store/redis/doctor/finding.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import { Redis } from "ioredis";
-import { afterEach, describe, expect, inject, it } from "vitest";
+import type { Redis } from "ioredis";
+import { describe, expect, inject, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
-import { createRedisHarness } from "../../kit/redis/harness.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
-import { startNode, startReplicaOf, withoutCommands } from "../../kit/redis/vitest.js";
+import { withoutCommands } from "../../kit/redis/provider-rewrites.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, World } from "../contract/world.js";
+import { PARTITION } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 const url = inject("redisUrl");
 
 const AUDIT = { method: "coatcheck.v1.SessionService/CreateSession", caller: "login" };
 const GOOD = { appendonly: "yes", maxmemory: "64mb" };
-const servers: RedisServer[] = [];
-
-afterEach(async () => {
-  await Promise.all(servers.splice(0).map((server) => server.close()));
-});
 
 async function start(config: Readonly<Record<string, string>> = {}): Promise<RedisServer> {
-  const server = await startRedisServer({ config: { ...GOOD, ...config } });
-  servers.push(server);
-  return server;
+  return await deployment.startRedis({ config: { ...GOOD, ...config } });
 }
 
 async function inspect(target: string, prefix = "cc:"): Promise<readonly Finding[]> {
@@ -83,9 +77,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
 
   it("warn if the time stored in a partition is ahead of the Redis clock", async () => {
     const server = await start();
-    const redis = new Redis(server.url);
-    await redis.hset(createKeySpace("ahead:").head(3), "now", Date.now() + 3_600_000);
-    redis.disconnect();
+    await server.admin.hset(createKeySpace("ahead:").head(3), "now", Date.now() + 3_600_000);
 
     expect(await complaints(server.url, "ahead:")).toContain("warn time");
     expect(await complaints(server.url)).not.toContain("warn time");
@@ -93,9 +85,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
 
   it("warn about the default Redis user, but not about a named user", async () => {
     const server = await start();
-    const redis = new Redis(server.url);
-    await redis.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all");
-    redis.disconnect();
+    await server.admin.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all");
 
     expect(await complaints(server.url)).toContain("warn user");
     expect(await complaints(`redis://rt:secret@127.0.0.1:${server.port}`)).not.toContain(
@@ -105,18 +95,34 @@ describe("the doctor's checks (S-36 to S-38)", () => {
 
   it("warn about the settings that they cannot read if the Redis user may not run CONFIG", async () => {
     const server = await start({ appendonly: "no" });
-    const redis = new Redis(server.url);
-    await redis.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all", "-config");
-    redis.disconnect();
+    await server.admin.call(
+      "ACL",
+      "SETUSER",
+      "rt",
+      "on",
+      ">secret",
+      "~*",
+      "&*",
+      "+@all",
+      "-config",
+    );
 
     expect(await complaints(`redis://rt:secret@127.0.0.1:${server.port}`)).toEqual(
       expect.arrayContaining(["warn persistence", "warn listpack", "warn debug-command"]),
     );
     await server.close();
     const durable = await start();
-    const admin = new Redis(durable.url);
-    await admin.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all", "-config");
-    admin.disconnect();
+    await durable.admin.call(
+      "ACL",
+      "SETUSER",
+      "rt",
+      "on",
+      ">secret",
+      "~*",
+      "&*",
+      "+@all",
+      "-config",
+    );
     expect(await complaints(`redis://rt:secret@127.0.0.1:${durable.port}`)).toContain(
       "warn persistence",
     );
@@ -125,9 +131,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
   it("connect as a user whose password needs URL escapes", async () => {
     const password = "p@ss:w/rd#%?";
     const server = await start();
-    const redis = new Redis(server.url);
-    await redis.call("ACL", "SETUSER", "rt", "on", `>${password}`, "~*", "&*", "+@all");
-    redis.disconnect();
+    await server.admin.call("ACL", "SETUSER", "rt", "on", `>${password}`, "~*", "&*", "+@all");
     const target = `redis://rt:${encodeURIComponent(password)}@127.0.0.1:${server.port}`;
 
     expect(await inspect(target)).toContainEqual({
@@ -150,16 +154,14 @@ describe("the doctor's checks (S-36 to S-38)", () => {
 
   it("fail instead of hanging if Redis is frozen but its port still accepts connections", async () => {
     const server = await start();
-    process.kill(server.pid, "SIGSTOP");
+    server.pause();
 
     await expect(inspect(server.url)).rejects.toThrow(InspectionError);
-    process.kill(server.pid, "SIGCONT");
   });
 
   it("refuse a Redis replica, and warn about a primary without min-replicas-to-write", async () => {
     const primary = await start();
-    const replica = await start({ replicaof: `127.0.0.1 ${primary.port}` });
-    await replicated(primary);
+    const replica = await deployment.startRedis({ config: GOOD, replicaOf: primary });
 
     expect(await complaints(replica.url)).toContain("refuse role");
     expect(await inspect(primary.url)).toContainEqual({
@@ -172,11 +174,13 @@ describe("the doctor's checks (S-36 to S-38)", () => {
   });
 
   it("refuse a primary whose required Redis replica is frozen, and then dead", async () => {
-    const { server } = await startNode({
-      "min-replicas-to-write": "1",
-      "min-replicas-max-lag": "1",
+    const server = await deployment.startRedis({
+      config: {
+        "min-replicas-to-write": "1",
+        "min-replicas-max-lag": "1",
+      },
     });
-    const replica = await startReplicaOf(server);
+    const replica = await deployment.startRedis({ replicaOf: server });
     async function untilRefused(connected: number): Promise<Finding> {
       return await eventually(async () =>
         (await inspect(server.url)).find(
@@ -185,8 +189,8 @@ describe("the doctor's checks (S-36 to S-38)", () => {
       );
     }
 
-    process.kill(replica.server.pid, "SIGSTOP");
-    const frozen = await untilRefused(1).finally(() => replica.server.kill());
+    replica.pause();
+    const frozen = await untilRefused(1).finally(() => replica.kill());
     const dead = await untilRefused(0);
 
     for (const { check, detail } of [frozen, dead]) {
@@ -196,26 +200,26 @@ describe("the doctor's checks (S-36 to S-38)", () => {
   });
 
   it("refuse a primary without its required Redis replica, even if CONFIG is denied", async () => {
-    const { server } = await startNode({
-      ...withoutCommands("CONFIG"),
-      "min-replicas-to-write": "1",
+    const server = await deployment.startRedis({
+      config: {
+        ...withoutCommands("CONFIG"),
+        "min-replicas-to-write": "1",
+      },
     });
 
     expect(await complaints(server.url)).toContain("refuse replicas");
   });
 
   it("do not expect a Redis replica to have replicas of its own", async () => {
-    const { server, admin } = await startReplicaOf((await startNode()).server);
-    await admin.config("SET", "min-replicas-to-write", "1");
+    const server = await deployment.startRedis({ replicaOf: await deployment.startRedis() });
+    await server.admin.config("SET", "min-replicas-to-write", "1");
 
     expect(await complaints(server.url)).not.toContain("refuse replicas");
   });
 
   it("refuse data that was written with a newer schema version", async () => {
     const server = await start();
-    const redis = new Redis(server.url);
-    await redis.hset("cc:{3r}:head", "schema", "2");
-    redis.disconnect();
+    await server.admin.hset("cc:{3r}:head", "schema", "2");
 
     expect(await complaints(server.url)).toContain("refuse schema");
   });
@@ -262,20 +266,15 @@ describe("the hash chain of the audit trail (S-45)", () => {
     change: (redis: Redis, trail: string, entries: readonly string[]) => Promise<unknown>,
     auditLength = 1_000,
   ): Promise<readonly string[]> {
-    const harness = await createRedisHarness(url, { auditLength });
-    const world = await World.open(async () => await Promise.resolve(harness));
-    try {
-      for (let at = 0; at < 6; at += 1) {
-        await world.setTime(at);
-        await world.create({ subject: "", audit: { ...AUDIT, caller: `kellner-ß-${at % 2}` } });
-      }
-      const trail = harness.keys.head(PARTITION).replace(/head$/, "a:audit");
-      await change(harness.redis, trail, await harness.redis.zrange(trail, 0, "-1"));
-      const found = await inspect(url, harness.namespace);
-      return found.filter(({ check }) => check === "audit-chain").map(({ level }) => level);
-    } finally {
-      await world.close();
+    const { harness, world } = await openWorld(url, { auditLength });
+    for (let at = 0; at < 6; at += 1) {
+      await world.setTime(at);
+      await world.create({ subject: "", audit: { ...AUDIT, caller: `kellner-ß-${at % 2}` } });
     }
+    const trail = harness.keys.head(PARTITION).replace(/head$/, "a:audit");
+    await change(harness.redis, trail, await harness.redis.zrange(trail, 0, "-1"));
+    const found = await inspect(url, harness.namespace);
+    return found.filter(({ check }) => check === "audit-chain").map(({ level }) => level);
   }
 
   /** Replaces an audit entry with another string that has the same score. */
@@ -284,9 +283,9 @@ describe("the hash chain of the audit trail (S-45)", () => {
     trail: string,
     [old = "", text = ""]: string[],
   ): Promise<void> {
-    const place = await redis.zscore(trail, old);
+    const score = await redis.zscore(trail, old);
     await redis.zrem(trail, old);
-    await redis.zadd(trail, place ?? "", text);
+    await redis.zadd(trail, score ?? "", text);
   }
 
   it("is intact if the trail is unmodified, even with non-ASCII callers or evicted entries", async () => {
@@ -329,8 +328,8 @@ describe("the hash chain of the audit trail (S-45)", () => {
 
   it("breaks if a forged entry was inserted", async () => {
     const forged = await tamper(async (redis, trail, [, , entry = ""]) => {
-      const place = Number(await redis.zscore(trail, entry));
-      await redis.zadd(trail, place + 1, `${"0".repeat(40)}${entry.slice(40)}`);
+      const score = Number(await redis.zscore(trail, entry));
+      await redis.zadd(trail, score + 1, `${"0".repeat(40)}${entry.slice(40)}`);
     });
 
     expect(forged).toEqual(["refuse"]);
@@ -389,12 +388,3 @@ describe("coatcheck doctor", () => {
     );
   });
 });
-
-async function replicated(primary: RedisServer): Promise<void> {
-  const redis = new Redis(primary.url);
-  for (let attempt = 0; attempt < 200; attempt += 1) {
-    if ((await redis.info("replication")).includes("state=online")) break;
-    await redis.wait(1, 50);
-  }
-  redis.disconnect();
-}

@@ -2,15 +2,17 @@
 
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import fc from "fast-check";
-import { describe, expect, inject, it, onTestFinished } from "vitest";
+import { describe, expect, inject, it } from "vitest";
 
 import type { SessionApi } from "../../kit/clients/session-api.js";
-import { type Keys, startKeyedAuthority } from "../../kit/deployment/keyed-authority.js";
+import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { startChild } from "../../kit/process/child.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { SEED } from "../../kit/random/seed.js";
-import { createRedisHarness, scanKeys } from "../../kit/redis/harness.js";
+import { scanKeys } from "../../kit/redis/harness.js";
 import { boundStore } from "../../kit/store/wrapped-store.js";
+import { startHarness } from "./fixtures.js";
 
 const url = inject("redisUrl");
 const CANARY = "canary/";
@@ -32,17 +34,11 @@ const record = fc.record({
 });
 
 async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<void>) {
-  const harness = await createRedisHarness(url);
-  onTestFinished(() => harness.close());
-  const { namespace, redis } = harness;
-  const authority = await startKeyedAuthority(keys, {
+  const { namespace, redis } = await startHarness();
+  const authority = await deployment.startAuthority({
+    configuration: keyedConfiguration(deployment, keys),
     createStore: (options) => {
-      const store = createRedisStore({
-        ...options,
-        url,
-        namespace,
-        dangerousRedis: true,
-      });
+      const store = createRedisStore({ ...options, url, namespace, dangerousRedis: true });
       const rewrite: typeof store.sessions.rewrite = async (command) => {
         await beforeRewrite?.(command.sessionId);
         return await store.sessions.rewrite(command);
@@ -50,12 +46,12 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
       return { ...boundStore(store), sessions: { ...store.sessions, rewrite } };
     },
   });
-  onTestFinished(authority.close);
   async function stored(): Promise<string> {
     const records = (await scanKeys(redis, namespace)).filter((key) => key.includes(":s:"));
     return (await Promise.all(records.map((key) => redis.hvals(key)))).join();
   }
-  return { ...authority, namespace, redis, stored };
+  const { api, address, reconfigure } = authority;
+  return { api, address, reconfigure, namespace, redis, stored };
 }
 
 /** Makes the records of a seed, and returns a function that reads all their state. */
@@ -123,20 +119,22 @@ describe("random records", () => {
       rewrites += 1;
       if (rewrites !== RECORDS / 2) return;
       await killed.kill("SIGKILL");
-      throw new Error("The replica goes no further either");
+      throw new Error("The instance stops here too");
     });
     const expected = [
       await (await fill(plain.api, SEED))(),
       await (await fill(plain.api, SEED + 1))(),
     ];
-    const fromBefore = await fill(keyed.api, SEED);
-    keyed.useKeys({ ids: ["old-key"], write: "old-key" });
+    const unencrypted = await fill(keyed.api, SEED);
+    keyed.reconfigure(keyedConfiguration(deployment, { ids: ["old-key"], write: "old-key" }));
     const encrypted = await fill(keyed.api, SEED + 1);
     async function compare(): Promise<void> {
-      expect([await fromBefore(), await encrypted()]).toEqual(expected);
+      expect([await unencrypted(), await encrypted()]).toEqual(expected);
     }
     await compare();
-    keyed.useKeys({ ids: ["old-key", "new-key"], write: "new-key" });
+    keyed.reconfigure(
+      keyedConfiguration(deployment, { ids: ["old-key", "new-key"], write: "new-key" }),
+    );
     const args = ["--target", keyed.address, "--json", "sessions", "reencrypt", "--to", "new-key"];
 
     const killed = startChild("server/src/cli/coatcheck.ts", { args });
@@ -145,9 +143,9 @@ describe("random records", () => {
     expect(await keyed.stored()).toMatch(/old-key|canary/);
     expect(await keyed.stored()).toContain("new-key");
     await compare();
-    const place = /--resume (\S+)/.exec(killed.stderr)?.[1] ?? "";
-    expect(await runCli([...args, "--resume", place])).toMatchObject({ code: 0 });
-    keyed.useKeys({ ids: ["new-key"], write: "new-key" });
+    const cursor = /--resume (\S+)/.exec(killed.stderr)?.[1] ?? "";
+    expect(await runCli([...args, "--resume", cursor])).toMatchObject({ code: 0 });
+    keyed.reconfigure(keyedConfiguration(deployment, { ids: ["new-key"], write: "new-key" }));
     await compare();
     expect(await keyed.stored()).not.toMatch(/old-key|canary/);
   });

@@ -15,20 +15,18 @@ import { type Routes, startApplication } from "../../adapters/express-session/ap
 import { Visitor } from "../../adapters/express-session/visitor.js";
 import { Browser, listen, OIDC_CLIENT, startProvider } from "../../adapters/oidc/provider.js";
 import { connect } from "../../adapters/web/site.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const PARALLEL = 20;
 
 /** Starts two authority instances on one Redis, and returns a client of each. */
 async function connectTwice() {
-  const deployment = { redisUrl: inject("redisUrl"), namespace: freshNamespace() };
+  const redisUrl = inject("redisUrl");
   return await Promise.all(
     [0, 1].map(async () => {
-      const { address, child } = await startAuthorityProcess(deployment);
-      onTestFinished(async () => {
-        await child.kill();
-      });
+      const { address } = await deployment.startAuthorityProcess({ redisUrl });
       return connect(address);
     }),
   );

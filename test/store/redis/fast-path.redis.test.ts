@@ -2,10 +2,9 @@ import { randomUUID } from "node:crypto";
 
 import { loadScript, spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
 import fc from "fast-check";
-import { Redis } from "ioredis";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
 /*
  * Compares the fast path of validate_session with the other one. Options, even empty ones, stop
@@ -28,15 +27,15 @@ function mostly<Value>(usual: Value, ...others: Value[]): fc.Arbitrary<Value> {
   );
 }
 
-const PLACES = [`${GEN - 1}-9`, `${GEN}-4`, `${GEN}-5`, `${GEN}-6`];
+const REVISIONS = [`${GEN - 1}-9`, `${GEN}-4`, `${GEN}-5`, `${GEN}-6`];
 
 const sessions = fc.record({
   state: mostly("A", "R", "E", undefined),
   owner: mostly([TENANT, "web"], [TENANT, "app"], [ANOTHER, "theirs"]),
   subject: fc.constantFrom("alice", "bob", ""),
-  issued: fc.constantFrom(...PLACES),
-  issued_first: mostly<string | undefined>(undefined, ...PLACES),
-  familyAt: fc.option(fc.constantFrom(...PLACES), { freq: 2 }),
+  issued: fc.constantFrom(...REVISIONS),
+  issued_first: mostly<string | undefined>(undefined, ...REVISIONS),
+  familyAt: fc.option(fc.constantFrom(...REVISIONS), { freq: 2 }),
   familyOf: mostly(TOKEN.slice(0, 16), "b".repeat(16), undefined),
   absolute: mostly(NOW + 90_000, NOW - 1, NOW, NOW + 1),
   idle: fc.constantFrom(0, 400, 60_000),
@@ -50,7 +49,7 @@ const sessions = fc.record({
 });
 
 function cutoffs(...instants: (number | "-")[]): fc.Arbitrary<string | undefined> {
-  const values = PLACES.flatMap((at) => instants.map((to) => `${at} ${to} 1 admin admin - why`));
+  const values = REVISIONS.flatMap((at) => instants.map((to) => `${at} ${to} 1 admin admin - why`));
   return mostly<string | undefined>(undefined, ...values);
 }
 
@@ -69,7 +68,7 @@ const cases = fc.record({
   // The time in the head, and the floor that the replica knows.
   times: fc.constantFrom<[number, number]>([NOW, NOW - 50], [NOW - 50, NOW]),
   sessions: fc.tuple(sessions, sessions),
-  questions: fc.array(
+  requests: fc.array(
     fc.record({
       session: fc.nat(1),
       token: mostly(TOKEN, `${TOKEN.slice(1)}b`),
@@ -83,23 +82,10 @@ type Case = typeof cases extends fc.Arbitrary<infer Drawn> ? Drawn : never;
 
 const FAST_PATH_ALONE = "local replies, options = {}, false\n-- @include lib/fast_path.lua\n";
 
-let server: RedisServer;
-let redis: Redis;
-let whole: string;
-let alone: string;
-
-beforeAll(async () => {
-  // Its own: other tests flush the scripts of the shared one.
-  server = await startRedisServer({ config: { appendonly: "no" } });
-  redis = new Redis(server.url);
-  whole = String(await redis.script("LOAD", loadScript("validate_session")));
-  alone = String(await redis.script("LOAD", spliceLibraries(FAST_PATH_ALONE)));
-});
-
-afterAll(async () => {
-  redis.disconnect();
-  await server.close();
-});
+// A private Redis, because other tests flush the scripts of the shared one.
+const { admin: redis } = await suiteDeployment().startRedis();
+const whole = String(await redis.script("LOAD", loadScript("validate_session")));
+const alone = String(await redis.script("LOAD", spliceLibraries(FAST_PATH_ALONE)));
 
 function recordOf({ owner, familyAt, familyOf, ...fields }: Case["sessions"][0]): object {
   const [tenant, client] = owner;
@@ -124,8 +110,8 @@ async function run(
   const [now, floor] = drawn.times;
   const hashes = new Map<string, object>([[`${prefix}head`, { ...drawn.head, now }]]);
   drawn.sessions.forEach((session, index) => hashes.set(`${prefix}s:${index}`, recordOf(session)));
-  const keys = [`${prefix}head`, ...drawn.questions.map(({ session }) => `${prefix}s:${session}`)];
-  const packed = drawn.questions.map(({ token, tenant, touch }) => `${token}${tenant}${touch}`);
+  const keys = [`${prefix}head`, ...drawn.requests.map(({ session }) => `${prefix}s:${session}`)];
+  const packed = drawn.requests.map(({ token, tenant, touch }) => `${token}${tenant}${touch}`);
 
   const pipeline = redis.pipeline();
   for (const [key, fields] of hashes) {
@@ -169,7 +155,7 @@ describe("the fast path of a validation", () => {
 
   it("stops at the cutoff of a later question's subject, where the client is the same, I1", async () => {
     const head = { gen: GEN, seq: 10, "cut:s:bob": `${GEN}-7 - 1 admin admin - why` };
-    const questions = [0, 1].map((session) => ({
+    const requests = [0, 1].map((session) => ({
       session,
       token: TOKEN,
       tenant: TENANT,
@@ -185,7 +171,7 @@ describe("the fast path of a validation", () => {
           ...drawn,
           head: { ...drawn.head, ...head },
           sessions: both,
-          questions,
+          requests,
         });
         if (Array.isArray(reply)) taken.add(subject);
       }
@@ -201,7 +187,7 @@ describe("the fast path of a validation", () => {
     const runs = await Promise.all(drawn.map((each) => run(alone, { ...each, times: [0, 0] })));
 
     const after = (Number((await redis.time())[0]) + 1) * 1_000;
-    const told = runs.flatMap(({ reply }) => (Array.isArray(reply) ? [Number(reply[0])] : []));
-    expect(new Set(told.map((now) => before <= now && now <= after))).toEqual(new Set([true]));
+    const times = runs.flatMap(({ reply }) => (Array.isArray(reply) ? [Number(reply[0])] : []));
+    expect(new Set(times.map((now) => before <= now && now <= after))).toEqual(new Set([true]));
   });
 });

@@ -1,20 +1,16 @@
 // Redis only: a search whose place was in the memory of another process, and the length of a script.
 
-import { afterEach, beforeEach, expect, inject, it } from "vitest";
+import { beforeEach, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, World } from "../contract/world.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import { PARTITION, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 let harness: RedisHarness;
 let world: World;
 
 beforeEach(async () => {
-  harness = await createRedisHarness(inject("redisUrl"));
-  world = await World.open(async () => await Promise.resolve(harness));
-});
-
-afterEach(async () => {
-  await world.close();
+  ({ harness, world } = await openWorld());
 });
 
 it("begins anew where another Redis took over that no replica has pulled from yet", async () => {

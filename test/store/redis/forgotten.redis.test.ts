@@ -1,17 +1,15 @@
-import type { Authority } from "#server/authority/create-authority.js";
 import { partitionOf } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import type { SessionClient } from "@coatcheck/client";
 import { Propagation } from "@coatcheck/proto";
 import { Redis } from "ioredis";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
-import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { freshNamespace } from "../../kit/deployment/authority-process.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { failure, type SessionApi } from "../../kit/clients/session-api.js";
+import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 /*
  * Redis forgets a session without an event where its clock goes ahead, or somebody deletes the key.
@@ -22,32 +20,18 @@ const url = inject("redisUrl");
 const EVERYWHERE = { propagation: Propagation.EVERYWHERE };
 
 let namespace: string;
-let authority: Authority;
 let api: SessionApi;
 let holder: SessionClient;
 
 beforeEach(async () => {
   namespace = freshNamespace();
-  authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     limits: { emptyRevocationsPerCallerMax: 1, rateWindowMs: 600_000 },
-    createStore: (options) =>
-      createRedisStore({
-        dangerousRedis: true,
-        ...options,
-        commandTimeoutMs: 10_000,
-        url,
-        namespace,
-      }),
+    redis: { url, namespace, commandTimeoutMs: 10_000 },
   });
-  api = new SessionApi(authority.address);
+  api = authority.api;
   // The report of a use would find the session gone, and hide a missing event.
-  holder = createTestClient(authority.address, { touchFlushMs: 60_000 });
-});
-
-afterEach(async () => {
-  api.close();
-  await holder.close();
-  await authority.close();
+  holder = deployment.sdk(authority, { touchFlushMs: 60_000 });
 });
 
 async function forgotten(): Promise<{ sessionId: string; token: string }> {

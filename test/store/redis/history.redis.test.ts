@@ -1,41 +1,15 @@
 // Redis only: older data that takes the place of newer, and a primary that was replaced (F-23, J-07).
 
 import type { Revision } from "#server/session/revision.js";
-import type { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { mustBe, PARTITION, World } from "../contract/world.js";
+import { mustBe, PARTITION, type World } from "../contract/world.js";
+import { joinWorld } from "./fixtures.js";
 
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
-  const server = await startRedisServer({ config });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
-}
-
-async function startWorld(
-  url: string,
-  namespace?: string,
-): Promise<{ harness: RedisHarness; world: World }> {
-  const harness = await createRedisHarness(url, namespace === undefined ? {} : { namespace });
-  cleanups.push(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
-  return { harness, world: await World.join(harness) };
-}
+const DEBUG = { "enable-debug-command": "yes" };
 
 async function revokeTimes(world: World, count: number): Promise<Revision> {
   for (let event = 0; event < count; event += 1) await world.revokeSubject();
@@ -44,7 +18,7 @@ async function revokeTimes(world: World, count: number): Promise<Revision> {
 
 describe("older data restored into the same run of Redis, F-23", () => {
   it("opens a generation with a fork where the older data ends", async () => {
-    const { harness, world } = await startWorld((await startServer()).url);
+    const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const third = await revokeTimes(world, 3);
     await revokeTimes(world, 2);
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -67,7 +41,7 @@ describe("older data restored into the same run of Redis, F-23", () => {
   });
 
   it("is noticed by whatever comes first, which is answered in the new generation", async () => {
-    const { harness, world } = await startWorld((await startServer()).url);
+    const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
@@ -81,7 +55,7 @@ describe("older data restored into the same run of Redis, F-23", () => {
   });
 
   it("is noticed after FLUSHALL, RESTORE", async () => {
-    const { harness, world } = await startWorld((await startServer()).url);
+    const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     await revokeTimes(world, 5);
     const older = await dumpKeys(harness.redis, harness.namespace);
     const last = await revokeTimes(world, 10);
@@ -94,8 +68,8 @@ describe("older data restored into the same run of Redis, F-23", () => {
   });
 
   it("is noticed after DEBUG RELOAD NOSAVE", async () => {
-    const server = await startServer({ "enable-debug-command": "yes" });
-    const { harness, world } = await startWorld(server.url);
+    const server = await deployment.startRedis({ config: DEBUG });
+    const { harness, world } = await joinWorld(server.url);
     await revokeTimes(world, 5);
     await harness.redis.save();
     const last = await revokeTimes(world, 10);
@@ -109,8 +83,8 @@ describe("older data restored into the same run of Redis, F-23", () => {
 
 describe("a Redis that was promoted under an open connection", () => {
   it("takes what comes next in a new generation, also before any pull", async () => {
-    const { harness, world } = await startWorld(
-      (await startServer({ "enable-debug-command": "yes" })).url,
+    const { harness, world } = await joinWorld(
+      (await deployment.startRedis({ config: DEBUG })).url,
     );
     const session = await world.create();
     const before = await world.head();
@@ -131,20 +105,15 @@ describe("a primary that was replaced and does not know it, J-07", () => {
   ])(
     "is not written to, and answers nothing, once the newer one was found %s",
     async (_name, isUsed) => {
-      const old = await startServer({ "repl-diskless-sync-delay": "0" });
-      const promoted = await startServer({
-        replicaof: `127.0.0.1 ${old.port}`,
-        "enable-debug-command": "yes",
-      });
-      const endpoint = await startRedisEndpoint();
-      cleanups.push(endpoint.close);
-      endpoint.turnTo(old);
-      const { harness, world } = await startWorld(endpoint.url);
+      const old = await deployment.startRedis();
+      const promoted = await deployment.startRedis({ replicaOf: old, config: DEBUG });
+      const endpoint = await deployment.startProxy(old);
+      const { harness, world } = await joinWorld(endpoint.redisUrl);
       const session = await world.create();
       await world.revoke(await world.create());
       // Long ago: the test's clock runs ahead of Redis.
       await harness.redis.hset(harness.keys.head(PARTITION), "opened", Date.now() - 7_200_000);
-      const { redis: newer } = await startWorldless(promoted);
+      const newer = promoted.admin;
       await eventually(async () => (await newer.dbsize()) === (await harness.redis.dbsize()));
       await eventually(async () => {
         const head = harness.keys.head(PARTITION);
@@ -153,16 +122,16 @@ describe("a primary that was replaced and does not know it, J-07", () => {
       await newer.replicaof("NO", "ONE");
       // As one that was restarted since: nothing but its log says whom it replaced.
       await newer.call("DEBUG", "CHANGE-REPL-ID");
-      const otherDoor = await startRedisEndpoint();
-      cleanups.push(otherDoor.close);
-      otherDoor.turnTo(promoted);
-      const other = isUsed ? await startWorld(otherDoor.url, harness.namespace) : undefined;
-      endpoint.turnTo(promoted);
+      const otherEndpoint = await deployment.startProxy(promoted);
+      const other = isUsed
+        ? await joinWorld(otherEndpoint.redisUrl, { namespace: harness.namespace })
+        : undefined;
+      endpoint.redirect(promoted.port);
       const followed = await eventually(async () => await world.head().catch(() => undefined));
       await world.revoke(session);
 
-      endpoint.turnTo(old);
-      const older = (await startWorldless(old)).redis;
+      endpoint.redirect(old.port);
+      const older = old.admin;
       const before = await older.hgetall(harness.keys.head(PARTITION));
       const refusals = await eventually(async () => {
         const errors = await Promise.all([
@@ -176,14 +145,14 @@ describe("a primary that was replaced and does not know it, J-07", () => {
       for (const refusal of refusals) expect(refusal).toMatchObject({ applied: "no" });
       expect(await older.hgetall(harness.keys.head(PARTITION))).toEqual(before);
 
-      endpoint.turnTo(promoted);
+      endpoint.redirect(promoted.port);
       const again = await eventually(async () => await world.head().catch(() => undefined));
       expect(again.generation).toBe(followed.generation);
       // Validations use the store's other connection, which reconnects separately.
       expect(await eventually(() => world.outcome(session))).toBe("revoked");
 
-      endpoint.turnTo(old);
-      otherDoor.turnTo(old);
+      endpoint.redirect(old.port);
+      otherEndpoint.redirect(old.port);
       for (const each of other === undefined ? [world] : [world, other.world]) {
         await each.elapse(3_600_000);
         const late = await eventually(async () => {
@@ -196,8 +165,8 @@ describe("a primary that was replaced and does not know it, J-07", () => {
   );
 
   it("is told from data that another replica opened under a slow clock", async () => {
-    const server = await startServer({ "enable-debug-command": "yes" });
-    const { harness, world } = await startWorld(server.url);
+    const server = await deployment.startRedis({ config: DEBUG });
+    const { harness, world } = await joinWorld(server.url);
     const head = harness.keys.head(PARTITION);
     await revokeTimes(world, 5);
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -217,7 +186,7 @@ describe("a primary that was replaced and does not know it, J-07", () => {
     await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
     await restoreKeys(harness.redis, older);
     await world.elapse(20_000);
-    const { world: other } = await startWorld(server.url, harness.namespace);
+    const { world: other } = await joinWorld(server.url, { namespace: harness.namespace });
     expect((await other.head()).generation).toBeLessThan(seen.generation);
 
     const opened = await world.head();
@@ -227,13 +196,3 @@ describe("a primary that was replaced and does not know it, J-07", () => {
     expect((await world.store.log.pull(PARTITION, seen, 100)).verdict).toBe("history-forked");
   });
 });
-
-/** A plain connection to a server. */
-async function startWorldless(server: RedisServer): Promise<{ redis: Redis }> {
-  const { harness } = { harness: await createRedisHarness(server.url, { namespace: "none:" }) };
-  cleanups.push(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
-  return { redis: harness.redis };
-}

@@ -2,24 +2,22 @@
 
 import { subjectPartition } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
-import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
+import { beforeAll, describe, expect, inject, it } from "vitest";
 
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
 import { cause, request, World } from "../contract/world.js";
 
 const AUDIT_METHOD = "coatcheck.v1.SessionService/CreateSession";
 
 describe("hostile text", () => {
+  const suite = suiteDeployment();
   let harness: RedisHarness;
   let world: World;
 
   beforeAll(async () => {
-    harness = await createRedisHarness(inject("redisUrl"));
+    harness = suite.use(await createRedisHarness(inject("redisUrl")));
     world = await World.open(async () => await Promise.resolve(harness));
-  });
-
-  afterAll(async () => {
-    await world.close();
   });
 
   it.each([
@@ -36,7 +34,7 @@ describe("hostile text", () => {
     const tenantId = `t${text}`;
     const partition = subjectPartition(tenantId, text);
     const audit = { method: AUDIT_METHOD, caller: text };
-    const told = { ...cause("account-disabled"), reasonUser: text, reasonAdmin: text };
+    const reasons = { ...cause("account-disabled"), reasonUser: text, reasonAdmin: text };
     const keysBefore = await scanKeys(harness.redis, harness.namespace);
 
     const created = await store.sessions.create(
@@ -53,8 +51,8 @@ describe("hostile text", () => {
     );
     if (created.kind !== "created") expect.fail(created.kind);
     await world.update(created, { data: Buffer.from(`${text}2`), audit });
-    const ticket = { ...created, tokenDigest: created.tokenDigest };
-    const valid = await world.validate(ticket, { tenantId });
+    const credential = { ...created, tokenDigest: created.tokenDigest };
+    const valid = await world.validate(credential, { tenantId });
     const listed = await store.sessions.list({
       tenantId,
       subject: text,
@@ -64,7 +62,7 @@ describe("hostile text", () => {
     await store.sessions.revokeScope({
       partition,
       scope: { kind: "subject", tenantId, subject: text, exceptSessionId: undefined },
-      cause: told,
+      cause: reasons,
       request: request(`${text} again`),
       eventId: text,
       audit,

@@ -14,7 +14,7 @@ import {
   killAndResume,
   startImportDeployment,
 } from "../../kit/deployment/killed-import.js";
-import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { dumpKeys } from "../../kit/redis/snapshots.js";
 import { SPRING_RECORDS } from "../../kit/spring/records.js";
 
@@ -321,14 +321,13 @@ describe("coatcheck import", () => {
   });
 
   it("reads every node of a cluster", async () => {
-    const cluster = await startRedisCluster();
+    const cluster = await deployment.startRedis({ topology: "cluster" });
     const target = parseRedisUrl(cluster.url);
     const writer = new Cluster([...target.hosts]);
     const source = new ForeignRedis(target, () => ({}));
-    onTestFinished(async () => {
+    onTestFinished(() => {
       writer.disconnect();
       source.close();
-      await cluster.stop();
     });
     const ids = Array.from({ length: 30 }, (_, index) => String(index));
     for (const id of ids) await writer.set(`sess:${id}`, "{}");

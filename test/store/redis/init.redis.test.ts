@@ -1,35 +1,24 @@
 // Redis only: the setup that `coatcheck init` writes works as it is.
 
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { Redis } from "ioredis";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
-import { type Child, startChild, startProcess } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { type Child, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { REDIS_PROGRAM } from "../../kit/redis/program.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-function stopLater(child: Child): Child {
-  onTestFinished(async () => {
-    await child.kill();
-  });
-  return child;
-}
-
 function start(...args: string[]): Child {
-  return stopLater(startChild("server/src/cli/coatcheck.ts", { args }));
+  return deployment.startChild("server/src/cli/coatcheck.ts", { args });
 }
 
 it("serves a first session from an awkward path, although Redis starts last", async () => {
-  const parent = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
-  onTestFinished(() => {
-    rmSync(parent, { recursive: true });
-  });
-  const directory = join(parent, `it's "my" #1 $HOME é`);
+  const directory = join(deployment.folder(), `it's "my" #1 $HOME é`);
   function env(name: string): string[] {
     return ["--env", join(directory, `${name}.env`)];
   }
@@ -49,7 +38,7 @@ it("serves a first session from an awkward path, although Redis starts last", as
   await eventually(() => create.stderr.includes("Waiting for the authority"));
   await start("serve", ...env("authority-1")).waitForLine(/listens on/);
   expect((await fetch(`http://127.0.0.1:${healthPort}/readyz`)).status).toBe(503);
-  stopLater(startProcess(REDIS_PROGRAM, [join(directory, "redis.conf")]));
+  deployment.adopt(startProcess(REDIS_PROGRAM, [join(directory, "redis.conf")]));
 
   expect((await create.exited).code, create.stderr).toBe(0);
   const { token } = JSON.parse(create.stdout) as { token: string };

@@ -1,7 +1,6 @@
 // F-23: what an instance repairs and reports after Redis has gone back to older data.
 
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, mkdirSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
@@ -9,10 +8,10 @@ import { mintSessionId } from "#server/session/token.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { createRedisHarness } from "../../kit/redis/harness.js";
 import { backUp } from "../../kit/redis/snapshots.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import {
@@ -24,8 +23,9 @@ import {
   SUBJECT,
   subjectOf,
   TENANT,
-  World,
+  type World,
 } from "../contract/world.js";
+import { joinWorld } from "./fixtures.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -34,15 +34,11 @@ let journalPath: string;
 const stops: (() => Promise<void>)[] = [];
 
 beforeEach(async () => {
-  server = await startRedisServer();
-  journalPath = mkdtempSync(join(tmpdir(), "coatcheck-journal-"));
+  server = await deployment.startRedis();
+  journalPath = deployment.folder();
 });
 
-afterEach(async () => {
-  await stopAll();
-  await server.close();
-  rmSync(journalPath, { recursive: true });
-});
+afterEach(stopAll);
 
 async function stopAll() {
   for (const stop of stops.splice(0)) await stop();
@@ -52,12 +48,8 @@ async function stopAll() {
 async function start(options: Partial<RedisStoreOptions> = { journalPath }) {
   const log = new CollectedLog();
   const url = await withLeastPrivilege(server.url);
-  const harness = await createRedisHarness(url, { namespace: "t:", log, ...options });
-  stops.push(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
-  const world = await World.join(harness);
+  const { harness, world } = await joinWorld(url, { namespace: "t:", log, ...options });
+  stops.push(() => harness.store.close());
   return Object.assign(world, {
     async warnings() {
       await world.elapse(200);

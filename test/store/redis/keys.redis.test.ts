@@ -1,10 +1,11 @@
 // Checks the names, hash slots and contents of the store's Redis keys.
 
 import { createKeySpace, HASH_TAGS } from "#server/store/redis/scripts/keys.js";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import { PARTITION, request, START_MS, World } from "../contract/world.js";
+import { type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
+import { PARTITION, request, START_MS, type World } from "../contract/world.js";
+import { openWorld, startHarness } from "./fixtures.js";
 
 const SLOTS = 16_384;
 
@@ -16,23 +17,19 @@ describe("the hash tags of the 16 partitions", () => {
   });
 
   it("map to the same slots in this test's CRC as in Redis", async () => {
-    const harness = await createRedisHarness(inject("redisUrl"));
-    try {
-      const { redis, keys } = harness;
-      // Outside cluster mode Redis rejects CLUSTER KEYSLOT, so only the test vector below applies.
-      const answers = await Promise.allSettled(
-        HASH_TAGS.map((_, partition) => redis.cluster("KEYSLOT", keys.head(partition))),
-      );
+    const harness = await startHarness();
+    const { redis, keys } = harness;
+    // Outside cluster mode Redis rejects CLUSTER KEYSLOT, so only the test vector below applies.
+    const answers = await Promise.allSettled(
+      HASH_TAGS.map((_, partition) => redis.cluster("KEYSLOT", keys.head(partition))),
+    );
 
-      for (const [partition, answer] of answers.entries()) {
-        if (answer.status === "fulfilled")
-          expect(answer.value).toBe(slotOf(HASH_TAGS[partition] ?? ""));
-      }
-      // This test vector is from the Redis Cluster specification.
-      expect(slotOf("123456789")).toBe(0x31c3);
-    } finally {
-      await harness.close();
+    for (const [partition, answer] of answers.entries()) {
+      if (answer.status === "fulfilled")
+        expect(answer.value).toBe(slotOf(HASH_TAGS[partition] ?? ""));
     }
+    // This test vector is from the Redis Cluster specification.
+    expect(slotOf("123456789")).toBe(0x31c3);
   });
 });
 
@@ -50,16 +47,11 @@ describe("the Redis keys of a deployment", () => {
   let world: World;
 
   beforeEach(async () => {
-    harness = await createRedisHarness(inject("redisUrl"));
-    world = await World.open(async () => await Promise.resolve(harness));
-  });
-
-  afterEach(async () => {
-    await world.close();
+    ({ harness, world } = await openWorld());
   });
 
   it("begin with the namespace and the tag of one partition", async () => {
-    await liveALife(world);
+    await writeEveryKind(world);
 
     const names = await scanKeys(harness.redis, harness.namespace);
 
@@ -70,7 +62,7 @@ describe("the Redis keys of a deployment", () => {
   });
 
   it("contain no number in exponent notation, even with a generation of 16 digits", async () => {
-    await liveALife(world);
+    await writeEveryKind(world);
     const head = await harness.redis.hgetall(harness.keys.head(PARTITION));
 
     expect(head["gen"]).toMatch(/^\d{16}$/);
@@ -253,7 +245,7 @@ describe("the Redis keys of a deployment", () => {
  * Runs a sequence of operations that writes sessions, indexes, events, cutoffs and idempotency
  * records.
  */
-async function liveALife(world: World): Promise<void> {
+async function writeEveryKind(world: World): Promise<void> {
   const first = await world.create({ request: request("create"), recoveryDigest: "ab".repeat(32) });
   const second = await world.rotate(first, "periodic", { request: request("rotate") });
   const third = await world.rotate(second, "login");

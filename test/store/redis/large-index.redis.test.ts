@@ -5,11 +5,13 @@ import { LIMIT_ACTIONS } from "#server/session/policy.js";
 import { encodeCreate } from "#server/store/redis/create-session.js";
 import { loadScript } from "#server/store/redis/scripts/script-loader.js";
 import type { Redis } from "ioredis";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
-import { PARTITION, SUBJECT, TENANT, World } from "../contract/world.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
+import { PARTITION, SUBJECT, TENANT, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 const UNLIMITED = { maxSessionsPerSubject: 0 };
 const LIMITED = { maxSessionsPerSubject: 3 };
@@ -20,15 +22,8 @@ let world: World;
 
 beforeEach(async () => {
   // Of its own: other tests' commands would be counted too.
-  server = await startRedisServer();
-  harness = await createRedisHarness(server.url);
-  world = await World.open(async () => await Promise.resolve(harness));
-});
-
-afterEach(async () => {
-  await harness.store.close();
-  harness.redis.disconnect();
-  await server.close();
+  server = await deployment.startRedis();
+  ({ harness, world } = await openWorld(server.url));
 });
 
 /** A subject of the tenant whose sessions are in the partition of the tests. */

@@ -1,31 +1,23 @@
 // Redis only: the operator's commands handle a subject with 10,000 sessions in one run each.
 
 import { Redis } from "ioredis";
-import { expect, inject, it, onTestFinished } from "vitest";
+import { expect, inject, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 
 const SESSIONS = 10_000;
 const AT_ONCE = 50;
 
 it("exports and erases them, with progress on stderr", { timeout: 900_000 }, async () => {
-  const configuration = new ConfigurationOnDisk({
+  const configuration = {
     policies: { default: { max_sessions_per_subject: 0 } },
     limits: { creates_per_subject_max: 0, store_wait_max: "10s" },
-  });
-  const [redisUrl, namespace] = [inject("redisUrl"), freshNamespace()];
-  const env = { COATCHECK_CONFIG: configuration.path };
-  const { child, address } = await startAuthorityProcess({ redisUrl, namespace, env });
-  const [api, redis] = [new SessionApi(address), new Redis(redisUrl)];
-  onTestFinished(async () => {
-    api.close();
-    redis.disconnect();
-    await child.kill();
-    configuration.remove();
-  });
+  };
+  const [redisUrl, { namespace }] = [inject("redisUrl"), deployment];
+  const { address, api } = await deployment.startAuthorityProcess({ redisUrl, configuration });
+  const redis = new Redis(redisUrl);
+  deployment.defer(redis.disconnect.bind(redis));
   for (let created = 0; created < SESSIONS; created += AT_ONCE) {
     await Promise.all(Array.from({ length: AT_ONCE }, () => api.create({ subject: "ada" })));
   }

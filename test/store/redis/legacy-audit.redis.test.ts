@@ -1,8 +1,7 @@
 // Redis only: the audit trail that the first release kept in streams is listed, exported, verified
 // and expired beside the current one.
 
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { createAuditFile } from "#server/audit/audit-file.js";
@@ -12,11 +11,13 @@ import { listAuditEvents } from "#server/rpc/admin/list-audit-events.js";
 import { AUDIT_RETENTION_MS, type ExportBatch } from "#server/store/audit-trail.js";
 import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
 import { ListAuditEventsRequest } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, inject, it, onTestFinished } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, START_MS, World } from "../contract/world.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import { PARTITION, START_MS, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 const adminUrl = inject("redisUrl");
 const AUDIT = { method: "coatcheck.v1.SessionService/CreateSession", caller: "login" };
@@ -26,13 +27,8 @@ let world: World;
 let stream: string;
 
 beforeEach(async () => {
-  harness = await createRedisHarness(await withLeastPrivilege(adminUrl), { adminUrl });
-  world = await World.open(() => Promise.resolve(harness));
+  ({ harness, world } = await openWorld(await withLeastPrivilege(adminUrl), { adminUrl }));
   stream = harness.keys.head(PARTITION).replace(/head$/, "audit");
-});
-
-afterEach(async () => {
-  await world.close();
 });
 
 /**
@@ -200,11 +196,7 @@ describe("52 audit entries written by the first release", () => {
   }
 
   it("are listed, written to the audit file, and verified by the doctor", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "coatcheck-audit-"));
-    onTestFinished(() => {
-      rmSync(folder, { recursive: true });
-    });
-    const path = join(folder, "audit.jsonl");
+    const path = join(deployment.folder(), "audit.jsonl");
 
     await createAuditFile(harness.store.audit, { path, clock: systemClock, log: silentLog }).stop();
 

@@ -1,36 +1,25 @@
 // Redis only: memory and disk that are full.
 
 import { StoreFullError } from "#server/store/store-error.js";
-import { Redis } from "ioredis";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import {
-  failSaving,
-  startRedisServer,
-  type RedisServer,
-  untilFollowing,
-} from "../../kit/redis/start-redis.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, request, World } from "../contract/world.js";
+import { PARTITION, request, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 let server: RedisServer;
 let harness: RedisHarness;
 let world: World;
 
 async function start(): Promise<void> {
-  harness = await createRedisHarness(server.url);
-  world = await World.open(async () => await Promise.resolve(harness));
+  ({ harness, world } = await openWorld(server.url));
 }
 
 beforeEach(async () => {
-  server = await startRedisServer();
-});
-
-afterEach(async () => {
-  await harness.store.close();
-  harness.redis.disconnect();
-  await server.close();
+  server = await deployment.startRedis();
 });
 
 describe("a Redis at its memory limit", () => {
@@ -127,7 +116,7 @@ describe("a Redis that cannot write to its disk", () => {
     const revoked = await world.create();
     await world.revoke(revoked);
     await world.setTime(120_000);
-    await failSaving(server);
+    await server.failSaving();
 
     const reply = await world.touch(session);
     const batch = await world.validateTogether([
@@ -143,7 +132,7 @@ describe("a Redis that cannot write to its disk", () => {
   it("refuses what writes, and says that nothing was applied", async () => {
     await start();
     const session = await world.create();
-    await failSaving(server);
+    await server.failSaving();
 
     const attempts = [() => world.revoke(session), () => world.create(), () => world.head()];
     for (const attempt of attempts) {
@@ -156,30 +145,22 @@ describe("a Redis that cannot write to its disk", () => {
   });
 
   it("validates while as many replicas follow as it demands, and no longer, J-09", async () => {
-    const replicaof = `127.0.0.1 ${server.port}`;
-    const config = { replicaof, "repl-diskless-sync-delay": "0" };
-    const replicas = [await startRedisServer({ config }), await startRedisServer({ config })];
-    for (const { url } of replicas) {
-      const admin = new Redis(url);
-      await untilFollowing(admin);
-      admin.disconnect();
-    }
-    const admin = new Redis(server.url);
+    const replica = await deployment.startRedis({ replicaOf: server });
+    await deployment.startRedis({ replicaOf: server });
+    const { admin } = server;
     await admin.config("SET", "min-replicas-max-lag", "1");
     await admin.config("SET", "min-replicas-to-write", "2");
-    admin.disconnect();
     await start();
     const session = await eventually(async () => await world.create());
-    await failSaving(server);
+    await server.failSaving();
     // No proof that they follow lasts as long.
     const laterMs = performance.now() + 4_000;
     await eventually(() => performance.now() > laterMs);
     expect(await eventually(async () => await world.outcome(session))).toBe("valid");
 
-    await replicas[0]?.close();
+    await replica.close();
 
     await eventually(async () => (await world.outcome(session).catch(String)) !== "valid");
     await expect(world.outcome(session)).rejects.toThrow("NOREPLICAS");
-    await replicas[1]?.close();
   });
 });

@@ -1,8 +1,7 @@
 // A restore or failover loses imported sessions, while their old store still has them. A revoked
 // session must not be imported again, and every other one must be.
 
-import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
@@ -13,18 +12,17 @@ import type { SessionClient } from "@coatcheck/client";
 import { session } from "@coatcheck/client/express-session";
 import { EraseSubjectRequest, RevocationReason, RevokeAllSessionsRequest } from "@coatcheck/proto";
 import expressSession from "express-session";
-import { Redis } from "ioredis";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { startApplication } from "../../adapters/express-session/application.js";
 import { Visitor } from "../../adapters/express-session/visitor.js";
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { invoke, type SessionApi } from "../../kit/clients/session-api.js";
+import { Deployment } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
 import { scanKeys } from "../../kit/redis/harness.js";
 import { backUp } from "../../kit/redis/snapshots.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const DAY_MS = 86_400_000;
@@ -86,19 +84,17 @@ let url: string;
 let folder: string;
 
 beforeEach(async () => {
-  server = await startRedisServer();
+  server = await deployment.startRedis();
   url = server.url;
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-journal-"));
-  return async () => {
-    await server.close();
-    rmSync(folder, { recursive: true });
-  };
+  folder = deployment.folder();
 });
 
 async function start(journal?: string): Promise<Instance> {
   const journalPath = journal === undefined ? undefined : join(folder, journal);
   let store: Store | undefined;
-  const authority = await createAuthority({
+  const owner = new Deployment();
+  onTestFinished(() => owner.stop());
+  const authority = await owner.startAuthority({
     maxStalenessMs: OPTIONS.maxStalenessMs,
     createStore: (options) =>
       (store = createRedisStore({
@@ -109,14 +105,6 @@ async function start(journal?: string): Promise<Instance> {
         dangerousRedis: true,
       })),
   });
-  const api = new SessionApi(authority.address);
-  const clients: SessionClient[] = [];
-  let stopping: Promise<void> | undefined;
-  async function close(): Promise<void> {
-    api.close();
-    await Promise.all(clients.map((client) => client.close()));
-    await authority.close();
-  }
   async function opened(): Promise<void> {
     await eventually(async () => {
       const reads = Array.from({ length: PARTITION_COUNT }, async (_, partition) => {
@@ -127,16 +115,10 @@ async function start(journal?: string): Promise<Instance> {
     });
   }
   function tenant(tenantId: string): SessionClient {
-    const client = createTestClient(authority.address, { tenantId, deadlineMs: 30_000 });
-    clients.push(client);
-    return client;
+    return owner.sdk(authority, { tenantId, deadlineMs: 30_000 });
   }
-  async function stop(): Promise<void> {
-    await (stopping ??= close());
-  }
-  onTestFinished(stop);
   await opened();
-  return { api, tenant, opened, stop };
+  return { api: authority.api, tenant, opened, stop: () => owner.stop() };
 }
 
 async function apply(...journals: readonly string[]): Promise<number> {
@@ -324,10 +306,7 @@ describe("the express-session replacement", () => {
   it("leaves two mappings for 430 days, and an import with an expiry for 30 days more", async () => {
     const store = new expressSession.MemoryStore();
     const instance = await start();
-    const redis = new Redis(url);
-    onTestFinished(() => {
-      redis.disconnect();
-    });
+    const redis = server.admin;
     async function retainedDays(): Promise<readonly number[]> {
       const keys = await scanKeys(redis, "t:*}:t:");
       const leftMs = await Promise.all(keys.map((key) => redis.pttl(key)));

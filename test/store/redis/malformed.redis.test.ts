@@ -1,7 +1,5 @@
 // Redis only: what is no token costs the store nothing (S-03, B-09).
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import {
   RevokeSessionRequest,
   RevokeSessionResponse,
@@ -12,14 +10,13 @@ import {
   ValidateSessionResponse,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { Redis } from "ioredis";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import type { Redis } from "ioredis";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { SEED } from "../../kit/random/seed.js";
 import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
 
 const TOKENS = 10_000;
@@ -68,36 +65,19 @@ const METHODS: readonly Method[] = [
 ];
 
 describe("10,000 random byte strings for a token", () => {
-  let redis: RedisServer;
+  const suite = suiteDeployment();
   let observer: Redis;
-  let authority: Authority;
   let api: SessionApi;
 
   beforeAll(async () => {
-    redis = await startRedisServer();
-    observer = new Redis(redis.url);
-    authority = await createAuthority({
-      createStore: (options) =>
-        createRedisStore({
-          dangerousRedis: true,
-          ...options,
-          url: redis.url,
-          // It stands still, so that the store does not look at Redis again after a minute.
-          clock: new ManualClock(),
-          reapIntervalMs: 0,
-          pubSub: false,
-        }),
+    const { url, admin } = await suite.startRedis();
+    observer = admin;
+    ({ api } = await suite.startAuthority({
+      // The manual clock keeps the store from checking Redis again after a minute.
+      redis: { url, clock: new ManualClock(), reapIntervalMs: 0, pubSub: false },
       // The tail would ask Redis ten times a second and hide what the calls cost.
       watch: { pullIntervalMs: 600_000 },
-    });
-    api = new SessionApi(authority.address);
-  });
-
-  afterAll(async () => {
-    api.close();
-    await authority.close();
-    observer.disconnect();
-    await redis.close();
+    }));
   });
 
   it.each(METHODS)("run no command in Redis and change nothing ($path)", async (method) => {
@@ -169,9 +149,9 @@ function randomToken(token: string): Buffer {
     case 2:
       return good.subarray(0, at % good.length);
     default: {
-      const place = at % good.length;
-      const other = value === good[place] ? value ^ 1 : value;
-      return Buffer.concat([good.subarray(0, place), Buffer.of(other), good.subarray(place + 1)]);
+      const offset = at % good.length;
+      const other = value === good[offset] ? value ^ 1 : value;
+      return Buffer.concat([good.subarray(0, offset), Buffer.of(other), good.subarray(offset + 1)]);
     }
   }
 }

@@ -7,11 +7,8 @@ import { createServer } from "node:net";
 import { describe, expect, inject, it, onTestFinished } from "vitest";
 
 import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort, listeningPort } from "../../kit/process/free-port.js";
 import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
 import { traceService } from "../../kit/telemetry/service-traces.js";
@@ -21,16 +18,11 @@ const SERVICE = "coatcheck.v1.SessionService";
 const PATIENT = { deadlineMs: 30_000 };
 
 async function start(env: Readonly<Record<string, string>>): Promise<AuthorityProcess> {
-  const replica = await startAuthorityProcess({
+  return await deployment.startAuthorityProcess({
     redisUrl: inject("redisUrl"),
-    namespace: freshNamespace(),
     // A validation waits for half of it at most.
     env: { COATCHECK_MAX_STALENESS: "30000", ...env },
   });
-  onTestFinished(async () => {
-    await replica.child.kill();
-  });
-  return replica;
 }
 
 describe("an authority with a collector", () => {

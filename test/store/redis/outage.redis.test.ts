@@ -5,42 +5,14 @@ import type { Revision } from "#server/session/revision.js";
 import { mintSessionId } from "#server/session/token.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
-import { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, World } from "../contract/world.js";
+import { PARTITION, type World } from "../contract/world.js";
+import { openWorld, startHarness } from "./fixtures.js";
 
 const PERSISTENT = { appendonly: "yes", appendfsync: "always" };
-
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
-  const server = await startRedisServer({ config });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
-}
-
-async function startWorld(
-  url: string,
-  options: Partial<RedisStoreOptions> = {},
-): Promise<{ harness: RedisHarness; world: World }> {
-  const harness = await createRedisHarness(url, options);
-  cleanups.push(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
-  return { harness, world: await World.open(async () => await Promise.resolve(harness)) };
-}
 
 async function pullOf(world: World, from: Revision): Promise<string> {
   return (await world.store.log.pull(PARTITION, from, 100)).verdict;
@@ -48,8 +20,8 @@ async function pullOf(world: World, from: Revision): Promise<string> {
 
 describe("a Redis that was killed and started again", () => {
   it("fails calls while it is away and serves again by itself, J-05", async () => {
-    const server = await startServer(PERSISTENT);
-    const { world } = await startWorld(server.url);
+    const server = await deployment.startRedis({ config: PERSISTENT });
+    const { world } = await openWorld(server.url);
     const session = await world.create();
 
     await server.kill();
@@ -72,8 +44,8 @@ describe("a Redis that was killed and started again", () => {
   });
 
   it("knows that nothing was applied where no partition was open yet (R5)", async () => {
-    const server = await startServer(PERSISTENT);
-    const { harness, world } = await startWorld(server.url, { commandTimeoutMs: 100 });
+    const server = await deployment.startRedis({ config: PERSISTENT });
+    const { harness, world } = await openWorld(server.url, { commandTimeoutMs: 100 });
     const elsewhere = mintSessionId((PARTITION + 1) % PARTITION_COUNT);
     await harness.redis.call("CLIENT", "PAUSE", "500", "ALL");
 
@@ -88,8 +60,8 @@ describe("a Redis that was killed and started again", () => {
   });
 
   it("goes on in a new generation, from which old positions are judged, F-18", async () => {
-    const server = await startServer(PERSISTENT);
-    const { world } = await startWorld(server.url);
+    const server = await deployment.startRedis({ config: PERSISTENT });
+    const { world } = await openWorld(server.url);
     await world.revokeSubject();
     await world.revokeSubject();
     const before = await world.head();
@@ -106,8 +78,8 @@ describe("a Redis that was killed and started again", () => {
   });
 
   it("answers no validation as of the old generation", async () => {
-    const server = await startServer(PERSISTENT);
-    const { world } = await startWorld(server.url);
+    const server = await deployment.startRedis({ config: PERSISTENT });
+    const { world } = await openWorld(server.url);
     const session = await world.create();
     const before = await world.head();
 
@@ -119,8 +91,8 @@ describe("a Redis that was killed and started again", () => {
   });
 
   it("that came back empty has never an accepted old position, F-23", async () => {
-    const server = await startServer();
-    const { world, harness } = await startWorld(server.url);
+    const server = await deployment.startRedis();
+    const { world, harness } = await openWorld(server.url);
     const name = await harness.store.deploymentId();
     const session = await world.create();
     await world.revokeSubject();
@@ -138,14 +110,10 @@ describe("a Redis that was killed and started again", () => {
 
 describe("a store that starts while Redis is away", () => {
   it("fails calls and serves once Redis is there", async () => {
-    const server = await startServer();
+    const server = await deployment.startRedis();
     await server.kill();
 
-    const harness = await createRedisHarness(server.url);
-    cleanups.push(async () => {
-      await harness.store.close();
-      harness.redis.disconnect();
-    });
+    const harness = await startHarness(server.url);
     await expect(harness.store.log.pull(PARTITION, undefined, 1)).rejects.toMatchObject({
       name: "StoreUnavailableError",
       applied: "no",
@@ -160,20 +128,10 @@ describe("a store that starts while Redis is away", () => {
 });
 
 describe("a connection that breaks", () => {
-  async function startProxied(
-    options: Partial<RedisStoreOptions> = {},
-  ): Promise<{ proxy: TcpProxy; world: World; harness: RedisHarness; direct: Redis }> {
-    const server = await startServer();
-    const direct = new Redis(server.url);
-    cleanups.push(async () => {
-      direct.disconnect();
-      await Promise.resolve();
-    });
-    const proxy = await startTcpProxy({ targetPort: server.port });
-    cleanups.push(async () => {
-      await proxy.close();
-    });
-    return { proxy, direct, ...(await startWorld(`redis://${proxy.address}`, options)) };
+  async function startProxied(options: Partial<RedisStoreOptions> = {}) {
+    const server = await deployment.startRedis();
+    const proxy = await deployment.startProxy(server);
+    return { proxy, direct: server.admin, ...(await openWorld(proxy.redisUrl, options)) };
   }
 
   it("in the middle of a mutation leaves it unknown, and a repeat settles it, J-13", async () => {
@@ -228,24 +186,16 @@ describe("a connection that breaks", () => {
 
 describe("a replica", () => {
   it("is refused, for validations too, J-07", async () => {
-    const primary = await startServer({ "repl-diskless-sync-delay": "0" });
-    const replica = await startServer();
-    const { world } = await startWorld(primary.url);
+    const primary = await deployment.startRedis();
+    const replica = await deployment.startRedis();
+    const { world } = await openWorld(primary.url);
     const session = await world.create();
-    const namespace = (await keysOfPrimary(primary.url))[0]?.split("{")[0] ?? "";
-    const admin = new Redis(replica.url);
-    cleanups.push(async () => {
-      admin.disconnect();
-      await Promise.resolve();
-    });
+    const namespace = (await primary.admin.keys("*"))[0]?.split("{")[0] ?? "";
+    const { admin } = replica;
     await admin.replicaof("127.0.0.1", primary.port);
     await eventually(async () => (await admin.dbsize()) > 0);
 
-    const harness = await createRedisHarness(replica.url, { namespace });
-    cleanups.push(async () => {
-      await harness.store.close();
-      harness.redis.disconnect();
-    });
+    const harness = await startHarness(replica.url, { namespace });
 
     await expect(
       harness.store.sessions.validate(world.validateCommand(session)),
@@ -253,9 +203,9 @@ describe("a replica", () => {
   });
 
   it("that an open connection was demoted to is refused", async () => {
-    const primary = await startServer();
-    const other = await startServer();
-    const { world, harness } = await startWorld(primary.url);
+    const primary = await deployment.startRedis();
+    const other = await deployment.startRedis();
+    const { world, harness } = await openWorld(primary.url);
     const session = await world.create();
     expect(await world.outcome(session)).toBe("valid");
 
@@ -264,10 +214,3 @@ describe("a replica", () => {
     await expect(world.validate(session)).rejects.toBeInstanceOf(StoreUnavailableError);
   });
 });
-
-async function keysOfPrimary(url: string): Promise<readonly string[]> {
-  const redis = new Redis(url);
-  const keys = await redis.keys("*");
-  redis.disconnect();
-  return keys;
-}

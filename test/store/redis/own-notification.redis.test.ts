@@ -1,17 +1,16 @@
 // Redis only: a replica does not wait for Pub/Sub to hear of its own revocations.
 
-import { describe, expect, inject, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createRedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, World } from "../contract/world.js";
+import { PARTITION } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 describe("a revocation", () => {
   it.each([
     [1, [1]],
     [10, [1, 1, 1, 1]],
   ])("brings a pull that finds it, but not in a storm: %i at once, P-97", async (length, found) => {
-    const world = await World.open(() => createRedisHarness(inject("redisUrl"), { pubSub: true }));
-    onTestFinished(() => world.close());
+    const { world } = await openWorld(undefined, { pubSub: true });
     const { log } = world.store;
 
     for (const session of [await world.create(), await world.create()]) {

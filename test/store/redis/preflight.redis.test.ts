@@ -3,45 +3,29 @@
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { readNodeState } from "#server/store/redis/doctor/node-state.js";
 import { UnsafeRedisError } from "#server/store/redis/doctor/preflight.js";
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import { SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
+import { beforeAll, describe, expect, it, vi } from "vitest";
 
-import { type Child, startChild } from "../../kit/process/child.js";
-import { type RedisCluster, startRedisCluster } from "../../kit/redis/cluster.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
+import type { RedisConfig } from "../../kit/redis/redis-server.js";
+import type { RedisCluster, RedisServer } from "../../kit/redis/start-redis.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
+import { createStore } from "./fixtures.js";
 
 const SAFE = { appendonly: "yes", maxmemory: "64mb" };
 const UNSAFE = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };
 const PATIENCE = { timeoutMs: 20_000, intervalMs: 50 };
 /** A time limit that ends before the periodic check of Redis, which runs every minute. */
 const SOON_MS = 50_000;
-const cleanups: (() => Promise<unknown>)[] = [];
 
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(config: Readonly<Record<string, string>> = SAFE): Promise<RedisServer> {
-  const server = await startRedisServer({ config });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
-}
-
-function adminOf(server: RedisServer): Redis {
-  const admin = new Redis(server.url);
-  cleanups.push(async () => {
-    admin.disconnect();
-    await Promise.resolve();
-  });
-  return admin;
+async function startServer(config: RedisConfig = SAFE): Promise<RedisServer> {
+  return await deployment.startRedis({ config });
 }
 
 /** Creates a store without starting it, and returns it with its log and its clock. */
@@ -51,18 +35,12 @@ function storeOf(
 ): { readonly store: Store; readonly log: CollectedLog; readonly clock: ManualClock } {
   const log = new CollectedLog();
   const clock = new ManualClock();
-  const store = createRedisStore({
+  const store = createStore(url, {
+    dangerousRedis: false,
     clock,
     log,
-    maxStalenessMs: 3_000,
-    logRetention: 100,
-    commandTimeoutMs: 5_000,
     reapIntervalMs: 0,
     ...options,
-    url,
-  });
-  cleanups.push(async () => {
-    await store.close();
   });
   return { store, log, clock };
 }
@@ -77,7 +55,7 @@ function warnings({ entries }: CollectedLog): string {
 
 describe("an authority process on an unsafely configured Redis", () => {
   function startAuthority(server: RedisServer, env: Readonly<Record<string, string>> = {}): Child {
-    return startChild("server/src/main.ts", {
+    return deployment.startChild("server/src/main.ts", {
       env: { COATCHECK_LISTEN: "127.0.0.1:0", COATCHECK_REDIS_URL: server.url, ...env },
     });
   }
@@ -171,7 +149,7 @@ describe("the store's preflight check of Redis", () => {
 
   it("warns of settings that cannot be checked, and starts", async () => {
     const server = await startServer({ appendonly: "no", save: "" });
-    await adminOf(server).call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-config");
+    await server.admin.call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-config");
     const { store, log } = storeOf(`redis://rt:p@127.0.0.1:${server.port}`);
 
     await store.start();
@@ -198,7 +176,7 @@ describe("the store's preflight check of Redis", () => {
 
   it("still refuses an unsafe eviction policy that INFO shows if CONFIG is denied", async () => {
     const server = await startServer({ ...SAFE, "maxmemory-policy": "allkeys-lru" });
-    await adminOf(server).call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-config");
+    await server.admin.call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-config");
 
     const refusal = storeOf(`redis://rt:p@127.0.0.1:${server.port}`).store.start();
 
@@ -207,7 +185,7 @@ describe("the store's preflight check of Redis", () => {
 
   it("logs a warning if INFO is denied", async () => {
     const server = await startServer();
-    await adminOf(server).call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-info");
+    await server.admin.call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-info");
     const { store, log } = storeOf(`redis://rt:p@127.0.0.1:${server.port}`);
 
     await store.start();
@@ -219,7 +197,7 @@ describe("the store's preflight check of Redis", () => {
 
   it("runs again after a reconnect, and then only logs and counts a failure", async () => {
     const server = await startServer();
-    const admin = adminOf(server);
+    const { admin } = server;
     const { store, log } = storeOf(server.url);
     await store.start();
 
@@ -255,7 +233,7 @@ describe("a running store", () => {
    * Advances the clock in steps, by at most `withinMs` in total, until the store reports exactly
    * `checks` as failed.
    */
-  async function untilUnfit(
+  async function untilFailing(
     { store, clock }: Pick<ReturnType<typeof storeOf>, "store" | "clock">,
     checks: readonly string[],
     withinMs = Infinity,
@@ -270,20 +248,20 @@ describe("a running store", () => {
 
   it("detects an unsafe setting and its fix without reconnecting", async () => {
     const server = await startServer();
-    const admin = adminOf(server);
+    const { admin } = server;
     const watched = storeOf(server.url, { reapIntervalMs: 1_000 });
     await watched.store.start();
 
     await admin.config("SET", "maxmemory-policy", "allkeys-lru");
-    await untilUnfit(watched, ["eviction-policy"]);
+    await untilFailing(watched, ["eviction-policy"]);
     watched.clock.advance(200_000);
     await admin.config("SET", "maxmemory-policy", "noeviction");
-    await untilUnfit(watched, []);
+    await untilFailing(watched, []);
 
-    const told = watched.log.entries
+    const logged = watched.log.entries
       .map(({ message }) => message)
       .filter((text) => text.includes("for storing sessions"));
-    expect(told).toEqual([
+    expect(logged).toEqual([
       expect.stringContaining(
         "Redis is not safe for storing sessions: eviction-policy: maxmemory-policy is allkeys-lru",
       ),
@@ -292,14 +270,11 @@ describe("a running store", () => {
   });
 
   describe("on a cluster", () => {
+    const suite = suiteDeployment();
     let cluster: RedisCluster;
 
     beforeAll(async () => {
-      cluster = await startRedisCluster({ ...SAFE });
-    });
-
-    afterAll(async () => {
-      await cluster.stop();
+      cluster = await suite.startRedis({ topology: "cluster", config: SAFE });
     });
 
     /**
@@ -315,7 +290,7 @@ describe("a running store", () => {
     }
 
     it("checks every node at startup, and names the unsafe one", async () => {
-      const [, second] = cluster.admins;
+      const second = cluster.servers[1]?.admin;
       await second?.config("SET", "maxmemory-policy", "allkeys-lru");
 
       const refusal = storeOf(cluster.url).store.start();
@@ -327,7 +302,7 @@ describe("a running store", () => {
     });
 
     it("checks a node again after a reconnect, and reloads the Lua scripts on it", async () => {
-      const [, second] = cluster.admins;
+      const second = cluster.servers[1]?.admin;
       const watched = storeOf(cluster.url, { reapIntervalMs: 1_000 });
       await watched.store.start();
       await readAll(watched.store);
@@ -336,7 +311,7 @@ describe("a running store", () => {
       await second?.script("FLUSH");
       await second?.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
       await readAll(watched.store);
-      await untilUnfit(watched, ["eviction-policy"], SOON_MS);
+      await untilFailing(watched, ["eviction-policy"], SOON_MS);
 
       await eventually(async () => {
         const memory = await second?.info("memory");
@@ -347,7 +322,7 @@ describe("a running store", () => {
     });
 
     it("checks a Redis replica when it becomes a primary", async () => {
-      const replica = await cluster.addReplica({ ...SAFE, "maxmemory-policy": "allkeys-lru" });
+      const { admin: replica } = await cluster.addReplica({ "maxmemory-policy": "allkeys-lru" });
       const watched = storeOf(cluster.url, { reapIntervalMs: 1_000 });
       await watched.store.start();
       await readAll(watched.store);
@@ -357,7 +332,7 @@ describe("a running store", () => {
       await eventually(async () => (await replica.info("replication")).includes("role:master"));
       await readAll(watched.store);
 
-      await untilUnfit(watched, ["eviction-policy"], SOON_MS);
+      await untilFailing(watched, ["eviction-policy"], SOON_MS);
     });
   });
 });

@@ -1,31 +1,23 @@
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { subjectPartition } from "#server/session/partition.js";
 import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Device, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
-import { Redis } from "ioredis";
-import { expect, inject, it, onTestFinished } from "vitest";
+import type { Redis } from "ioredis";
+import { expect, it } from "vitest";
 
 import { claims } from "../../kit/clients/provider-calls.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { startRestrictedRedis } from "../../kit/redis/acl.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { subjectOf } from "../contract/world.js";
-import { useStore } from "./use-store.js";
+import { useRedisStore } from "./use-store.js";
 
-useStore((options) =>
-  createRedisStore({
-    ...options,
-    ...{ url: inject("redisUrl"), namespace: freshNamespace(), dangerousRedis: true },
-  }),
-);
+useRedisStore();
 
 await import("../../api/rpc/privacy.test.js");
 
@@ -35,31 +27,24 @@ const PERSONAL = /canary-[a-z]+|192\.0\.2\.77/g;
 
 /** Starts Redis with the documented ACL, and an instance whose archive file cannot be written. */
 async function start() {
-  const restricted = await startRestrictedRedis();
-  const redis = new Redis(restricted.server.url);
+  const restricted = deployment.use(await startRestrictedRedis());
+  const redis = restricted.server.admin;
   const binding = { ip_address: "warn", user_agent: "warn" };
-  const configuration = new ConfigurationOnDisk({
+  const configuration = {
     policies: {
       default: { history_versions: 2, max_private_attribute_bytes: 100, binding },
     },
     limits: { audit_retention: "10m", log_retention: "10m", store_wait_max: "10s" },
-  });
-  const archive = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
-  const { child, address } = await startAuthorityProcess({
-    ...{ redisUrl: restricted.url, namespace: freshNamespace() },
-    env: {
-      COATCHECK_CONFIG: configuration.path,
-      COATCHECK_ARCHIVE_FILE: join(archive, "ended.jsonl"),
-      COATCHECK_JOURNAL_DIR: join(dirname(configuration.path), "journal"),
-    },
-  });
-  const api = new SessionApi(address);
-  onTestFinished(async () => {
-    api.close();
-    redis.disconnect();
-    await child.kill();
-    await restricted.stop();
-    configuration.remove();
+  };
+  const archive = deployment.folder();
+  const env = {
+    COATCHECK_ARCHIVE_FILE: join(archive, "ended.jsonl"),
+    COATCHECK_JOURNAL_DIR: join(deployment.folder(), "journal"),
+  };
+  const { address, api } = await deployment.startAuthorityProcess({
+    redisUrl: restricted.url,
+    configuration,
+    env,
   });
   await eventually(async () => (await redis.keys("*:e")).length === 16);
   // Passport's regenerate() revokes the visitor's session, and nothing links the login to it.

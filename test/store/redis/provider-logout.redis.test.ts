@@ -1,38 +1,29 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import type { ServiceError } from "@grpc/grpc-js";
-import { Redis } from "ioredis";
-import { describe, expect, inject, it, onTestFinished } from "vitest";
+import { describe, expect, inject, it } from "vitest";
 
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { readFailure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startRedisCluster } from "../../kit/redis/cluster.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { readFailure, type SessionApi } from "../../kit/clients/session-api.js";
+import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { useStore } from "./use-store.js";
+import { useRedisStore } from "./use-store.js";
 
-const namespace = `provider-${randomUUID().slice(0, 8)}:`;
-const COMMON = { namespace, dangerousRedis: true, commandTimeoutMs: 10_000 };
-useStore((options) => createRedisStore({ ...options, ...COMMON, url: inject("redisUrl") }));
+const COMMON = { namespace: freshNamespace(), commandTimeoutMs: 10_000 };
+useRedisStore(COMMON);
 
 await import("../../api/rpc/provider-logout.test.js");
 
 async function start(url: string): Promise<SessionApi> {
-  const authority = await createAuthority({
-    createStore: (options) => createRedisStore({ ...options, ...COMMON, url }),
+  const authority = await deployment.startAuthority({
+    redis: { ...COMMON, url },
     limits: { createsPerTenantMax: 0, createsPerCallerMax: 0, emptyRevocationsPerCallerMax: 0 },
   });
-  const api = new SessionApi(authority.address);
-  onTestFinished(async () => {
-    api.close();
-    await authority.close();
-  });
   await eventually(() => authority.isReady);
-  return api;
+  return authority.api;
 }
 
 /** Races a login at one instance against its logout at the other, and returns how it ended. */
@@ -80,8 +71,7 @@ describe("a provider's logout that races its login at another authority instance
   });
 
   it("leaves none on Redis Cluster", async () => {
-    const cluster = await startRedisCluster();
-    onTestFinished(() => cluster.stop());
+    const cluster = await deployment.startRedis({ topology: "cluster" });
 
     const endings = await raceMany(cluster.url, 100);
 
@@ -91,13 +81,8 @@ describe("a provider's logout that races its login at another authority instance
 
 describe("the provider indexes in Redis", () => {
   it("serve a logout while Redis is full, name no claim and outlast their longest session", async () => {
-    const server = await startRedisServer();
-    const redis = new Redis(server.url);
-    onTestFinished(async () => {
-      redis.disconnect();
-      await server.close();
-    });
-    const api = await start(server.url);
+    const { url, admin: redis } = await deployment.startRedis();
+    const api = await start(url);
     const provider = claims({ subject: "ada-at-provider", sessionId: "sid-at-provider" });
     const notAfter = { seconds: BigInt(Math.floor(Date.now() / 1_000) + 60), nanos: 0 };
     const lifetime = { notAfter, idleTimeout: undefined };

@@ -1,28 +1,20 @@
 // Redis only: two replicas with connections of their own, racing on one subject.
 
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { PARTITION, SUBJECT, World } from "../contract/world.js";
+import { PARTITION, SUBJECT, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 describe("two replicas on one Redis", () => {
-  let a: RedisHarness;
-  let b: RedisHarness;
   let here: World;
   let there: World;
 
   beforeEach(async () => {
-    a = await createRedisHarness(inject("redisUrl"), { pubSub: true });
-    b = await createRedisHarness(inject("redisUrl"), { namespace: a.namespace, pubSub: true });
-    here = await World.open(async () => await Promise.resolve(a));
-    there = await World.open(async () => await Promise.resolve(b));
-  });
-
-  afterEach(async () => {
-    await b.store.close();
-    b.redis.disconnect();
-    await here.close();
+    const options = { namespace: deployment.namespace, pubSub: true };
+    ({ world: here } = await openWorld(undefined, options));
+    ({ world: there } = await openWorld(undefined, options));
   });
 
   it("let 64 logins at once leave 3 live and 61 evictions, each once, S-10", async () => {
@@ -115,14 +107,14 @@ describe("two replicas on one Redis", () => {
   });
 
   it("tell each other of news through Pub/Sub", async () => {
-    const nudges: number[] = [];
-    b.store.log.onNotification((partition) => nudges.push(partition));
+    const notifications: number[] = [];
+    there.store.log.onNotification((partition) => notifications.push(partition));
     // The subscriber connects beside; what it misses before is found by the timer.
     await eventually(async () => {
       await here.revokeSubject({ subject: SUBJECT });
-      return nudges.includes(PARTITION);
+      return notifications.includes(PARTITION);
     });
 
-    expect(new Set(nudges)).toEqual(new Set([PARTITION]));
+    expect(new Set(notifications)).toEqual(new Set([PARTITION]));
   });
 });

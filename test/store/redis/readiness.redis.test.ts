@@ -3,15 +3,12 @@
 import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import { inspectRedis } from "#server/store/redis/doctor/inspect-redis.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { credentials } from "@grpc/grpc-js";
-import { Redis } from "ioredis";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -25,24 +22,14 @@ const FIRST_RELEASE = `${SHARED} +xtrim +zrank +zrevrange`;
 const SECOND_RELEASE = `${SHARED} +zscan +zremrangebyscore +lpop +rpush +lindex +wait +pfadd +pfcount`;
 
 async function deploy(rules: string, options: AuthorityOptions = {}, config = {}) {
-  const server = await startRedisServer({ config });
-  const admin = new Redis(server.url);
+  const server = await deployment.startRedis({ config });
+  const { admin } = server;
   await admin.call("ACL", "SETUSER", "app", "on", ">hunter2", ...rules.split(" "));
   const url = `redis://app:hunter2@127.0.0.1:${server.port}`;
   const log = new CollectedLog();
-  const authority = await createAuthority({
-    ...options,
-    createStore: (given) =>
-      createRedisStore({ ...given, url, log, dangerousRedis: true, commandTimeoutMs: 5_000 }),
-  });
-  const health = new HealthClient(authority.address, credentials.createInsecure());
-  const api = new SessionApi(authority.address);
-  onTestFinished(async () => {
-    for (const client of [health, api]) client.close();
-    await authority.close();
-    admin.disconnect();
-    await server.close();
-  });
+  const redis = { url, log, namespace: "cc:", commandTimeoutMs: 5_000 };
+  const { address, api } = await deployment.startAuthority({ ...options, redis });
+  const health = deployment.use(new HealthClient(address, credentials.createInsecure()));
   return {
     admin,
     api,

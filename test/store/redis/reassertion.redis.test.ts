@@ -1,16 +1,14 @@
 // Redis only: what a failover loses of the log is said again (D2).
 
-import { randomBase62 } from "#server/base/random.js";
 import type { RevokeScopeResult } from "#server/store/commands/revoke-sessions.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
-import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { REVOCATIONS } from "../../kit/network/resp.js";
+import type { HarnessOptions } from "../../kit/redis/harness.js";
 import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import {
   cause,
@@ -20,22 +18,9 @@ import {
   type SessionCredential,
   SUBJECT,
   TENANT,
-  World,
+  type World,
 } from "../contract/world.js";
-
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
-  const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0", ...config } });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
-}
+import { joinWorld } from "./fixtures.js";
 
 /** The data of a deployment. */
 interface Data {
@@ -52,49 +37,25 @@ interface Pair extends Data {
 }
 
 async function startPair(): Promise<Pair> {
-  const primary = await startServer();
-  const follower = await startServer({ replicaof: `127.0.0.1 ${primary.port}` });
-  const admin = new Redis(follower.url);
-  const endpoint = await startRedisEndpoint();
-  cleanups.push(async () => {
-    admin.disconnect();
-    await endpoint.close();
-  });
-  endpoint.turnTo(primary);
-  await untilFollowing(admin);
+  const primary = await deployment.startRedis();
+  const follower = await deployment.startRedis({ replicaOf: primary });
+  const endpoint = await deployment.startProxy(primary);
   return {
-    url: endpoint.url,
-    namespace: `t${randomBase62(10)}:`,
+    url: endpoint.redisUrl,
+    namespace: freshNamespace(),
     cutOff: async () => {
-      const direct = new Redis(primary.url);
-      await direct.wait(1, 0);
-      direct.disconnect();
-      await admin.replicaof("NO", "ONE");
+      await primary.admin.wait(1, 0);
+      await follower.admin.replicaof("NO", "ONE");
     },
     promote: async () => {
       await primary.kill();
-      endpoint.turnTo(follower);
+      endpoint.redirect(follower.port);
     },
   };
 }
 
-interface Replica {
-  readonly harness: RedisHarness;
-  readonly world: World;
-  readonly data: Data;
-}
-
-async function startReplica(
-  data: Data,
-  options: Parameters<typeof createRedisHarness>[1] = {},
-): Promise<Replica> {
-  const { url, namespace } = data;
-  const harness = await createRedisHarness(url, { namespace, ...options });
-  cleanups.push(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
-  return { harness, world: await World.join(harness), data };
+async function startInstance(data: Data, options: HarnessOptions = {}) {
+  return { ...(await joinWorld(data.url, { namespace: data.namespace, ...options })), data };
 }
 
 /** The first response from the promoted Redis. The store's two connections reconnect separately. */
@@ -102,9 +63,9 @@ async function firstAnswer<Answer>(ask: () => Promise<Answer>): Promise<Answer> 
   return await eventually(async () => await ask().catch(() => undefined), { intervalMs: 5 });
 }
 
-async function startAlone(options: Partial<RedisStoreOptions> = {}): Promise<Replica> {
-  const { url } = await startServer();
-  return await startReplica({ url, namespace: `t${randomBase62(10)}:` }, options);
+async function startAlone(options: Partial<RedisStoreOptions> = {}) {
+  const { url } = await deployment.startRedis();
+  return await startInstance({ url, namespace: freshNamespace() }, options);
 }
 
 const RECOVERABLE = { idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
@@ -129,7 +90,7 @@ async function revokeOthers(world: World, exceptSessionId: string): Promise<Revo
 describe("a revocation that a promoted Redis lacks", () => {
   it("is said again before anything is answered", async () => {
     const pair = await startPair();
-    const { harness, world } = await startReplica(pair);
+    const { harness, world } = await startInstance(pair);
     const session = await world.create();
     const spared = await world.create();
     await pair.cutOff();
@@ -145,11 +106,11 @@ describe("a revocation that a promoted Redis lacks", () => {
 
   it("is said again by a replica that began after it, which has read it", async () => {
     const pair = await startPair();
-    const first = await startReplica(pair);
+    const first = await startInstance(pair);
     const session = await first.world.create();
     await pair.cutOff();
     await first.world.revoke(session);
-    const second = await startReplica(pair);
+    const second = await startInstance(pair);
     await eventually(() => second.harness.store.health().outstanding === 0);
     await first.harness.store.close();
 
@@ -160,7 +121,7 @@ describe("a revocation that a promoted Redis lacks", () => {
 
   it("is said again by a replica that has read it alone", async () => {
     const { harness, world, data } = await startAlone();
-    const reader = await startReplica(data);
+    const reader = await startInstance(data);
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
@@ -181,7 +142,7 @@ describe("a revocation that a promoted Redis lacks", () => {
     ],
   ])("of %s is said again by a replica that only confirmed it", async (_name, revoke) => {
     const { harness, world, data } = await startAlone();
-    const other = await startReplica(data);
+    const other = await startInstance(data);
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
     await revoke(world, session);
@@ -216,19 +177,19 @@ describe("a revocation that a promoted Redis lacks", () => {
   });
 
   it("is said again where its answer came too late for its caller", async () => {
-    const { url } = await startServer();
-    const proxy = await ConnectionProxy.start(Number(new URL(url).port));
-    cleanups.push(async () => {
-      await proxy.close();
+    const { url, port } = await deployment.startRedis();
+    const proxy = await deployment.startProxy({ port });
+    const data = { url: proxy.redisUrl, namespace: freshNamespace() };
+    const { harness, world } = await startInstance(data, {
+      commandTimeoutMs: 1_000,
+      adminUrl: url,
     });
-    const data = { url: proxy.url, namespace: `t${randomBase62(10)}:` };
-    const { harness, world } = await startReplica(data, { commandTimeoutMs: 1_000, adminUrl: url });
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
 
-    proxy.hold("revocations");
+    proxy.stall("server-to-client", REVOCATIONS);
     await expect(world.revoke(session)).rejects.toMatchObject({ applied: "unknown" });
-    proxy.release("revocations");
+    proxy.heal();
     await eventually(() => harness.store.health().outstanding === 0);
     await rollBackTo(harness, older);
 
@@ -237,7 +198,7 @@ describe("a revocation that a promoted Redis lacks", () => {
 
   it("is not said again where nothing was lost", async () => {
     const pair = await startPair();
-    const { harness, world } = await startReplica(pair);
+    const { harness, world } = await startInstance(pair);
     const session = await world.create();
     const login = await world.rotate(session, "login");
     await world.revoke(await world.create());
@@ -330,7 +291,7 @@ describe("what a history lost", () => {
     const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revokeSubject();
     await rollBackTo(harness, older);
-    const other = await startReplica(data, { rememberForMs: 0 });
+    const other = await startInstance(data, { rememberForMs: 0 });
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     const login = await other.world.create();
 
@@ -361,7 +322,7 @@ describe("what a history lost", () => {
       const older = await dumpKeys(harness.redis, harness.namespace);
       await revoke(world, owner.sessionId);
       await rollBackTo(harness, older);
-      const other = await startReplica(data, { rememberForMs: 0 });
+      const other = await startInstance(data, { rememberForMs: 0 });
       await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
       await revokeOthers(other.world, thief.sessionId);
       const login = await other.world.create();
@@ -397,7 +358,7 @@ describe("what a history lost", () => {
       const older = await dumpKeys(harness.redis, harness.namespace);
       await change(world, session);
       await rollBackTo(harness, older);
-      const other = await startReplica(data, { rememberForMs: 0 });
+      const other = await startInstance(data, { rememberForMs: 0 });
       await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
       const heir = await recover(other.world, session);
 
@@ -426,7 +387,7 @@ describe("what a history lost", () => {
 
   it("is said again once, however many replicas remember it", async () => {
     const { harness, world, data } = await startAlone();
-    const others = [await startReplica(data), await startReplica(data)];
+    const others = [await startInstance(data), await startInstance(data)];
     const sessions = [await world.create(), await world.create(), await world.create()];
     const older = await dumpKeys(harness.redis, harness.namespace);
     for (const session of sessions) await world.revoke(session);
@@ -466,7 +427,7 @@ describe("what a history lost", () => {
     await world.revoke(first);
     const newer = await dumpKeys(harness.redis, harness.namespace);
     await rollBackTo(harness, older);
-    const other = await startReplica(data, { rememberForMs: 0 });
+    const other = await startInstance(data, { rememberForMs: 0 });
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     await other.world.revoke(second);
     await other.harness.store.close();
@@ -511,7 +472,7 @@ describe("what a history lost", () => {
     await world.revoke(session);
     await rollBackTo(harness, older);
     // One that knows nothing opens the generation, and answers.
-    const other = await startReplica(data, { rememberForMs: 0 });
+    const other = await startInstance(data, { rememberForMs: 0 });
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     await other.world.head();
 

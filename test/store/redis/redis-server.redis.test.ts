@@ -1,22 +1,16 @@
 // Redis only: this tests the process that the other tests break.
 
 import { Redis } from "ioredis";
-import { afterEach, describe, expect, inject, it } from "vitest";
+import { describe, expect, inject, it } from "vitest";
 
-import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 describe("RedisServer", () => {
-  let server: RedisServer | undefined;
-  let redis: Redis | undefined;
-
-  afterEach(async () => {
-    redis?.disconnect();
-    await server?.close();
-  });
-
   it("keeps what was appended across kill -9 and a start on the same port", async () => {
-    server = await startRedisServer({ config: { appendonly: "yes", appendfsync: "always" } });
-    redis = new Redis(server.url);
+    const server = await deployment.startRedis({
+      config: { appendonly: "yes", appendfsync: "always" },
+    });
+    const redis = server.admin;
     await redis.set("key", "value");
 
     await server.restart();
@@ -25,8 +19,9 @@ describe("RedisServer", () => {
   });
 
   it("keeps connections open and answers nothing while it is paused", async () => {
-    server = await startRedisServer({ config: { requirepass: "secret" } });
-    redis = new Redis(server.url, { commandTimeout: 100 });
+    const server = await deployment.startRedis({ config: { requirepass: "secret" } });
+    const redis = new Redis(server.url, { commandTimeout: 100 });
+    deployment.defer(redis.disconnect.bind(redis));
     await redis.ping();
 
     server.pause();

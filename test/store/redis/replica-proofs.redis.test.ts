@@ -9,21 +9,21 @@ import { UnverifiedPrimaryError } from "#server/store/redis/connection/redis-err
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
 import { PROBE_GAP_MS, ReplicaProofs } from "#server/store/redis/connection/replica-proofs.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
-import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { startRedisOfKind } from "../../kit/redis/kinds.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { withLogin } from "../../kit/redis/start-redis.js";
 
 const CALL = { partition: 0, attempt: "read a session" };
 
 describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis", (kind) => {
   /** Connects to a primary that requires a replica and has none. */
   async function connect(waitMaxMs: number, rules: readonly string[] = []) {
-    const redis = await startRedisOfKind(kind, { "min-replicas-to-write": "1" });
-    const admin = new Redis(redis.server.url);
+    const config = { "min-replicas-to-write": "1" };
+    const redis = await deployment.startRedis({ topology: kind, config, primaries: 1 });
+    const [{ admin }] = redis.servers;
     await admin.call("ACL", "SETUSER", "app", "on", ">pw", "~*", "&*", "+@all", ...rules);
-    admin.disconnect();
-    const target = parseRedisUrl(redis.url("app:pw@"));
+    const target = parseRedisUrl(withLogin(redis.url, "app:pw"));
     const client = createScriptClient(target, { name: "test", commandTimeoutMs: 30_000 });
     const keys = createKeySpace("cc:");
     const proofs = new ReplicaProofs({
@@ -32,10 +32,9 @@ describe.each(["single", "cluster"] as const)("a replication proof on a %s Redis
       timeoutMs: waitMaxMs,
       declaration: undefined,
     });
-    onTestFinished(async () => {
+    onTestFinished(() => {
       proofs.reset();
       client.disconnect();
-      await redis.stop();
     });
     await connectOnce(client);
     return { client, proofs, probes: vi.spyOn(client, "pipeline") };

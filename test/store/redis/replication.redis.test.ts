@@ -1,55 +1,24 @@
 // Redis only: how far a revocation has gone among the replicas of Redis (D2).
 
-import { randomBase62 } from "#server/base/random.js";
-import { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import type { Redis } from "ioredis";
+import { describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { type RedisServer, startRedisServer, untilFollowing } from "../../kit/redis/start-redis.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { mustBe, World } from "../contract/world.js";
+import { mustBe } from "../contract/world.js";
+import { joinWorld } from "./fixtures.js";
 
 /** Long enough for whatever is expected to happen, on a busy machine too. */
 const LONG_MS = 20_000;
 
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
-  const server = await startRedisServer({ config: { "repl-diskless-sync-delay": "0", ...config } });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
-}
-
-async function startReplicaOf(primary: RedisServer): Promise<RedisServer> {
-  const replica = await startServer({ replicaof: `127.0.0.1 ${primary.port}` });
-  const admin = new Redis(replica.url);
-  await untilFollowing(admin);
-  admin.disconnect();
-  return replica;
-}
-
-async function start(
-  primary: RedisServer,
-): Promise<{ readonly harness: RedisHarness; readonly world: World }> {
-  const harness = await createRedisHarness(primary.url, { namespace: `t${randomBase62(10)}:` });
-  cleanups.push(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-  });
-  return { harness, world: await World.join(harness) };
-}
-
 describe("a revocation", () => {
   it("is replicated once every replica that is online has it", async () => {
-    const primary = await startServer();
-    const replicas = [await startReplicaOf(primary), await startReplicaOf(primary)];
-    const { harness, world } = await start(primary);
+    const primary = await deployment.startRedis();
+    const replicas = [
+      await deployment.startRedis({ replicaOf: primary }),
+      await deployment.startRedis({ replicaOf: primary }),
+    ];
+    const { harness, world } = await joinWorld(primary.url);
     const sessions = [await world.create(), await world.create()] as const;
     const first = mustBe(await world.revoke(sessions[0]), "revoked");
     expect(await harness.store.replicate([first.revision], LONG_MS)).toBe("replicated");
@@ -63,12 +32,9 @@ describe("a revocation", () => {
   });
 
   it("is waited for after a write on the same line: newer servers answer for that alone", async () => {
-    const { harness, world } = await start(await startServer());
+    const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const monitor = await harness.redis.monitor();
-    cleanups.push(async () => {
-      monitor.disconnect();
-      await Promise.resolve();
-    });
+    deployment.defer(monitor.disconnect.bind(monitor));
     const lines = new Map<string, string[]>();
     monitor.on("monitor", (_time: string, [command = ""]: string[], line: string) => {
       lines.set(line, [...(lines.get(line) ?? []), command.toLowerCase()]);
@@ -83,9 +49,9 @@ describe("a revocation", () => {
   });
 
   it("delays nothing else while it waits", async () => {
-    const primary = await startServer();
-    const replica = await startReplicaOf(primary);
-    const { harness, world } = await start(primary);
+    const primary = await deployment.startRedis();
+    const replica = await deployment.startRedis({ replicaOf: primary });
+    const { harness, world } = await joinWorld(primary.url);
     const [session, other] = [await world.create(), await world.create()];
     const { revision } = mustBe(await world.revoke(session), "revoked");
     replica.pause();
@@ -106,7 +72,7 @@ describe("a revocation", () => {
   });
 
   it("is alone where Redis has no replicas", async () => {
-    const { harness, world } = await start(await startServer());
+    const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
 
     expect(await harness.store.replicate([revision], LONG_MS)).toBe("alone");
@@ -117,18 +83,16 @@ describe("a revocation", () => {
     ["left", async (admin: Redis) => await admin.replicaof("NO", "ONE")],
     ["has not arrived", undefined],
   ] as const)("is not alone where a replica %s: it may take over", async (_name, leave) => {
-    const primary = await startServer({ "repl-diskless-sync-delay": leave ? "0" : "600" });
+    const primary = await deployment.startRedis({
+      config: { "repl-diskless-sync-delay": leave ? "0" : "600" },
+    });
     const replica = leave
-      ? await startReplicaOf(primary)
-      : await startServer({ replicaof: `127.0.0.1 ${primary.port}` });
-    const admin = new Redis(replica.url);
-    await leave?.(admin);
-    admin.disconnect();
-    const direct = new Redis(primary.url);
+      ? await deployment.startRedis({ replicaOf: primary })
+      : await deployment.startRedis({ config: { replicaof: `127.0.0.1 ${primary.port}` } });
+    await leave?.(replica.admin);
     const expected = leave ? "connected_slaves:0" : "state=wait_bgsave";
-    await eventually(async () => (await direct.info("replication")).includes(expected));
-    direct.disconnect();
-    const { harness, world } = await start(primary);
+    await eventually(async () => (await primary.admin.info("replication")).includes(expected));
+    const { harness, world } = await joinWorld(primary.url);
     const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
 
     expect(await harness.store.replicate([revision], 200)).toBe("pending");
@@ -136,9 +100,9 @@ describe("a revocation", () => {
   });
 
   it("of another history is not confirmed", async () => {
-    const primary = await startServer({ "enable-debug-command": "yes" });
-    await startReplicaOf(primary);
-    const { harness, world } = await start(primary);
+    const primary = await deployment.startRedis({ config: { "enable-debug-command": "yes" } });
+    await deployment.startRedis({ replicaOf: primary });
+    const { harness, world } = await joinWorld(primary.url);
     const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
     await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
     await world.head();
@@ -149,9 +113,9 @@ describe("a revocation", () => {
   });
 
   it("is not known to be replicated while Redis is frozen, and the wait ends in time", async () => {
-    const primary = await startServer();
-    await startReplicaOf(primary);
-    const { harness, world } = await start(primary);
+    const primary = await deployment.startRedis();
+    await deployment.startRedis({ replicaOf: primary });
+    const { harness, world } = await joinWorld(primary.url);
     const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
     primary.pause();
 
@@ -169,21 +133,25 @@ describe("a primary that was replaced", () => {
     [1, { "min-replicas-to-write": "1", "min-replicas-max-lag": "3" }, 5_000],
     [0, { "min-replicas-to-write": "1", "min-replicas-max-lag": "0" }, Infinity],
   ])("of %i replicas with %j may answer for %d ms more", async (replicas, config, expected) => {
-    const primary = await startServer(config);
-    for (let count = 0; count < replicas; count += 1) await startReplicaOf(primary);
-    const { harness } = await start(primary);
+    const primary = await deployment.startRedis({ config });
+    for (let count = 0; count < replicas; count += 1)
+      await deployment.startRedis({ replicaOf: primary });
+    const { harness } = await joinWorld(primary.url);
 
     expect(harness.store.stalePrimaryWindowMs()).toBe(expected);
   });
 
   it("is not bounded by fewer replicas than it had: the others may have replaced it", async () => {
-    const primary = await startServer({
-      "min-replicas-to-write": "1",
-      "min-replicas-max-lag": "3",
+    const primary = await deployment.startRedis({
+      config: {
+        "min-replicas-to-write": "1",
+        "min-replicas-max-lag": "3",
+      },
     });
     const replicas = [];
-    for (let count = 0; count < 4; count += 1) replicas.push(await startReplicaOf(primary));
-    const { harness } = await start(primary);
+    for (let count = 0; count < 4; count += 1)
+      replicas.push(await deployment.startRedis({ replicaOf: primary }));
+    const { harness } = await joinWorld(primary.url);
     expect(harness.store.stalePrimaryWindowMs()).toBe(Infinity);
 
     for (const replica of replicas.slice(1)) await replica.kill();

@@ -9,7 +9,6 @@ import {
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { silentLog } from "#server/base/log.js";
@@ -18,35 +17,29 @@ import { JournalDirectory } from "#server/store/redis/journal/journal-directory.
 import { Journal } from "#server/store/redis/journal/journal.js";
 import { SEGMENT_BYTES } from "#server/store/redis/journal/segment.js";
 import { applyJournals } from "#server/store/redis/restore.js";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, inject, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import { backUp, dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
 import { PARTITION, World } from "../contract/world.js";
+import { startHarness } from "./fixtures.js";
 
 const url = inject("redisUrl");
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 
 let folder: string;
-const harnesses: RedisHarness[] = [];
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-journal-"));
-});
-
-afterEach(async () => {
-  for (const harness of harnesses.splice(0)) await harness.close();
-  rmSync(folder, { recursive: true });
+  folder = deployment.folder();
 });
 
 /** Runs an instance with a journal until it has seen every partition and one session. */
 async function run(clock = new ManualClock()) {
-  const harness = await createRedisHarness(url, { journalPath: folder, clock });
-  harnesses.push(harness);
+  const harness = await startHarness(url, { journalPath: folder, clock });
   await (await World.join(harness)).create();
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
     await harness.store.log.pull(partition, undefined, 1);
@@ -71,8 +64,7 @@ describe("applying journals", () => {
   });
 
   it("applies only the lost event to a backup whose log has aged out", async () => {
-    const harness = await createRedisHarness(url, { journalPath: folder, logRetentionMs: 1_000 });
-    harnesses.push(harness);
+    const harness = await startHarness(url, { journalPath: folder, logRetentionMs: 1_000 });
     const world = await World.join(harness);
     const [aged, lost] = [await world.create(), await world.create()];
     await world.revoke(aged);
@@ -129,8 +121,7 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
   let server: RedisServer;
 
   beforeEach(async () => {
-    server = await startRedisServer();
-    return () => server.close();
+    server = await deployment.startRedis();
   });
 
   /** Runs a journal three times. The second run writes large events at the time of the loss. */
@@ -186,8 +177,7 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
 
   /** Starts an instance, which opens every partition. */
   async function start(journalPath?: string) {
-    const harness = await createRedisHarness(server.url, { namespace: "t:", journalPath });
-    harnesses.push(harness);
+    const harness = await startHarness(server.url, { namespace: "t:", journalPath });
     await World.join(harness);
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       await harness.store.log.pull(partition, undefined, 1);

@@ -2,50 +2,33 @@
 
 import { readFileSync } from "node:fs";
 
-import { systemClock } from "#server/base/clock.js";
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { ConnectionProxy } from "../../kit/network/connection-proxy.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { CALLS, REVOCATIONS } from "../../kit/network/resp.js";
 import { ROOT } from "../../kit/process/child.js";
-import { ACL_RULES, type RestrictedRedis, startRestrictedRedis } from "../../kit/redis/acl.js";
-import { startRedisCluster } from "../../kit/redis/cluster.js";
+import { ACL_RULES, startRestrictedRedis } from "../../kit/redis/acl.js";
+import { withLogin } from "../../kit/redis/start-redis.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
+import { createStore } from "./fixtures.js";
 
 const COMMANDS = ACL_RULES.filter((word) => word.startsWith("+")).map((word) => word.slice(1));
 
+const restricted = suiteDeployment().use(await startRestrictedRedis());
+
 describe("the store's Redis user", () => {
-  let restricted: RestrictedRedis;
-
-  beforeAll(async () => {
-    restricted = await startRestrictedRedis();
-  });
-
-  afterAll(async () => {
-    await restricted.stop();
-  });
-
   function storeOf(url: string, options: Partial<RedisStoreOptions>): Store {
-    return createRedisStore({
-      dangerousRedis: true,
-      namespace: "trights:",
-      clock: systemClock,
-      maxStalenessMs: 3_000,
-      logRetention: 100,
-      commandTimeoutMs: 5_000,
-      reapIntervalMs: 0,
-      ...options,
-      url,
-    });
+    return createStore(url, { namespace: "trights:", reapIntervalMs: 0, ...options });
   }
 
   async function behindProxy(options: Partial<RedisStoreOptions>) {
-    const proxy = await ConnectionProxy.start(restricted.server.port);
+    const proxy = await deployment.startProxy(restricted.server);
     const url = new URL(restricted.url);
-    url.port = new URL(proxy.url).port;
+    url.port = String(proxy.port);
     return { store: storeOf(url.href, options), proxy };
   }
 
@@ -100,17 +83,16 @@ describe("the store's Redis user", () => {
     const log = new CollectedLog();
     const { store, proxy } = await behindProxy({ log });
 
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     const started = store.start();
     await eventually(async () => (await restricted.clients()).join().includes("cmd=subscribe"));
     // A round trip on the revocation connection lets the denial reach the store.
     await eventually(() => store.log.pull(0, undefined, 1));
-    proxy.release("calls");
+    proxy.heal();
     await started;
     await eventually(() => deniedIn(log).includes("SUBSCRIBE trights:nudge"));
 
     await store.close();
-    await proxy.close();
     await restricted.change("+subscribe");
     expect(deniedIn(log)).toEqual(["SUBSCRIBE trights:nudge"]);
   });
@@ -120,20 +102,19 @@ describe("the store's Redis user", () => {
     const log = new CollectedLog();
     const { store, proxy } = await behindProxy({ clock, log, reapIntervalMs: 1 });
     async function reconnect() {
-      proxy.reset("revocations");
+      proxy.resetAll(REVOCATIONS);
       await eventually(() => store.log.pull(0, undefined, 1));
     }
     await store.start();
 
-    proxy.hold("calls");
+    proxy.stall("server-to-client", CALLS);
     await reconnect();
     await restricted.change("-zscan");
     await reconnect();
-    proxy.release("calls");
+    proxy.heal();
     await untilDenied(log, clock);
 
     await store.close();
-    await proxy.close();
     await restricted.change("+zscan");
     expect(deniedIn(log)).toEqual(["ZSCAN"]);
   });
@@ -189,21 +170,19 @@ describe("the store's Redis user", () => {
   });
 
   it("causes a log line that names a command that only one cluster node denies", async () => {
-    const cluster = await startRedisCluster();
-    for (const admin of cluster.admins) {
+    const cluster = await deployment.startRedis({ topology: "cluster" });
+    for (const { admin } of cluster.servers) {
       await admin.call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all");
     }
-    await cluster.admins[2]?.call("ACL", "SETUSER", "rt", "-zscan");
+    await cluster.servers[2]?.admin.call("ACL", "SETUSER", "rt", "-zscan");
     const log = new CollectedLog();
     const clock = new ManualClock();
     // The reaper repeats the check if a node was not connected yet.
-    const store = storeOf(cluster.url.replace("//", "//rt:p@"), { clock, log, reapIntervalMs: 1 });
+    const store = storeOf(withLogin(cluster.url, "rt:p"), { clock, log, reapIntervalMs: 1 });
 
     await store.start();
     await untilDenied(log, clock);
 
-    await store.close();
-    await cluster.stop();
     expect(deniedIn(log)).toEqual(["ZSCAN"]);
   });
 

@@ -2,8 +2,9 @@
 
 import { readFileSync } from "node:fs";
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { ACL_RULES, CLUSTER_ACL_RULES } from "../../kit/redis/acl.js";
 import { runDoctor, startStore, untilServing } from "../../kit/redis/clients.js";
@@ -34,8 +35,7 @@ describe("the sample files for Redis", () => {
   });
 
   it("start a Redis that the doctor accepts and that keeps the writes of scripts", async () => {
-    const redis = new SampleRedis();
-    onTestFinished(() => redis.stop());
+    const redis = deployment.use(new SampleRedis());
     const { server, admin, port } = await redis.startNode();
     const setup = { url: `redis://coatcheck:${passwordOf("coatcheck")}@127.0.0.1:${port}` };
     await untilServing((await startStore(setup)).store);

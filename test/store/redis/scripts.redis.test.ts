@@ -8,11 +8,12 @@ import {
   spliceLibraries,
 } from "#server/store/redis/scripts/script-loader.js";
 import { StoreUnavailableError, UnsupportedSchemaError } from "#server/store/store-error.js";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { ROOT } from "../../kit/process/child.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, START_MS, World } from "../contract/world.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import { PARTITION, START_MS, type World } from "../contract/world.js";
+import { openWorld, startHarness } from "./fixtures.js";
 
 const LUA_DIR = `${ROOT}server/lua/`;
 
@@ -50,12 +51,7 @@ describe("a script", () => {
   let world: World;
 
   beforeEach(async () => {
-    harness = await createRedisHarness(inject("redisUrl"));
-    world = await World.open(async () => await Promise.resolve(harness));
-  });
-
-  afterEach(async () => {
-    await world.close();
+    ({ harness, world } = await openWorld());
   });
 
   it("that Redis has forgotten is loaded again by itself, J-24", async () => {
@@ -120,13 +116,11 @@ describe("a script", () => {
   });
 
   it("keeps as many events as it was told, and not one more", async () => {
-    const small = await createRedisHarness(inject("redisUrl"), { logRetention: 5 });
-    const tiny = await World.open(async () => await Promise.resolve(small));
+    const { harness: small, world: tiny } = await openWorld(undefined, { logRetention: 5 });
     for (let count = 0; count < 9; count += 1) await tiny.revokeSubject();
 
     const log = small.keys.head(PARTITION).replace(/head$/, "log");
     expect(await small.redis.xlen(log)).toBe(5);
-    await tiny.close();
   });
 
   it("touches two fields of one session, and the partition's time", async () => {
@@ -145,39 +139,27 @@ describe("a script", () => {
 
 describe("a deployment", () => {
   it("keeps its name, and gets it back after everything was flushed", async () => {
-    const harness = await createRedisHarness(inject("redisUrl"));
-    const other = await createRedisHarness(inject("redisUrl"), { namespace: harness.namespace });
-    try {
-      const name = await harness.store.deploymentId();
-      expect(await other.store.deploymentId()).toBe(name);
+    const harness = await startHarness();
+    const other = await startHarness(undefined, { namespace: harness.namespace });
+    const name = await harness.store.deploymentId();
+    expect(await other.store.deploymentId()).toBe(name);
 
-      await harness.redis.del(harness.keys.head(0));
-      await harness.store.log.pull(0, undefined, 1);
+    await harness.redis.del(harness.keys.head(0));
+    await harness.store.log.pull(0, undefined, 1);
 
-      expect(await harness.redis.hget(harness.keys.head(0), "deployment")).toBe(name);
-      expect(await harness.store.deploymentId()).toBe(name);
-    } finally {
-      await other.store.close();
-      other.redis.disconnect();
-      await harness.close();
-    }
+    expect(await harness.redis.hget(harness.keys.head(0), "deployment")).toBe(name);
+    expect(await harness.store.deploymentId()).toBe(name);
   });
 
   it("raises the largest staleness bound granted and never lowers it", async () => {
-    const harness = await createRedisHarness(inject("redisUrl"), { maxStalenessMs: 10_000 });
-    const other = await createRedisHarness(inject("redisUrl"), {
+    const harness = await startHarness(undefined, { maxStalenessMs: 10_000 });
+    const other = await startHarness(undefined, {
       namespace: harness.namespace,
       maxStalenessMs: 1_000,
     });
-    try {
-      await harness.store.log.pull(PARTITION, undefined, 1);
-      await other.store.log.pull(PARTITION, undefined, 1);
+    await harness.store.log.pull(PARTITION, undefined, 1);
+    await other.store.log.pull(PARTITION, undefined, 1);
 
-      expect(await harness.redis.hget(harness.keys.head(PARTITION), "lmax")).toBe("10000");
-    } finally {
-      await other.store.close();
-      other.redis.disconnect();
-      await harness.close();
-    }
+    expect(await harness.redis.hget(harness.keys.head(PARTITION), "lmax")).toBe("10000");
   });
 });

@@ -13,22 +13,18 @@ import {
   tokenDigest,
 } from "#server/session/token.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
-import { PARTITION, request, World } from "../contract/world.js";
+import { type RedisHarness, scanKeys } from "../../kit/redis/harness.js";
+import { PARTITION, request, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 describe("a dump of Redis", () => {
   let harness: RedisHarness;
   let world: World;
 
   beforeEach(async () => {
-    harness = await createRedisHarness(inject("redisUrl"));
-    world = await World.open(async () => await Promise.resolve(harness));
-  });
-
-  afterEach(async () => {
-    await world.close();
+    ({ harness, world } = await openWorld());
   });
 
   it("has no token, no secret and no key of one", async () => {
@@ -65,23 +61,18 @@ describe("a dump of Redis", () => {
 
 describe("an error of the store", () => {
   it("has nothing of the arguments in it, S-04", async () => {
-    const harness = await createRedisHarness(inject("redisUrl"));
-    try {
-      const world = await World.open(async () => await Promise.resolve(harness));
-      const session = await world.create();
-      const key = harness.keys.session(PARTITION, session.sessionId);
-      await harness.redis.del(key);
-      await harness.redis.set(key, "not a hash");
+    const { harness, world } = await openWorld();
+    const session = await world.create();
+    const key = harness.keys.session(PARTITION, session.sessionId);
+    await harness.redis.del(key);
+    await harness.redis.set(key, "not a hash");
 
-      const error: unknown = await world.validate(session).catch((reason: unknown) => reason);
+    const error: unknown = await world.validate(session).catch((reason: unknown) => reason);
 
-      expect(error).toBeInstanceOf(StoreUnavailableError);
-      const printed = inspect(error, { depth: 10, showHidden: true });
-      expect(printed).not.toContain(session.tokenDigest);
-      expect(printed).not.toContain("command");
-    } finally {
-      await harness.close();
-    }
+    expect(error).toBeInstanceOf(StoreUnavailableError);
+    const printed = inspect(error, { depth: 10, showHidden: true });
+    expect(printed).not.toContain(session.tokenDigest);
+    expect(printed).not.toContain("command");
   });
 });
 

@@ -1,46 +1,51 @@
 // Redis only: Sentinels promote a replica while sessions begin and end (J-06).
 
 import { systemClock } from "#server/base/clock.js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { SentinelDeployment } from "../../kit/redis/sentinel.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import type { SentinelRedis } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { World } from "../contract/world.js";
+import type { World } from "../contract/world.js";
+import { joinWorld } from "./fixtures.js";
 import { SessionLoad } from "./session-load.js";
 
+/**
+ * Sentinels that detect a failure together may each vote for themselves, and retry only after ten
+ * seconds. So the first one detects it, and the others vote for that one.
+ */
+const DOWN_AFTER_MS = [1_000, 60_000, 60_000];
+
 describe("Redis behind three Sentinels", () => {
-  let deployment: SentinelDeployment;
+  let redis: SentinelRedis;
   let harness: RedisHarness;
   let world: World;
 
   beforeEach(async () => {
-    deployment = await SentinelDeployment.start();
-    harness = await createRedisHarness(deployment.url, {
-      adminUrl: (await deployment.primary()).url,
+    redis = await deployment.startRedis({
+      topology: "sentinel",
+      replicas: 2,
+      downAfterMs: DOWN_AFTER_MS,
+    });
+    ({ harness, world } = await joinWorld(redis.url, {
+      adminUrl: (await redis.primary()).url,
       clock: systemClock,
       commandTimeoutMs: 1_000,
-    });
-    world = await World.join(harness);
-  });
-
-  afterEach(async () => {
-    await harness.store.close();
-    harness.redis.disconnect();
-    await deployment.stop();
+    }));
   });
 
   it("un-revokes nothing where the primary is killed with revocations that no replica has", async () => {
-    const old = await deployment.primary();
+    const old = await redis.primary();
     const kept = await world.create({ policy: { maxSessionsPerSubject: 0 } });
     const load = SessionLoad.start(world);
     await load.revokeMore();
 
-    const { reach } = await deployment.cutOff(old);
+    const resumeReplicas = await redis.isolate(old);
     await load.revokeMore();
     await old.kill();
-    reach();
-    await eventually(async () => (await deployment.primary()) !== old);
+    resumeReplicas();
+    await eventually(async () => (await redis.primary()) !== old);
     await load.revokeMore();
     await load.stop();
 
@@ -55,7 +60,7 @@ describe("Redis behind three Sentinels", () => {
     const load = SessionLoad.start(world);
     await load.revokeMore();
 
-    await deployment.failOver();
+    await redis.failOver();
     await eventually(async () => (await world.head()).generation > generation);
     await load.revokeMore();
     await load.stop();

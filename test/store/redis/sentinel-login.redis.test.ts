@@ -1,8 +1,8 @@
 // Logging in to Sentinels, and naming the cause if they give no primary.
 
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import {
@@ -15,12 +15,7 @@ import {
   untilLogged,
   untilServing,
 } from "../../kit/redis/clients.js";
-import {
-  passwordOf,
-  type SampleNode,
-  SampleRedis,
-  type SampleSentinel,
-} from "../../kit/redis/samples.js";
+import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const PASSWORD = passwordOf("coatcheck");
@@ -38,13 +33,12 @@ const USERS = {
 
 type Kind = keyof typeof USERS;
 
-let redis: SampleRedis;
+const redis = suiteDeployment().use(new SampleRedis());
 let primary: SampleNode;
 let ownPath: string;
-const sentinels = new Map<string, SampleSentinel>();
+const sentinels = new Map<string, SampleNode>();
 
 beforeAll(async () => {
-  redis = new SampleRedis();
   primary = await redis.startNode();
   await allowImport(primary.admin);
   await primary.admin.set(`sess:${SESSION_ID}`, '{"cookie":{},"userId":"ada"}', "EX", 3_600);
@@ -52,10 +46,6 @@ beforeAll(async () => {
   for (const [kind, users] of Object.entries(USERS)) {
     sentinels.set(kind, await redis.startSentinel(primary, { ...(users && { users }) }));
   }
-});
-
-afterAll(async () => {
-  await redis.stop();
 });
 
 function setupFor(port: number | undefined, name = "main"): RedisAccess {
@@ -163,8 +153,7 @@ describe("the command line", () => {
   });
 
   it("imports with a Sentinel login from flags, and names those flags without it", async () => {
-    const authority = await createAuthority({ listen: { host: "127.0.0.1", port: 0 } });
-    onTestFinished(() => authority.drain());
+    const authority = await deployment.startAuthority();
     const { url, passwordPath = "" } = through("own");
     const args = ["import", "acme", "--from", url, "--from-password-file", passwordPath];
     args.push("--format", "connect-redis", "--map", "subject=userId");

@@ -1,19 +1,13 @@
 // Choosing the primary while the Sentinels disagree.
 
 import { ValidationOutcome } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { connectionsTo, startStore, untilServing } from "../../kit/redis/clients.js";
-import {
-  passwordOf,
-  type SampleNode,
-  SampleRedis,
-  type SampleSentinel,
-} from "../../kit/redis/samples.js";
+import { passwordOf, type SampleNode, SampleRedis } from "../../kit/redis/samples.js";
 import type { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -22,15 +16,11 @@ const PASSWORD = passwordOf("coatcheck");
 let redis: SampleRedis;
 
 beforeEach(() => {
-  redis = new SampleRedis();
-});
-
-afterEach(async () => {
-  await redis.stop();
+  redis = deployment.use(new SampleRedis());
 });
 
 /** Starts a Sentinel that hears nothing from the others. Without an epoch, its ACL hides that. */
-async function startSentinel(primary: SampleNode, epoch?: number): Promise<SampleSentinel> {
+async function startSentinel(primary: SampleNode, epoch?: number): Promise<SampleNode> {
   await primary.admin.call("ACL", "SETUSER", "sentinel", "-publish");
   const lines = [`sentinel config-epoch main ${epoch ?? 0}`];
   const sentinel = await redis.startSentinel(primary, { lines });
@@ -41,10 +31,8 @@ async function startSentinel(primary: SampleNode, epoch?: number): Promise<Sampl
 }
 
 /** Returns an address for a Sentinel, at which `redirect` can put another one, as a restart does. */
-async function addressOf({ port }: SampleSentinel): Promise<TcpProxy> {
-  const proxy = await startTcpProxy({ targetPort: port });
-  onTestFinished(() => proxy.close());
-  return proxy;
+async function addressOf(sentinel: SampleNode): Promise<TcpProxy> {
+  return await deployment.startProxy(sentinel);
 }
 
 function urlOf(sentinels: readonly { readonly port: number }[]): string {
@@ -59,7 +47,7 @@ async function connect(sentinels: readonly { readonly port: number }[]) {
 }
 
 /** Waits until Coatcheck has polled a Sentinel often enough to have acted on its reply. */
-async function untilPolled({ admin }: SampleSentinel): Promise<void> {
+async function untilPolled({ admin }: SampleNode): Promise<void> {
   async function requests(): Promise<number> {
     return Number(/total_commands_processed:(\d+)/.exec(await admin.info("stats"))?.[1]);
   }
@@ -77,14 +65,9 @@ function warnings(log: CollectedLog, words: string): number {
 }
 
 async function startAuthority(sentinels: readonly { readonly port: number }[]) {
-  const { child, address } = await startAuthorityProcess({
+  const { api } = await deployment.startAuthorityProcess({
     redisUrl: urlOf(sentinels),
     namespace: "cc:",
-  });
-  const api = new SessionApi(address);
-  onTestFinished(async () => {
-    api.close();
-    await child.kill();
   });
   await eventually(() => api.create());
   return api;
@@ -255,7 +238,7 @@ describe("without a majority", () => {
     await untilPolled(listed);
 
     old.server.pause();
-    await listed.process.kill();
+    await listed.server.kill();
     await learned.admin.call("SENTINEL", "REMOVE", "main");
     await learned.admin.call("SENTINEL", "MONITOR", "main", "127.0.0.1", next.port, 1);
 

@@ -1,105 +1,81 @@
 // Redis only: a primary that Sentinels name, and another one after a failover, plain and over TLS.
 
-import { systemClock } from "#server/base/clock.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { WatchedRedis } from "../../kit/redis/watched.js";
+import type { RedisConfig } from "../../kit/redis/redis-server.js";
+import { tlsConfig } from "../../kit/redis/samples.js";
+import type { SentinelRedis } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { TestCa } from "../../kit/tls/certificates.js";
+import { createStore } from "./fixtures.js";
 
 const PARTITION = 5;
 
-const stores: Store[] = [];
+const suite = suiteDeployment();
 
-afterAll(async () => {
-  for (const made of stores) await made.close();
-});
+function tlsOf(issuer: TestCa, trusted = issuer): RedisConfig {
+  const settings = { "tls-ca-cert-file": trusted.path, "tls-auth-clients": "no" };
+  return { ...tlsConfig(issuer, "IP:127.0.0.1"), ...settings };
+}
 
-function store(port: number, ca?: TestCa): Store {
-  const made = createRedisStore({
-    dangerousRedis: true,
-    url: `${ca === undefined ? "redis" : "rediss"}+sentinel://127.0.0.1:${port}/main`,
-    credentials: () => ({ tlsAuthority: ca?.cert }),
-    clock: systemClock,
-    maxStalenessMs: 3_000,
-    logRetention: 100,
-    commandTimeoutMs: 5_000,
-  });
-  stores.push(made);
-  return made;
+async function startStore(url: string, ca?: TestCa): Promise<Store> {
+  const store = createStore(url, { credentials: () => ({ tlsAuthority: ca?.cert }) });
+  await store.start();
+  return store;
 }
 
 describe("redis+sentinel://", () => {
-  followsTheSentinels(() => undefined);
+  followsTheSentinels();
 });
 
 describe("rediss+sentinel://", () => {
-  let ca: TestCa;
-  let other: TestCa;
+  const ca = suite.certificateAuthority();
 
-  beforeAll(() => {
-    ca = new TestCa();
-    other = new TestCa("another authority");
-  });
-
-  afterAll(() => {
-    for (const made of [ca, other]) made.remove();
-  });
-
-  followsTheSentinels(() => ca);
+  followsTheSentinels(ca);
 
   it("reaches nothing by a Sentinel whose certificate another authority signed (S-25)", async () => {
-    const redis = await WatchedRedis.start(ca);
-    const made = store(await redis.startSentinel(other), ca);
-    await made.start();
+    const redis = await deployment.startRedis({
+      topology: "sentinel",
+      tls: tlsOf(ca),
+      downAfterMs: [],
+    });
+    await redis.addSentinel(tlsOf(deployment.certificateAuthority("another authority"), ca));
+    const store = await startStore(redis.url, ca);
 
-    await expect(made.log.pull(PARTITION, undefined, 1)).rejects.toThrow(StoreUnavailableError);
-
-    await redis.stop();
+    await expect(store.log.pull(PARTITION, undefined, 1)).rejects.toThrow(StoreUnavailableError);
   });
 });
 
 /** The tests that hold with and without an authority that signs everybody's certificates. */
-function followsTheSentinels(authority: () => TestCa | undefined): void {
-  let redis: WatchedRedis;
-  let sentinelPort: number;
+function followsTheSentinels(ca?: TestCa): void {
+  let redis: SentinelRedis;
 
   beforeAll(async () => {
-    redis = await WatchedRedis.start(authority());
-    sentinelPort = await redis.startSentinel();
-    await eventually(knowsReplica, { intervalMs: 200 });
+    redis = await suite.startRedis({
+      topology: "sentinel",
+      replicas: 1,
+      ...(ca && { tls: tlsOf(ca) }),
+    });
   });
-
-  afterAll(async () => {
-    await redis.stop();
-  });
-
-  async function knowsReplica(): Promise<boolean> {
-    const replicas = await redis.ask(sentinelPort, "REPLICAS", "main");
-    return JSON.stringify(replicas).includes('"master-link-status","ok"');
-  }
 
   it("starts, and answers nothing, while no Sentinel is there", async () => {
-    const made = store(await freePort(), authority());
+    const store = await startStore(redis.url.replace(/:\d+/, `:${await freePort()}`), ca);
 
-    await made.start();
-
-    await expect(made.log.pull(PARTITION, undefined, 1)).rejects.toThrow(StoreUnavailableError);
+    await expect(store.log.pull(PARTITION, undefined, 1)).rejects.toThrow(StoreUnavailableError);
   });
 
   it("reaches the primary, and after a failover the next one, in a new generation", async () => {
-    const made = store(sentinelPort, authority());
-    await made.start();
-    const before = await eventually(async () => await made.log.pull(PARTITION, undefined, 1));
+    const store = await startStore(redis.url, ca);
+    const before = await eventually(async () => await store.log.pull(PARTITION, undefined, 1));
 
-    await redis.ask(sentinelPort, "FAILOVER", "main");
+    await redis.failOver();
     const after = await eventually(
       async () => {
-        const { head } = await made.log.pull(PARTITION, undefined, 1);
+        const { head } = await store.log.pull(PARTITION, undefined, 1);
         return head.generation > before.head.generation ? head : undefined;
       },
       { intervalMs: 200 },

@@ -1,28 +1,22 @@
 // Redis only: replicas that settle together, and one that dies.
 
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, World } from "../contract/world.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import { PARTITION, type World } from "../contract/world.js";
+import { openWorld, startHarness } from "./fixtures.js";
 
 let harness: RedisHarness;
 let other: RedisHarness;
 let world: World;
 
 beforeEach(async () => {
-  harness = await createRedisHarness(inject("redisUrl"));
-  other = await createRedisHarness(inject("redisUrl"), { namespace: harness.namespace });
-  world = await World.open(async () => await Promise.resolve(harness));
+  ({ harness, world } = await openWorld());
+  other = await startHarness(undefined, { namespace: harness.namespace });
   await Promise.all(
     Array.from({ length: 400 }, () => world.create({ policy: { maxSessionsPerSubject: 0 } })),
   );
   await world.revokeTenant();
-});
-
-afterEach(async () => {
-  await other.store.close();
-  other.redis.disconnect();
-  await world.close();
 });
 
 async function live(): Promise<number | undefined> {
@@ -35,15 +29,15 @@ describe("settling", () => {
     const first = await harness.store.sessions.sweep(PARTITION, 0);
     await harness.store.close();
 
-    let settled = 0;
+    let swept = 0;
     for (let left: number | undefined = 0; left !== undefined;) {
       const step = await other.store.sessions.sweep(PARTITION, 0);
-      settled += step.swept;
+      swept += step.swept;
       left = step.nextInMs;
     }
 
     expect(first.swept).toBeGreaterThan(0);
-    expect(first.swept + settled).toBe(400);
+    expect(first.swept + swept).toBe(400);
     expect(await live()).toBe(0);
     await harness.store.start();
   });

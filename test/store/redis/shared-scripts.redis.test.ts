@@ -3,11 +3,13 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { failSaving, type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
-import { PARTITION, World } from "../contract/world.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
+import { PARTITION, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 let server: RedisServer;
 let harness: RedisHarness;
@@ -17,19 +19,12 @@ let calls: string[];
 
 beforeEach(async () => {
   calls = [];
-  server = await startRedisServer();
-  harness = await createRedisHarness(server.url, {
+  server = await deployment.startRedis();
+  ({ harness, world } = await openWorld(server.url, {
     meter: (script, result) => {
       if (script.startsWith("validate")) calls.push(result);
     },
-  });
-  world = await World.open(async () => await Promise.resolve(harness));
-});
-
-afterEach(async () => {
-  await harness.store.close();
-  harness.redis.disconnect();
-  await server.close();
+  }));
 });
 
 async function settled(outcomes: readonly Promise<string>[]): Promise<unknown[]> {
@@ -95,7 +90,7 @@ describe("validations of one turn", () => {
         "soon",
       );
       await harness.redis.set(harness.keys.session(PARTITION, mistyped.sessionId), "no hash");
-      if (state !== "writes") await failSaving(server);
+      if (state !== "writes") await server.failSaving();
 
       const outcomes = await settled(
         [good, garbled, mistyped, good].map((each) => world.outcome(each)),

@@ -1,8 +1,7 @@
 // Redis only: routine backups and snapshots do not disturb the single-node setups that we ship.
 
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
@@ -10,13 +9,13 @@ import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { ROOT, startChild, startProcess } from "../../kit/process/child.js";
+import { ROOT, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { type CliResult, runCli } from "../../kit/process/run-cli.js";
 import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /** A Redis node with an authority instance. */
@@ -32,19 +31,13 @@ interface Compose {
 }
 
 async function fromInit(): Promise<Setup> {
-  const directory = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
+  const directory = deployment.folder();
   const [port, healthPort, redisPort] = [await freePort(), await freePort(), await freePort()];
   const ports = `--ports ${port} --health-ports ${healthPort} --redis-port ${redisPort}`;
   await runCli(["init", directory, ...ports.split(" ")]);
   const args = ["serve", "--env", join(directory, "authority-1.env")];
-  const children = [
-    startProcess(REDIS_PROGRAM, [join(directory, "redis.conf")]),
-    startChild("server/src/cli/coatcheck.ts", { args }),
-  ];
-  onTestFinished(async () => {
-    for (const child of children) await child.kill();
-    rmSync(directory, { recursive: true });
-  });
+  deployment.adopt(startProcess(REDIS_PROGRAM, [join(directory, "redis.conf")]));
+  deployment.startChild("server/src/cli/coatcheck.ts", { args });
   const password = readFileSync(join(directory, "secrets/redis-admin.password"), "utf8").trim();
   return {
     adminUrl: `redis://admin:${password}@127.0.0.1:${redisPort}`,
@@ -59,19 +52,13 @@ async function fromCompose(): Promise<Setup> {
   const options = compose.services.redis.command.join(" ").matchAll(/--(\S+) ([^\s$]+)/g);
   const config = Object.fromEntries([...options].map(([, name = "", value = ""]) => [name, value]));
   // The test server turns off the snapshots that Redis takes by default.
-  const redis = await startRedisServer({ config: { save: "3600 1", ...config } });
+  const redis = await deployment.startRedis({ config: { save: "3600 1", ...config } });
   return await serve(redis, compose["x-authority"].environment["COATCHECK_REDIS_REPLICAS"]);
 }
 
 async function serve(redis: RedisServer, replicas?: string): Promise<Setup> {
-  const { child, address } = await startAuthorityProcess({
-    ...{ redisUrl: redis.url, namespace: freshNamespace() },
-    env: { COATCHECK_REDIS_REPLICAS: replicas },
-  });
-  onTestFinished(async () => {
-    await child.kill();
-    await redis.close();
-  });
+  const env = { COATCHECK_REDIS_REPLICAS: replicas };
+  const { address } = await deployment.startAuthorityProcess({ redisUrl: redis.url, env });
   return {
     adminUrl: redis.url,
     dataPath: redis.folder,
@@ -127,7 +114,7 @@ describe.each([
 });
 
 it("reports an erasure before its deadline if Redis stalls in the wait for an undeclared replica", async () => {
-  const redis = await startRedisServer({ config: { "repl-diskless-sync-delay": "0" } });
+  const redis = await deployment.startRedis();
   const setup = await serve(redis);
   const admin = await logIn(setup);
   await backUp(setup);

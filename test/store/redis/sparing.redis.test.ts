@@ -4,46 +4,38 @@
 import { keyDigest } from "#server/session/partition.js";
 import { compareRevisions, type Revision } from "#server/session/revision.js";
 import fc from "fast-check";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
 import { dumpKeys, rollBackTo } from "../../kit/redis/snapshots.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
 import { PARTITION, type SessionCredential, SUBJECT, TENANT, World } from "../contract/world.js";
 
 type Dump = Awaited<ReturnType<typeof dumpKeys>>;
 
 const UNLIMITED = { policy: { maxSessionsPerSubject: 0 } };
 
-let server: RedisServer;
-
-beforeAll(async () => {
-  server = await startRedisServer();
-});
-
-afterAll(async () => {
-  await server.close();
-});
+const server = await suiteDeployment().startRedis();
 
 /** Two replicas of the authority on a Redis that fails over. */
-class Site implements AsyncDisposable {
-  readonly replicas: readonly [World, World];
+class Instances implements AsyncDisposable {
+  readonly worlds: readonly [World, World];
   readonly #harnesses: readonly [RedisHarness, RedisHarness];
 
   private constructor(
-    replicas: readonly [World, World],
+    worlds: readonly [World, World],
     harnesses: readonly [RedisHarness, RedisHarness],
   ) {
-    this.replicas = replicas;
+    this.worlds = worlds;
     this.#harnesses = harnesses;
   }
 
   /** Opens one whose second replica lets the log keep so many events. */
-  static async open(logRetention = 1_000): Promise<Site> {
+  static async open(logRetention = 1_000): Promise<Instances> {
     const one = await createRedisHarness(server.url);
     const { namespace } = one;
     const other = await createRedisHarness(server.url, { logRetention, namespace });
-    return new Site([await World.join(one), await World.join(other)], [one, other]);
+    return new Instances([await World.join(one), await World.join(other)], [one, other]);
   }
 
   async copy(): Promise<Dump> {
@@ -95,12 +87,15 @@ const REVOCATIONS = {
  * The first replica ends all sessions but the owner's, a failover loses that, and the second one
  * spares the thief's, twice.
  */
-async function spareThief(site: Site, scope: keyof typeof REVOCATIONS): Promise<SessionCredential> {
-  const [one, other] = site.replicas;
+async function spareThief(
+  pair: Instances,
+  scope: keyof typeof REVOCATIONS,
+): Promise<SessionCredential> {
+  const [one, other] = pair.worlds;
   const [owner, thief] = [await one.create(), await one.create()];
-  const copy = await site.copy();
+  const copy = await pair.copy();
   await REVOCATIONS[scope](one, owner);
-  await site.failOver(copy);
+  await pair.failOver(copy);
   await other.revokeSubject({ exceptSessionId: thief.sessionId });
   await other.revokeSubject({ exceptSessionId: thief.sessionId });
   return thief;
@@ -110,9 +105,9 @@ describe("a session that was spared after its end was lost", () => {
   it.each(["its subject", "its tenant", "its client", "all"] as const)(
     "is ended by the cutoff of %s, whatever has left the log since",
     async (scope) => {
-      await using site = await Site.open(1);
-      const [one, other] = site.replicas;
-      const thief = await spareThief(site, scope);
+      await using pair = await Instances.open(1);
+      const [one, other] = pair.worlds;
+      const thief = await spareThief(pair, scope);
       await other.revoke(await other.create());
       const login = await other.create();
 
@@ -125,19 +120,19 @@ describe("a session that was spared after its end was lost", () => {
   it.each(["its subject", "all"] as const)(
     "is ended by the cutoff of %s, also where a version before has spared it",
     async (scope) => {
-      await using site = await Site.open();
-      const thief = await spareThief(site, scope);
-      await site.forgetSpared(thief);
+      await using pair = await Instances.open();
+      const thief = await spareThief(pair, scope);
+      await pair.forgetSpared(thief);
 
-      expect(await site.replicas[0].outcome(thief)).toBe("revoked");
+      expect(await pair.worlds[0].outcome(thief)).toBe("revoked");
     },
   );
 
   it("is named to caches, or they are told to ask anew where there may be many", async () => {
-    async function told(scope: keyof typeof REVOCATIONS): Promise<unknown> {
-      await using site = await Site.open();
-      const [one] = site.replicas;
-      const { sessionId } = await spareThief(site, scope);
+    async function eventsFor(scope: keyof typeof REVOCATIONS): Promise<unknown> {
+      await using pair = await Instances.open();
+      const [one] = pair.worlds;
+      const { sessionId } = await spareThief(pair, scope);
       const events = await one.events({ ...(await one.head()), sequence: 2 });
       return events.map(({ kind, target }) => [
         kind,
@@ -145,12 +140,12 @@ describe("a session that was spared after its end was lost", () => {
       ]);
     }
 
-    expect(await told("its subject")).toEqual([["revoked", true]]);
-    expect(await told("its client")).toEqual([
+    expect(await eventsFor("its subject")).toEqual([["revoked", true]]);
+    expect(await eventsFor("its client")).toEqual([
       ["revoked", "tenant"],
       ["changed", "tenant"],
     ]);
-    expect(await told("all")).toEqual([
+    expect(await eventsFor("all")).toEqual([
       ["revoked", "all"],
       ["changed", "all"],
     ]);
@@ -189,26 +184,26 @@ interface Confirmed {
 
 /** A run of steps, and what was promised to callers meanwhile. */
 class Run {
-  readonly #site: Site;
+  readonly #pair: Instances;
   readonly #sessions: (SessionCredential & { readonly issued: Revision })[] = [];
   readonly #confirmed: Confirmed[] = [];
   readonly #copies: Dump[] = [];
 
-  constructor(site: Site) {
-    this.#site = site;
+  constructor(pair: Instances) {
+    this.#pair = pair;
   }
 
   async take(step: Step): Promise<void> {
-    this.#copies.unshift(await this.#site.copy());
+    this.#copies.unshift(await this.#pair.copy());
     switch (step.kind) {
       case "create": {
-        const created = await this.#site.replicas[step.by].create(UNLIMITED);
+        const created = await this.#pair.worlds[step.by].create(UNLIMITED);
         this.#sessions.push({ ...created, issued: created.record.issued });
         return;
       }
       case "revoke-others": {
         const spared = this.#sessions[step.pick % this.#sessions.length]?.sessionId;
-        const world = this.#site.replicas[step.by];
+        const world = this.#pair.worlds[step.by];
         this.#note(
           await world.revokeSubject(spared !== undefined ? { exceptSessionId: spared } : {}),
           spared,
@@ -216,16 +211,16 @@ class Run {
         return;
       }
       case "revoke-all":
-        this.#note(await this.#site.replicas[step.by].revokeScope({ kind: "all" }), undefined);
+        this.#note(await this.#pair.worlds[step.by].revokeScope({ kind: "all" }), undefined);
         return;
       case "fail-over":
-        await this.#site.failOver(this.#copies[step.copy % this.#copies.length] ?? new Map());
+        await this.#pair.failOver(this.#copies[step.copy % this.#copies.length] ?? new Map());
     }
   }
 
   /** Lets both replicas say what they remember, and compares each session with what was promised. */
   async check(): Promise<{ readonly live: number; readonly ended: number }> {
-    const [one, other] = this.#site.replicas;
+    const [one, other] = this.#pair.worlds;
     await one.head();
     await other.head();
     const counts = { live: 0, ended: 0 };
@@ -249,17 +244,17 @@ class Run {
 }
 
 /** Sites side by side, and the runs on each: all that was revoked there before is said again too. */
-const SITES = 4;
+const PAIRS = 4;
 const RUNS = 25;
 
 it("sparing, losing and saying again in any order end who was ended, and nobody else", async () => {
   const counts = { live: 0, ended: 0 };
   async function play(): Promise<void> {
-    await using site = await Site.open();
-    const empty = await site.copy();
+    await using pair = await Instances.open();
+    const empty = await pair.copy();
     const property = fc.asyncProperty(STEPS, async (steps) => {
-      await site.failOver(empty);
-      const run = new Run(site);
+      await pair.failOver(empty);
+      const run = new Run(pair);
       for (const by of [0, 1, 0] as const) await run.take({ kind: "create", by });
       for (const step of steps) await run.take(step);
       const { live, ended } = await run.check();
@@ -269,7 +264,7 @@ it("sparing, losing and saying again in any order end who was ended, and nobody 
     await fc.assert(property, { numRuns: RUNS });
   }
 
-  await Promise.all(Array.from({ length: SITES }, play));
+  await Promise.all(Array.from({ length: PAIRS }, play));
 
   expect(counts.live).toBeGreaterThan(RUNS);
   expect(counts.ended).toBeGreaterThan(RUNS);

@@ -1,32 +1,33 @@
 // Checks that the store logs one line, with the reason, each time Redis's availability changes.
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
-import { createRedisStore, type RedisStoreOptions } from "#server/store/redis/redis-store.js";
+import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Child, startChild } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { REDIS_KINDS, type RedisOfKind, startRedisOfKind } from "../../kit/redis/kinds.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisConfig } from "../../kit/redis/redis-server.js";
+import { type RedisServer, withLogin } from "../../kit/redis/start-redis.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
+import { createStore } from "./fixtures.js";
 
-const cleanups: (() => Promise<void>)[] = [];
+/** Enables snapshots, because the store would log a warning about a Redis without persistence. */
+const SNAPSHOTS = { save: "900 1" };
+const TOPOLOGIES = ["single", "cluster", "sentinel"] as const;
 
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
+async function startServer(config: RedisConfig = {}): Promise<RedisServer> {
+  return await deployment.startRedis({ config: { ...SNAPSHOTS, ...config } });
+}
 
-async function startServer(config: Readonly<Record<string, string>> = {}): Promise<RedisServer> {
-  // Enable snapshots, because the store would log a warning about a Redis without persistence.
-  const server = await startRedisServer({ config: { save: "900 1", ...config } });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
+/** Starts a topology that has one server with data. */
+async function startTopology(topology: (typeof TOPOLOGIES)[number], config: RedisConfig = {}) {
+  const { url, servers } = await deployment.startRedis({ topology, config, primaries: 1 });
+  return { server: servers[0], url: (login = "") => withLogin(url, login) };
 }
 
 /** A store with a collected log. Tests read all of its partitions, as an authority does. */
@@ -36,34 +37,22 @@ class WatchedStore {
   readonly store: Store;
 
   constructor(url: string, options: Partial<RedisStoreOptions> = {}) {
-    this.store = createRedisStore({
-      dangerousRedis: true,
-      clock: this.clock,
-      log: this.log,
-      maxStalenessMs: 3_000,
-      logRetention: 100,
-      commandTimeoutMs: 5_000,
-      reapIntervalMs: 0,
-      ...options,
-      url,
-    });
-    cleanups.push(async () => {
-      await this.store.close();
-    });
+    const { clock, log } = this;
+    this.store = createStore(url, { clock, log, reapIntervalMs: 0, ...options });
   }
 
-  /** The reason in each log line about Redis's availability, or "well" if Redis is available. */
-  get told(): readonly unknown[] {
+  /** The reason in each log line about Redis's availability, or "available" if Redis is available. */
+  get reasons(): readonly unknown[] {
     return this.log.entries
       .filter(({ fields }) => "reason" in fields || "afterMs" in fields)
-      .map(({ fields }) => fields["reason"] ?? "well");
+      .map(({ fields }) => fields["reason"] ?? "available");
   }
 
   /** Reads every partition repeatedly until at least `lines` availability lines are logged. */
   async readUntil(lines: number): Promise<void> {
     await eventually(async () => {
       await this.readAll();
-      return this.told.length >= lines;
+      return this.reasons.length >= lines;
     });
   }
 
@@ -86,15 +75,15 @@ describe("the store's logging of Redis availability", () => {
     await watched.readUntil(1);
 
     await server.kill();
-    await eventually(() => watched.told.includes("ECONNREFUSED"));
+    await eventually(() => watched.reasons.includes("ECONNREFUSED"));
     watched.clock.advance(21_000);
     await server.start();
     await eventually(async () => {
       await watched.readAll();
-      return watched.told.at(-1) === "well";
+      return watched.reasons.at(-1) === "available";
     });
 
-    expect(watched.told).toEqual(["well", "ECONNREFUSED", "well"]);
+    expect(watched.reasons).toEqual(["available", "ECONNREFUSED", "available"]);
     expect(watched.log.entries.at(-1)).toMatchObject({
       level: "info",
       fields: { afterMs: 21_000 },
@@ -117,39 +106,31 @@ describe("the store's logging of Redis availability", () => {
         return watched.store.health().openPartitions === PARTITION_COUNT;
       });
     }
-    expect(watched.told).toHaveLength(5);
+    expect(watched.reasons).toHaveLength(5);
     watched.clock.advance(15_000);
 
-    expect(watched.told).toHaveLength(6);
-    expect(watched.told.at(-1)).toBe("well");
+    expect(watched.reasons).toHaveLength(6);
+    expect(watched.reasons.at(-1)).toBe("available");
   });
 
-  describe.each(REDIS_KINDS)("with Redis deployed as %s", (kind) => {
-    async function start(config: Readonly<Record<string, string>> = {}): Promise<RedisOfKind> {
-      const redis = await startRedisOfKind(kind, { save: "900 1", ...config });
-      cleanups.push(async () => {
-        await redis.stop();
-      });
-      return redis;
-    }
-
+  describe.each(TOPOLOGIES)("with Redis deployed as %s", (kind) => {
     it.each([
-      ["WRONGPASS", ":hunter3@"],
+      ["WRONGPASS", ":hunter3"],
       ["NOAUTH", ""],
     ])("logs %s once at startup, and never the password", async (reason, login) => {
-      const redis = await start({ requirepass: "hunter2" });
+      const redis = await startTopology(kind, { ...SNAPSHOTS, requirepass: "hunter2" });
       const watched = new WatchedStore(redis.url(login));
 
       await watched.store.start();
       await watched.readUntil(1);
       for (let round = 0; round < 5; round += 1) await watched.readAll();
 
-      expect(watched.told).toEqual([reason]);
+      expect(watched.reasons).toEqual([reason]);
       expect(JSON.stringify(watched.log.entries)).not.toMatch(/hunter/);
     });
 
     it("logs ECONNREFUSED once while Redis is down", async () => {
-      const redis = await start();
+      const redis = await startTopology(kind, SNAPSHOTS);
       const watched = new WatchedStore(redis.url());
       await watched.store.start();
       await watched.readUntil(1);
@@ -160,28 +141,27 @@ describe("the store's logging of Redis availability", () => {
       await redis.server.start();
       await eventually(async () => {
         await watched.readAll();
-        return watched.told.length > 2 && watched.told.at(-1) === "well";
+        return watched.reasons.length > 2 && watched.reasons.at(-1) === "available";
       });
 
       // A cluster node may briefly reply CLUSTERDOWN after it starts.
-      const told = watched.told.filter((reason) => reason !== "CLUSTERDOWN");
-      expect(told).toEqual(["well", "ECONNREFUSED", "well"]);
+      const reasons = watched.reasons.filter((reason) => reason !== "CLUSTERDOWN");
+      expect(reasons).toEqual(["available", "ECONNREFUSED", "available"]);
     });
 
     it("logs NOPERM once, and names the command that the Redis user may not run", async () => {
-      const redis = await start();
-      const admin = new Redis(redis.server.url);
+      const redis = await startTopology(kind, SNAPSHOTS);
+      const { admin } = redis.server;
       await admin.call("ACL", "SETUSER", "rt", "on", ">p", "~*", "&*", "+@all", "-hset");
-      const watched = new WatchedStore(redis.url("rt:p@"));
+      const watched = new WatchedStore(redis.url("rt:p"));
 
       await watched.store.start();
       await watched.readUntil(1);
       for (let round = 0; round < 5; round += 1) await watched.readAll();
       await admin.call("ACL", "SETUSER", "rt", "+hset");
-      admin.disconnect();
       await watched.readUntil(2);
 
-      expect(watched.told).toEqual(["NOPERM", "well"]);
+      expect(watched.reasons).toEqual(["NOPERM", "available"]);
       const denied = watched.log.entries.flatMap(({ fields }) => fields["denied"] ?? []);
       expect(denied).toEqual(["HSET"]);
     });
@@ -189,11 +169,7 @@ describe("the store's logging of Redis availability", () => {
 
   it("logs READONLY once if the primary becomes a Redis replica, however many requests fail", async () => {
     const [primary, server] = await Promise.all([startServer(), startServer()]);
-    const admin = new Redis(server.url);
-    cleanups.push(async () => {
-      admin.disconnect();
-      await Promise.resolve();
-    });
+    const { admin } = server;
     const warnings: unknown[] = [];
     process.on("warning", (warning) => warnings.push(warning));
     const watched = new WatchedStore(server.url);
@@ -206,17 +182,13 @@ describe("the store's logging of Redis availability", () => {
     await admin.replicaof("NO", "ONE");
     await watched.readUntil(3);
 
-    expect(watched.told).toEqual(["well", "READONLY", "well"]);
+    expect(watched.reasons).toEqual(["available", "READONLY", "available"]);
     expect(warnings).toEqual([]);
   });
 
   it("logs LOADING while Redis loads its data", async () => {
     const server = await startServer({ "enable-debug-command": "yes" });
-    const admin = new Redis(server.url);
-    cleanups.push(async () => {
-      admin.disconnect();
-      await Promise.resolve();
-    });
+    const { admin } = server;
     const watched = new WatchedStore(server.url);
     await watched.store.start();
     await watched.readUntil(1);
@@ -229,19 +201,19 @@ describe("the store's logging of Redis availability", () => {
     const reloading = admin.call("DEBUG", "RELOAD", "NOSAVE").catch(() => undefined);
     await eventually(async () => {
       await watched.readAll();
-      return watched.told.includes("LOADING");
+      return watched.reasons.includes("LOADING");
     });
     const late = new WatchedStore(server.url);
     await late.store.start();
     await late.readAll();
-    expect(late.told).toEqual(["LOADING"]);
+    expect(late.reasons).toEqual(["LOADING"]);
     const second = new Redis(server.url, { enableReadyCheck: false });
     await second.config("SET", "key-load-delay", "0");
     second.disconnect();
     await reloading;
-    await watched.readUntil(watched.told.length + 1);
+    await watched.readUntil(watched.reasons.length + 1);
 
-    expect(watched.told.at(-1)).toBe("well");
+    expect(watched.reasons.at(-1)).toBe("available");
   });
 
   it("logs TIMEOUT if Redis is frozen", async () => {
@@ -254,7 +226,7 @@ describe("the store's logging of Redis availability", () => {
     await watched.readUntil(2);
     server.resume();
 
-    expect(watched.told[1]).toBe("TIMEOUT");
+    expect(watched.reasons[1]).toBe("TIMEOUT");
   });
 
   it("logs OOM while Redis rejects writes at its memory limit", async () => {
@@ -262,16 +234,15 @@ describe("the store's logging of Redis availability", () => {
     const watched = new WatchedStore(server.url);
     await watched.store.start();
     await watched.readUntil(1);
-    const admin = new Redis(server.url);
+    const { admin } = server;
     await admin.config("SET", "maxmemory", "1");
 
     await expect(watched.store.audit.appendDenied(0, [])).rejects.toThrow(/memory limit/);
     await watched.readAll();
     await admin.config("SET", "maxmemory", "0");
-    admin.disconnect();
     await watched.store.audit.appendDenied(0, []);
 
-    expect(watched.told).toEqual(["well", "OOM", "well"]);
+    expect(watched.reasons).toEqual(["available", "OOM", "available"]);
   });
 
   it.each([
@@ -285,14 +256,14 @@ describe("the store's logging of Redis availability", () => {
       await watched.store.start();
       await watched.readAll();
 
-      expect(watched.told).toEqual([reason]);
+      expect(watched.reasons).toEqual([reason]);
     },
   );
 });
 
 describe("the stderr output of an authority", () => {
   function startAuthority(redisUrl: string): Child {
-    return startChild("server/src/main.ts", {
+    return deployment.startChild("server/src/main.ts", {
       env: {
         COATCHECK_LISTEN: "127.0.0.1:0",
         COATCHECK_REDIS_URL: redisUrl,
@@ -310,21 +281,17 @@ describe("the stderr output of an authority", () => {
       .map((line) => JSON.parse(line) as Readonly<Record<string, unknown>>);
   }
 
-  it.each(REDIS_KINDS)(
+  it.each(TOPOLOGIES)(
     "has only JSON log lines while Redis (%s) rejects the password, stops and restarts",
     async (kind) => {
-      const redis = await startRedisOfKind(kind, { requirepass: "hunter2" });
-      cleanups.push(async () => {
-        await redis.stop();
-      });
-      const child = startAuthority(redis.url(":hunter2@"));
+      const redis = await startTopology(kind, { requirepass: "hunter2" });
+      const child = startAuthority(redis.url(":hunter2"));
       await child.waitForLine(/listens on/);
       await eventually(() => child.stderr.includes("Redis is available for all partitions"));
 
-      const admin = new Redis(redis.server.url);
+      const { admin } = redis.server;
       await admin.config("SET", "requirepass", "hunter4");
       await admin.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
-      admin.disconnect();
       await eventually(() => child.stderr.includes('"WRONGPASS"'));
       await redis.server.kill();
       await eventually(() => child.stderr.includes('"ECONNREFUSED"'));
@@ -358,11 +325,8 @@ describe("the stderr output of an authority", () => {
   });
 
   it("has only JSON log lines if the Redis driver warns that Redis needs no password", async () => {
-    const redis = await startRedisOfKind("cluster");
-    cleanups.push(async () => {
-      await redis.stop();
-    });
-    const child = startAuthority(redis.url(":hunter3@"));
+    const redis = await startTopology("cluster");
+    const child = startAuthority(redis.url(":hunter3"));
     await child.waitForLine(/listens on/);
 
     const entries = await entriesOf(child);

@@ -1,11 +1,12 @@
 // SNI, client certificates and access tokens, and their renewal (S-25, S-49).
 
 import { once } from "node:events";
-import { connect, createServer, type Server } from "node:net";
+import { createServer, type Server } from "node:net";
 import tls from "node:tls";
 
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import {
   allowImport,
@@ -30,21 +31,18 @@ async function listen(server: Server): Promise<number> {
 }
 
 describe("a Redis with TLS", () => {
-  let ca: TestCa;
-  let other: TestCa;
-  let redis: SampleRedis;
+  const suite = suiteDeployment();
+  const [ca, other] = [
+    suite.certificateAuthority(),
+    suite.certificateAuthority("another authority"),
+  ];
+  const redis = suite.use(new SampleRedis());
   let node: SampleNode;
 
   beforeAll(async () => {
-    [ca, other, redis] = [new TestCa(), new TestCa("another authority"), new SampleRedis()];
     node = await redis.startNode(tlsConfig(ca, "DNS:redis.test"));
     await allowImport(node.admin);
     await node.admin.set("sess:a", "{}");
-  });
-
-  afterAll(async () => {
-    await redis.stop();
-    for (const made of [ca, other]) made.remove();
   });
 
   /** Writes a new client certificate to the same two files, and returns the setup that uses them. */
@@ -117,20 +115,14 @@ describe("a Redis with TLS", () => {
     ["127.0.0.1", undefined, false],
     ["127.0.0.1", "redis.test", "redis.test"],
   ])("at %s with the server name %s receives the SNI %s", async (host, serverName, expected) => {
-    const names = new Set<unknown>();
     const { cert, key } = ca.issue({ names: "DNS:localhost,DNS:redis.test,IP:127.0.0.1" });
     // Redis does not report the SNI, so a proxy ends TLS, as at a cloud service.
-    const proxy = tls.createServer({ cert, key }, (socket) => {
-      names.add(socket.servername);
-      const upstream = connect(node.server.port, "127.0.0.1");
-      for (const side of [socket, upstream]) side.on("error", () => undefined);
-      socket.pipe(upstream).pipe(socket);
-    });
-    const url = `rediss://${LOGIN}@${host}:${await listen(proxy)}`;
+    const proxy = await deployment.startProxy(node.server, { tls: { cert, key } });
+    const url = `rediss://${LOGIN}@${host}:${proxy.port}`;
 
     await runDoctor({ url, caPath: ca.path, serverName });
 
-    expect(names).toEqual(new Set([expected]));
+    expect(new Set(proxy.serverNames)).toEqual(new Set([expected]));
   });
 
   it.each([1_500, 16_384])("accepts a token of %d bytes as the password", async (bytes) => {

@@ -2,57 +2,26 @@
 
 import { once } from "node:events";
 
-import { systemClock } from "#server/base/clock.js";
 import { createPlainClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { freePort } from "../../kit/process/free-port.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
-import { TestCa } from "../../kit/tls/certificates.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { tlsConfig } from "../../kit/redis/samples.js";
+import { createStore } from "./fixtures.js";
+
+const suite = suiteDeployment();
+const [ca, other] = [suite.certificateAuthority(), suite.certificateAuthority()];
+const { announcedPort: port } = await suite.startRedis({
+  config: { ...tlsConfig(ca, "IP:127.0.0.1"), "tls-auth-clients": "no" },
+});
 
 describe("rediss://", () => {
-  let ca: TestCa;
-  let other: TestCa;
-  let server: RedisServer;
-  let port: number;
-  const stores: Store[] = [];
-
-  beforeAll(async () => {
-    ca = new TestCa();
-    other = new TestCa();
-    const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
-    const tls = {
-      "tls-cert-file": certPath,
-      "tls-key-file": keyPath,
-      "tls-ca-cert-file": ca.path,
-      "tls-auth-clients": "no",
-    };
-    port = await freePort();
-    server = await startRedisServer({ config: { ...tls, "tls-port": String(port) } });
-  });
-
-  afterEach(async () => {
-    for (const store of stores.splice(0)) await store.close();
-  });
-
-  afterAll(async () => {
-    await server.close();
-    for (const made of [ca, other]) made.remove();
-  });
-
   async function connect(host: string, tlsAuthority: Buffer | undefined): Promise<Store> {
-    const store = createRedisStore({
-      dangerousRedis: true,
-      url: `rediss://${host}:${port}`,
+    const store = createStore(`rediss://${host}:${port}`, {
       credentials: () => ({ tlsAuthority }),
-      clock: systemClock,
-      maxStalenessMs: 3_000,
-      logRetention: 100,
     });
-    stores.push(store);
     await store.start();
     return store;
   }

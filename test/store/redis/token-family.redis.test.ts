@@ -1,22 +1,18 @@
 // Redis only: sessions that a version without token families made or rotated. Such a version
 // preserves the field that it does not know, and replaces the token beside it.
 
-import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
-import { freshDigest, PARTITION, type SessionCredential, World } from "../contract/world.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
+import { freshDigest, PARTITION, type SessionCredential, type World } from "../contract/world.js";
+import { openWorld } from "./fixtures.js";
 
 describe("a session of a version without token families", () => {
   let harness: RedisHarness;
   let world: World;
 
   beforeEach(async () => {
-    harness = await createRedisHarness(inject("redisUrl"));
-    world = await World.open(async () => await Promise.resolve(harness));
-  });
-
-  afterEach(async () => {
-    await world.close();
+    ({ harness, world } = await openWorld());
   });
 
   function keyOf({ sessionId }: SessionCredential): string {

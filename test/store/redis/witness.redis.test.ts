@@ -1,46 +1,33 @@
 // Redis only: what a replica makes of a log that it did not follow before (F-23, J-07).
 
-import { randomBase62 } from "#server/base/random.js";
 import type { Revision } from "#server/session/revision.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { Redis } from "ioredis";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { startRedisEndpoint } from "../../kit/redis/endpoint.js";
-import { createRedisHarness, type RedisHarness } from "../../kit/redis/harness.js";
+import { freshNamespace } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
+import type { RedisHarness } from "../../kit/redis/harness.js";
 import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
 import { PARTITION, type SessionCredential, World } from "../contract/world.js";
+import { startHarness } from "./fixtures.js";
 
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
-async function startServer(config: Record<string, string> = {}): Promise<RedisServer> {
-  const server = await startRedisServer({ config });
-  cleanups.push(async () => {
-    await server.close();
-  });
-  return server;
-}
-
-interface Replica {
+interface Follower {
   readonly harness: RedisHarness;
   readonly world: World;
   readonly stop: () => Promise<void>;
 }
 
 /** A replica that pulls again and again, as the hub of an authority does; without `pubSub` never. */
-async function startReplica(
+async function startInstance(
   url: string,
   namespace: string,
   options: Partial<RedisStoreOptions> = {},
-): Promise<Replica> {
-  const harness = await createRedisHarness(url, { namespace, pubSub: true, ...options });
+): Promise<Follower> {
+  const harness = await startHarness(url, { namespace, pubSub: true, ...options });
   const { log } = harness.store;
   function follow(): void {
     log.pull(PARTITION, undefined, 1).catch(() => undefined);
@@ -52,10 +39,7 @@ async function startReplica(
     clearInterval(timer);
     await harness.store.close();
   }
-  cleanups.push(async () => {
-    await stop();
-    harness.redis.disconnect();
-  });
+  deployment.defer(stop);
   // On a busy machine the connection may come up after the start.
   await eventually(async () => await log.pull(PARTITION, undefined, 1).catch(() => undefined));
   return { harness, stop, world: await World.join(harness) };
@@ -66,15 +50,15 @@ async function revokeTimes(world: World, count: number): Promise<Revision> {
   return await world.head();
 }
 
-async function verdictOn({ world }: Replica, position: Revision): Promise<string> {
+async function verdictOn({ world }: Follower, position: Revision): Promise<string> {
   return (await world.store.log.pull(PARTITION, position, 100)).verdict;
 }
 
 describe("older data restored while no replica ran, F-23", () => {
   it("leaves no position that was lost, and goes on from those that were not", async () => {
-    const { url } = await startServer();
-    const namespace = `t${randomBase62(10)}:`;
-    const before = await startReplica(url, namespace);
+    const { url } = await deployment.startRedis();
+    const { namespace } = deployment;
+    const before = await startInstance(url, namespace);
     const third = await revokeTimes(before.world, 3);
     await revokeTimes(before.world, 2);
     const older = await dumpKeys(before.harness.redis, namespace);
@@ -82,7 +66,7 @@ describe("older data restored while no replica ran, F-23", () => {
     await before.stop();
     await restoreKeys(before.harness.redis, older);
 
-    const after = await startReplica(url, namespace);
+    const after = await startInstance(url, namespace);
     await revokeTimes(after.world, 12);
 
     expect(await verdictOn(after, last)).toBe("history-forked");
@@ -92,24 +76,24 @@ describe("older data restored while no replica ran, F-23", () => {
   });
 
   it("leaves nobody behind, also where the clock of Redis is slow since", async () => {
-    const { url } = await startServer();
-    const namespace = `t${randomBase62(10)}:`;
-    const before = await startReplica(url, namespace);
+    const { url } = await deployment.startRedis();
+    const { namespace } = deployment;
+    const before = await startInstance(url, namespace);
     await before.stop();
     const nowMs = Date.now();
     const last = { ...before.world.start, generation: (nowMs + 60_000) * 1_000 };
 
     const clock = new ManualClock(nowMs + 120_000);
-    const after = await startReplica(url, namespace, { clock });
+    const after = await startInstance(url, namespace, { clock });
 
     expect(await verdictOn(after, last)).toBe("history-forked");
   });
 
   it("is noticed by a replica that heard nothing for L, on a connection that lived on", async () => {
-    const { url } = await startServer();
-    const namespace = `t${randomBase62(10)}:`;
-    const frozen = await startReplica(url, namespace, { pubSub: false });
-    const other = await startReplica(url, namespace);
+    const { url } = await deployment.startRedis();
+    const { namespace } = deployment;
+    const frozen = await startInstance(url, namespace, { pubSub: false });
+    const other = await startInstance(url, namespace);
     await revokeTimes(frozen.world, 1);
     await revokeTimes(other.world, 4);
     // As it is where the other one went on for a while.
@@ -130,19 +114,19 @@ describe("older data restored while no replica ran, F-23", () => {
 
 describe("a replica that has not followed the log", () => {
   it("opens no generation where another one has followed the log", async () => {
-    const { url } = await startServer();
-    const namespace = `t${randomBase62(10)}:`;
-    const { world } = await startReplica(url, namespace);
+    const { url } = await deployment.startRedis();
+    const { namespace } = deployment;
+    const { world } = await startInstance(url, namespace);
     const head = await revokeTimes(world, 2);
 
-    for (let replica = 0; replica < 20; replica += 1) {
-      expect(await (await startReplica(url, namespace)).world.head()).toEqual(head);
+    for (let instance = 0; instance < 20; instance += 1) {
+      expect(await (await startInstance(url, namespace)).world.head()).toEqual(head);
     }
   });
 
   it("opens none either where Redis stood still for all", async () => {
-    const { url } = await startServer();
-    const { world } = await startReplica(url, `t${randomBase62(10)}:`, { pubSub: false });
+    const { url } = await deployment.startRedis();
+    const { world } = await startInstance(url, freshNamespace(), { pubSub: false });
     const head = await revokeTimes(world, 2);
 
     await world.elapse(60_000);
@@ -151,8 +135,8 @@ describe("a replica that has not followed the log", () => {
   });
 
   it("opens none after its own pause, although a write is the first call", async () => {
-    const { url } = await startServer();
-    const { world } = await startReplica(url, `t${randomBase62(10)}:`, { pubSub: false });
+    const { url } = await deployment.startRedis();
+    const { world } = await startInstance(url, freshNamespace(), { pubSub: false });
     const head = await revokeTimes(world, 2);
 
     await world.elapse(6_000);
@@ -161,17 +145,17 @@ describe("a replica that has not followed the log", () => {
   });
 
   it("opens one generation together with all that start at once", async () => {
-    const { url } = await startServer();
-    const namespace = `t${randomBase62(10)}:`;
-    const { harness, world, stop } = await startReplica(url, namespace);
+    const { url } = await deployment.startRedis();
+    const { namespace } = deployment;
+    const { harness, world, stop } = await startInstance(url, namespace);
     const last = await revokeTimes(world, 2);
     await stop();
 
     const replicas = await Promise.all(
-      Array.from({ length: 8 }, async () => await startReplica(url, namespace)),
+      Array.from({ length: 8 }, async () => await startInstance(url, namespace)),
     );
 
-    const heads = await Promise.all(replicas.map(async (replica) => await replica.world.head()));
+    const heads = await Promise.all(replicas.map(async (instance) => await instance.world.head()));
     expect(new Set(heads.map(({ generation }) => generation)).size).toBe(1);
     expect(heads[0]?.generation).toBeGreaterThan(last.generation);
     expect(await harness.redis.hget(harness.keys.head(PARTITION), "fork:count")).toBe("1");
@@ -180,36 +164,34 @@ describe("a replica that has not followed the log", () => {
 
 describe("a name that led to the wrong Redis for a moment", () => {
   /** Follows the log of one Redis through an endpoint, and comes to an empty one that says it is primary. */
-  async function loseTheWay(): Promise<{
-    replica: Replica;
+  async function misroute(): Promise<{
+    instance: Follower;
     real: RedisServer;
-    turnTo: (server: RedisServer) => void;
+    endpoint: TcpProxy;
     last: Revision;
     login: SessionCredential;
   }> {
-    const [real, wrong] = await Promise.all([startServer(), startServer()]);
-    const endpoint = await startRedisEndpoint();
-    cleanups.push(endpoint.close);
-    endpoint.turnTo(real);
-    const replica = await startReplica(endpoint.url, `t${randomBase62(10)}:`);
-    await revokeTimes(replica.world, 4);
-    const login = await replica.world.rotate(await replica.world.create(), "login");
-    const last = await replica.world.head();
-    const { keys, redis } = replica.harness;
+    const [real, wrong] = await Promise.all([deployment.startRedis(), deployment.startRedis()]);
+    const endpoint = await deployment.startProxy(real);
+    const instance = await startInstance(endpoint.redisUrl, freshNamespace());
+    await revokeTimes(instance.world, 4);
+    const login = await instance.world.rotate(await instance.world.create(), "login");
+    const last = await instance.world.head();
+    const { keys, redis } = instance.harness;
     await redis.hset(keys.head(PARTITION), "opened", Date.now() - 3_600_000);
-    endpoint.turnTo(wrong);
+    endpoint.redirect(wrong.port);
     const elsewhere = await eventually(
-      async () => await replica.world.head().catch(() => undefined),
+      async () => await instance.world.head().catch(() => undefined),
     );
     expect(elsewhere).toMatchObject({ sequence: 0 });
-    return { replica, real, turnTo: endpoint.turnTo, last, login };
+    return { instance, real, endpoint, last, login };
   }
 
   it("costs nobody the session that had just logged in", async () => {
-    const { replica, real, turnTo, login } = await loseTheWay();
-    const { world } = replica;
+    const { instance, real, endpoint, login } = await misroute();
+    const { world } = instance;
 
-    turnTo(real);
+    endpoint.redirect(real.port);
     await eventually(async () =>
       String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
     );
@@ -221,10 +203,10 @@ describe("a name that led to the wrong Redis for a moment", () => {
   });
 
   it("locks no replica out of the right one for longer than 30 s", async () => {
-    const { replica, real, turnTo, last } = await loseTheWay();
-    const { world } = replica;
+    const { instance, real, endpoint, last } = await misroute();
+    const { world } = instance;
 
-    turnTo(real);
+    endpoint.redirect(real.port);
     await eventually(async () =>
       String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
     );
@@ -240,18 +222,16 @@ describe("a name that led to the wrong Redis for a moment", () => {
   });
 
   it("locks out none that started there", async () => {
-    const [real, wrong] = await Promise.all([startServer(), startServer()]);
-    const namespace = `t${randomBase62(10)}:`;
-    const followed = await startReplica(real.url, namespace);
+    const [real, wrong] = await Promise.all([deployment.startRedis(), deployment.startRedis()]);
+    const { namespace } = deployment;
+    const followed = await startInstance(real.url, namespace);
     const last = await revokeTimes(followed.world, 5);
     const { keys, redis } = followed.harness;
     await redis.hset(keys.head(PARTITION), "opened", Date.now() - 3_600_000);
-    const endpoint = await startRedisEndpoint();
-    cleanups.push(endpoint.close);
-    endpoint.turnTo(wrong);
-    const { world } = await startReplica(endpoint.url, namespace);
+    const endpoint = await deployment.startProxy(wrong);
+    const { world } = await startInstance(endpoint.redisUrl, namespace);
 
-    endpoint.turnTo(real);
+    endpoint.redirect(real.port);
     await eventually(async () =>
       String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),
     );
@@ -267,34 +247,28 @@ describe("a replica that started at a primary that was replaced", () => {
     ["that another one has used", true],
     ["that nobody has used", false],
   ])("is served at once by the promoted one %s, and does not go back", async (_name, isUsed) => {
-    const old = await startServer({ "repl-diskless-sync-delay": "0" });
-    const promoted = await startServer({ replicaof: `127.0.0.1 ${old.port}` });
-    const namespace = `t${randomBase62(10)}:`;
-    const first = await startReplica(old.url, namespace);
+    const old = await deployment.startRedis();
+    const promoted = await deployment.startRedis({ replicaOf: old });
+    const { namespace } = deployment;
+    const first = await startInstance(old.url, namespace);
     await revokeTimes(first.world, 2);
-    const newer = new Redis(promoted.url);
-    cleanups.push(async () => {
-      newer.disconnect();
-      await Promise.resolve();
-    });
+    const newer = promoted.admin;
     const head = first.harness.keys.head(PARTITION);
     await eventually(async () => (await newer.hget(head, "seq")) === "2");
     await newer.replicaof("NO", "ONE");
-    if (isUsed) await startReplica(promoted.url, namespace);
+    if (isUsed) await startInstance(promoted.url, namespace);
     await first.stop();
-    const endpoint = await startRedisEndpoint();
-    cleanups.push(endpoint.close);
-    endpoint.turnTo(old);
-    const { world } = await startReplica(endpoint.url, namespace);
+    const endpoint = await deployment.startProxy(old);
+    const { world } = await startInstance(endpoint.redisUrl, namespace);
     const lost = await world.head();
     await first.harness.redis.hset(head, "opened", Date.now() - 7_200_000);
 
-    endpoint.turnTo(promoted);
+    endpoint.redirect(promoted.port);
 
     const found = await eventually(async () => await world.head().catch(() => undefined));
     expect(found.generation).toBeGreaterThan(lost.generation);
 
-    endpoint.turnTo(old);
+    endpoint.redirect(old.port);
     await world.elapse(3_600_000);
     await eventually(async () =>
       String(await world.head().catch((error: unknown) => error)).includes("DEPOSED"),

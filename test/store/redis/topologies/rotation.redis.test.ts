@@ -2,8 +2,9 @@
 
 import { createPlainClient } from "#server/store/redis/connection/create-client.js";
 import { parseRedisUrl } from "#server/store/redis/connection/redis-url.js";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
+import { deployment } from "../../../kit/deployment/vitest.js";
 import { connectionsTo, startStore, untilServing } from "../../../kit/redis/clients.js";
 import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.js";
 import { eventually } from "../../../kit/time/eventually.js";
@@ -13,11 +14,7 @@ const FIRST = passwordOf("coatcheck");
 let redis: SampleRedis;
 
 beforeEach(() => {
-  redis = new SampleRedis();
-});
-
-afterEach(async () => {
-  await redis.stop();
+  redis = deployment.use(new SampleRedis());
 });
 
 async function changeUser(nodes: readonly SampleNode[], rule: string): Promise<void> {
@@ -85,9 +82,7 @@ describe("a cluster", () => {
 describe.each(["redis", "redis+cluster"])("an open %s connection", (scheme) => {
   async function start() {
     const [node] =
-      scheme === "redis"
-        ? [await redis.startNode()]
-        : await redis.startCluster({ primaries: 1 }, { "cluster-announce-ip": "127.0.0.1" });
+      scheme === "redis" ? [await redis.startNode()] : await redis.startCluster({ primaries: 1 });
     return { node, store: await startOn(scheme, node) };
   }
 

@@ -1,8 +1,9 @@
 // Following the Sentinels to a new primary.
 
 import type { Store } from "#server/store/store.js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
+import { deployment } from "../../../kit/deployment/vitest.js";
 import {
   connectionsTo,
   type RedisAccess,
@@ -10,25 +11,16 @@ import {
   startStore,
   untilServing,
 } from "../../../kit/redis/clients.js";
-import {
-  passwordOf,
-  type SampleNode,
-  SampleRedis,
-  type SampleSentinel,
-} from "../../../kit/redis/samples.js";
+import { passwordOf, type SampleNode, SampleRedis } from "../../../kit/redis/samples.js";
 import { eventually } from "../../../kit/time/eventually.js";
 
 let redis: SampleRedis;
 
 beforeEach(() => {
-  redis = new SampleRedis();
+  redis = deployment.use(new SampleRedis());
 });
 
-afterEach(async () => {
-  await redis.stop();
-});
-
-function through(sentinels: readonly SampleSentinel[]): RedisAccess {
+function through(sentinels: readonly SampleNode[]): RedisAccess {
   const hosts = sentinels.map(({ port }) => `127.0.0.1:${port}`).join(",");
   return { url: `redis+sentinel://coatcheck:${passwordOf("coatcheck")}@${hosts}/main` };
 }
@@ -56,7 +48,7 @@ async function connectAll(setup: RedisAccess, primary: SampleNode): Promise<Stor
 }
 
 /** Waits until every Sentinel knows the others and a replica that it can promote. */
-async function untilWatching(sentinels: readonly SampleSentinel[], name = "main"): Promise<void> {
+async function untilWatching(sentinels: readonly SampleNode[], name = "main"): Promise<void> {
   for (const { admin } of sentinels) {
     await admin.call("SENTINEL", "DEBUG", "info-period", 300, "tilt-trigger", 60_000);
     await eventually(async () => {
@@ -77,7 +69,7 @@ async function startSentinels(primary: SampleNode) {
   return sentinels;
 }
 
-async function failOver({ admin }: SampleSentinel, name = "main"): Promise<void> {
+async function failOver({ admin }: SampleNode, name = "main"): Promise<void> {
   await eventually(async () => await admin.call("SENTINEL", "FAILOVER", name));
 }
 
@@ -131,7 +123,7 @@ describe("after SENTINEL FAILOVER", () => {
     const store = await connectAll(through([sentinel]), ours);
 
     await failOver(sentinel, "other");
-    await sentinel.process.waitForLine(/\+switch-master other/);
+    await eventually(() => sentinel.server.output.includes("+switch-master other"));
 
     await untilServing(store);
     expect(store.health().disconnects).toBe(0);
@@ -150,7 +142,7 @@ describe("with the primary and the first Sentinel frozen", () => {
     const running = await connectAll(through(sentinels), old);
 
     old.server.pause();
-    sentinels[0].process.pause();
+    sentinels[0].server.pause();
 
     await untilAllAt(promoted);
     await untilServing(running);
@@ -168,7 +160,7 @@ describe("with the only Sentinel in the URL frozen", () => {
     const [only] = await startSentinels(primary);
     await connectAll(through([only]), primary);
 
-    only.process.pause();
+    only.server.pause();
     await primary.admin.call("CLIENT", "KILL", "USER", "coatcheck");
 
     await untilAllAt(primary);

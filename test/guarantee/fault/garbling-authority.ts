@@ -16,14 +16,14 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 
-import { pick, seededRandom } from "../random/seeded-random.js";
+import { pick, seededRandom } from "../../kit/random/seeded-random.js";
 
 type Method = MethodDefinition<unknown, unknown>;
 
 const LOG_SERVICE = "RevocationService";
 
 /** The replies that are remembered, to be told again in place of others. */
-const REMEMBERED_MAX = 200;
+const EARLIER_REPLIES_MAX = 200;
 
 /** Numbers that end fields: in varints, the largest ones and those at the edges of what JavaScript counts. */
 const HUGE = [
@@ -37,16 +37,16 @@ const HUGE = [
  * An authority that says anything: it asks a real one and, while `isGarbling`, changes the bytes of
  * what that said, or says something that it has said before.
  */
-export class GarblingProxy {
+export class GarblingAuthority {
   isGarbling = false;
   /** True: what is said of the revocation log is passed on as it is. */
-  isLogSpared = false;
+  isLogExempt = false;
   /** The replies that were changed. */
   garbled = 0;
   readonly #random: () => number;
   readonly #client: Client;
   readonly #server = new Server();
-  readonly #said: Buffer[] = [];
+  readonly #earlierReplies: Buffer[] = [];
   #port = 0;
 
   private constructor(address: string, seed: number) {
@@ -54,8 +54,8 @@ export class GarblingProxy {
     this.#client = new Client(address, credentials.createInsecure());
   }
 
-  static async start(address: string, seed: number): Promise<GarblingProxy> {
-    const proxy = new GarblingProxy(address, seed);
+  static async start(address: string, seed: number): Promise<GarblingAuthority> {
+    const proxy = new GarblingAuthority(address, seed);
     for (const service of [SessionServiceService, RevocationServiceService]) {
       const methods = Object.entries(service as Readonly<Record<string, Method>>);
       const raw = methods.map(([name, method]) => [name, { ...method, ...RAW }] as const);
@@ -83,28 +83,28 @@ export class GarblingProxy {
   }
 
   #handlerOf({ path, requestStream, responseStream }: Method): UntypedHandleCall {
-    if (requestStream) return this.#bothWays(path);
-    return responseStream ? this.#streamFrom(path) : this.#callOf(path);
+    if (requestStream) return this.#bidiStreamOf(path);
+    return responseStream ? this.#serverStreamOf(path) : this.#unaryOf(path);
   }
 
-  #callOf(path: string): handleUnaryCall<Buffer, Buffer> {
+  #unaryOf(path: string): handleUnaryCall<Buffer, Buffer> {
     return ({ request }, callback) => {
-      this.#client.makeUnaryRequest(path, same, same, request, (error, reply) => {
+      this.#client.makeUnaryRequest(path, identity, identity, request, (error, reply) => {
         callback(error, reply === undefined ? reply : this.#garble(path, reply));
       });
     };
   }
 
-  #streamFrom(path: string): handleServerStreamingCall<Buffer, Buffer> {
+  #serverStreamOf(path: string): handleServerStreamingCall<Buffer, Buffer> {
     return (call) => {
-      const stream = this.#client.makeServerStreamRequest(path, same, same, call.request);
+      const stream = this.#client.makeServerStreamRequest(path, identity, identity, call.request);
       this.#relay(path, stream, call);
     };
   }
 
-  #bothWays(path: string): handleBidiStreamingCall<Buffer, Buffer> {
+  #bidiStreamOf(path: string): handleBidiStreamingCall<Buffer, Buffer> {
     return (call) => {
-      const stream = this.#client.makeBidiStreamRequest(path, same, same);
+      const stream = this.#client.makeBidiStreamRequest(path, identity, identity);
       call.on("data", (message: Buffer) => stream.write(message));
       call.on("end", () => stream.end());
       this.#relay(path, stream, call);
@@ -127,35 +127,35 @@ export class GarblingProxy {
   }
 
   #garble(path: string, reply: Buffer): Buffer {
-    if (this.#said.length < REMEMBERED_MAX) this.#said.push(reply);
+    if (this.#earlierReplies.length < EARLIER_REPLIES_MAX) this.#earlierReplies.push(reply);
     // Now and then the truth, or nobody gets anywhere.
     if (!this.isGarbling || this.#random() < 0.2) return reply;
-    if (this.isLogSpared && path.includes(LOG_SERVICE)) return reply;
+    if (this.isLogExempt && path.includes(LOG_SERVICE)) return reply;
     this.garbled += 1;
-    const at = this.#at(reply);
+    const at = this.#randomOffset(reply);
     const [before, after] = [reply.subarray(0, at), reply.subarray(at)];
     return pick(this.#random, [
       () => before,
       () => Buffer.concat([before, Buffer.from([this.#random() * 256]), after.subarray(1)]),
       () => Buffer.concat([before, pick(this.#random, HUGE), after.subarray(1)]),
-      () => Buffer.concat([before, after.subarray(this.#at(after))]),
+      () => Buffer.concat([before, after.subarray(this.#randomOffset(after))]),
       () => Buffer.concat([reply, reply.subarray(at)]),
-      () => pick(this.#random, this.#said),
+      () => pick(this.#random, this.#earlierReplies),
     ])();
   }
 
-  #at(bytes: Buffer): number {
+  #randomOffset(bytes: Buffer): number {
     return Math.floor(this.#random() * bytes.length);
   }
 }
 
-function same(bytes: Buffer): Buffer {
+function identity(bytes: Buffer): Buffer {
   return bytes;
 }
 
 const RAW = {
-  requestSerialize: same,
-  requestDeserialize: same,
-  responseSerialize: same,
-  responseDeserialize: same,
+  requestSerialize: identity,
+  requestDeserialize: identity,
+  responseSerialize: identity,
+  responseDeserialize: identity,
 };
