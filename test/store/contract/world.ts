@@ -52,6 +52,11 @@ export interface SessionCredential {
 
 type Created = Extract<CreateResult, { kind: "created" }>;
 type Rotated = Extract<RotateResult, { kind: "rotated" }>;
+interface ScopeOverrides {
+  readonly cause?: RevocationCause;
+  readonly request?: IdempotentRequest;
+  readonly audit?: AuditOrigin;
+}
 type CreateOverrides = Partial<Omit<CreateCommand, "policy">> & {
   readonly policy?: Partial<SessionPolicy>;
 };
@@ -68,6 +73,10 @@ export function request(key: string, argumentsDigest = "arguments"): IdempotentR
 
 function shortDigest(text: string): string {
   return createHash("sha256").update(text).digest("base64url").slice(0, 22);
+}
+
+export function sessionIds(sessions: readonly { readonly sessionId: string }[]): string[] {
+  return sessions.map(({ sessionId }) => sessionId);
 }
 
 /** Returns the default revocation details for these tests. */
@@ -304,12 +313,9 @@ export class World {
   }
 
   async revokeSubject(
-    overrides: {
+    overrides: ScopeOverrides & {
       readonly subject?: string;
       readonly exceptSessionId?: string;
-      readonly cause?: RevocationCause;
-      readonly request?: IdempotentRequest;
-      readonly audit?: AuditOrigin;
     } = {},
   ): Promise<RevokeScopeResult> {
     const { subject = SUBJECT, exceptSessionId, ...rest } = overrides;
@@ -332,11 +338,7 @@ export class World {
 
   async revokeScope(
     scope: Parameters<Store["sessions"]["revokeScope"]>[0]["scope"],
-    overrides: {
-      readonly cause?: RevocationCause;
-      readonly request?: IdempotentRequest;
-      readonly audit?: AuditOrigin;
-    } = {},
+    overrides: ScopeOverrides = {},
   ): Promise<RevokeScopeResult> {
     return await this.store.sessions.revokeScope({
       partition: PARTITION,

@@ -62,17 +62,17 @@ describe("a client", () => {
 describe("onRevoked", () => {
   it("still calls the other listeners if one listener throws", async () => {
     await using bench = await createBench();
-    const heard: string[] = [];
+    const eventIds: string[] = [];
     bench.client.onRevoked(() => {
       throw new Error("mine");
     });
-    const stop = bench.client.onRevoked(({ eventId }) => heard.push(eventId));
+    const stop = bench.client.onRevoked(({ eventId }) => eventIds.push(eventId));
     bench.transport.emit(batch(0, 1, ended(1)));
     stop();
     const other = { kind: "session", sessionId: "07bbbbbbbbbbbbbbbbbbbbbb" } as const;
     bench.transport.emit(batch(1, 2, { ...ended(2), target: other }));
 
-    expect(heard).toEqual([ended(1).eventId]);
+    expect(eventIds).toEqual([ended(1).eventId]);
     expect(bench.client.status().tombstones).toBe(2);
   });
 });

@@ -55,12 +55,12 @@ export function describeAuditExport(test: ContractCase): void {
         await step(world, { written: first?.mark });
         await appendDenied(world, ["m1", "m2", "e1", "e2", "e3"]);
 
-        const told = await step(world);
+        const reported = await step(world);
         const again = await step(world);
         const after = await step(world, { written: again?.mark });
 
-        expect(idsOf(told)).toEqual(["e1", "e2", "e3"]);
-        expect([told?.missed, again?.missed, after]).toEqual([2, 2, undefined]);
+        expect(idsOf(reported)).toEqual(["e1", "e2", "e3"]);
+        expect([reported?.missed, again?.missed, after]).toEqual([2, 2, undefined]);
         expect(await missed(world)).toBe(2);
       },
       { auditLength: 3 },

@@ -2,7 +2,7 @@ import type { AuditStream } from "#server/store/audit-trail.js";
 import { describe, expect } from "vitest";
 
 import { appendDenied, AUDIT, readTrail } from "../audit-helpers.js";
-import { type ContractCase, PARTITION, TENANT, type World } from "../world.js";
+import { type ContractCase, TENANT, type World } from "../world.js";
 
 const DAY_MS = 86_400_000;
 
@@ -90,8 +90,7 @@ function describeShares(test: ContractCase): void {
     "audit entries deleted after their retention no longer count towards a caller's share",
     async (world) => {
       await change(world, { caller: "early" }, 10);
-      await world.setTime(DAY_MS + 1);
-      await world.store.sessions.reap(PARTITION, 100);
+      await world.reapAt(DAY_MS + 1);
       await change(world, { caller: "early" }, 3);
       await change(world, { caller: "loud" }, 20);
 

@@ -34,11 +34,11 @@ export function describeCreate(test: ContractCase): void {
     });
 
     test("a new session's data is stored byte for byte", async (world) => {
-      const facts = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
+      const data = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
 
-      const created = await world.create({ data: facts });
+      const created = await world.create({ data });
 
-      expect((await world.store.sessions.read(created.sessionId))?.data).toEqual(facts);
+      expect((await world.store.sessions.read(created.sessionId))?.data).toEqual(data);
     });
 
     test("anonymous sessions are not listed and are not subject to the session limit", async (world) => {

@@ -40,14 +40,14 @@ export function describeFind(test: ContractCase): void {
     { limit = 50, after }: { readonly limit?: number; readonly after?: string } = {},
   ): Promise<Found> {
     const records: SessionRecord[] = [];
-    let place: string | undefined = after;
+    let cursor: string | undefined = after;
     for (let steps = 1; ; steps += 1) {
-      const query = { partition: PARTITION, filter: { ...ANY, ...filter }, after: place, limit };
+      const query = { partition: PARTITION, filter: { ...ANY, ...filter }, after: cursor, limit };
       const step = await world.store.sessions.find(query);
       expect(step.records.length).toBeLessThanOrEqual(limit + MORE);
       records.push(...step.records);
-      place = step.next;
-      if (place === undefined) {
+      cursor = step.next;
+      if (cursor === undefined) {
         return { ids: sorted(records), records, steps };
       }
     }

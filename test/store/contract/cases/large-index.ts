@@ -6,6 +6,7 @@ import {
   mustBe,
   request,
   type SessionCredential,
+  sessionIds,
   SUBJECT,
   TENANT,
   type World,
@@ -31,10 +32,10 @@ export function describeLargeIndex(test: ContractCase): void {
       const created = await createLimited(world, "evict-oldest", { eventId: "surplus" });
       const { events, ended } = await endings(world);
 
-      expect(places(sessions, ended)).toBe("0-1197");
+      expect(indexRanges(sessions, ended)).toBe("0-1197");
       expect(new Set(events.map(({ eventId }) => eventId)).size).toBe(MANY - 2);
       expect(events[0]).toMatchObject({ reason: "limit-exceeded", initiatingEntity: "policy" });
-      expect(places([...sessions, created], await liveOf(world))).toBe("1198-1200");
+      expect(indexRanges([...sessions, created], await liveOf(world))).toBe("1198-1200");
       expect(created.surplus + created.evicted.length).toBe(MANY - 2);
       expect(ended.slice(-created.evicted.length)).toEqual(created.evicted);
     });
@@ -47,7 +48,7 @@ export function describeLargeIndex(test: ContractCase): void {
 
       const created = await createLimited(world, "evict-least-recently-used");
 
-      expect(places([...sessions, created], await liveOf(world))).toBe("7 600 1200");
+      expect(indexRanges([...sessions, created], await liveOf(world))).toBe("7 600 1200");
     });
 
     test("EVICT_ALL revokes all 1,200 existing sessions of a subject", async (world) => {
@@ -55,7 +56,7 @@ export function describeLargeIndex(test: ContractCase): void {
 
       const created = await createLimited(world, "evict-all");
 
-      expect(places([...sessions, created], await liveOf(world))).toBe("1200");
+      expect(indexRanges([...sessions, created], await liveOf(world))).toBe("1200");
     });
 
     test("DENY revokes nothing when the subject is far over its session limit", async (world) => {
@@ -96,7 +97,7 @@ export function describeLargeIndex(test: ContractCase): void {
       const created = await createLimited(world, "evict-oldest");
 
       expect(created).toMatchObject({ evicted: [], surplus: 0 });
-      expect(places([...sessions, created], await liveOf(world))).toBe("0 1200");
+      expect(indexRanges([...sessions, created], await liveOf(world))).toBe("0 1200");
     });
 
     test("a creation neither counts nor evicts a large number of recoverable expired sessions", async (world) => {
@@ -133,7 +134,7 @@ function describeLargeLimit(test: ContractCase): void {
       const created = await createLimited(world, "evict-all", { max: SOME, eventId: "all" });
       const { events, ended } = await endings(world);
 
-      expect(places(sessions, created.evicted)).toBe(`0-${SOME - 1}`);
+      expect(indexRanges(sessions, created.evicted)).toBe(`0-${SOME - 1}`);
       expect(created.surplus).toBe(0);
       expect(ended).toEqual(created.evicted);
       expect(new Set(events.map(({ eventId }) => eventId)).size).toBe(SOME);
@@ -148,7 +149,7 @@ function describeLargeLimit(test: ContractCase): void {
 
       const created = await createLimited(world, "evict-least-recently-used", { max: SOME });
 
-      expect(places(sessions, created.evicted)).toBe(String(unused));
+      expect(indexRanges(sessions, created.evicted)).toBe(String(unused));
     });
 
     for (const limitAction of ["deny", "evict-oldest"] as const) {
@@ -160,7 +161,7 @@ function describeLargeLimit(test: ContractCase): void {
         const created = await createLimited(world, limitAction, { max: SOME + 1 });
 
         expect(created.evicted).toEqual([]);
-        expect(places([...sessions, created], await liveOf(world))).toBe(`0-${SOME}`);
+        expect(indexRanges([...sessions, created], await liveOf(world))).toBe(`0-${SOME}`);
         const policy = { maxSessionsPerSubject: SOME + 1, limitAction: "deny" } as const;
         expect(await world.tryCreate({ policy })).toMatchObject({ liveSessions: SOME + 1 });
       });
@@ -298,7 +299,7 @@ async function liveOf(world: World): Promise<readonly string[]> {
   do {
     const query = { tenantId: TENANT, subject: SUBJECT, limit: 500, after };
     const page = await world.store.sessions.list(query);
-    live.push(...idsOf(page.records));
+    live.push(...sessionIds(page.records));
     after = page.next;
   } while (after !== undefined);
   return live;
@@ -308,18 +309,14 @@ async function liveOf(world: World): Promise<readonly string[]> {
  * Formats the indexes of `ids` in `sessions` as ranges such as "0-3 7", because a diff of 1,200 ids
  * is unreadable.
  */
-function places(sessions: readonly { readonly sessionId: string }[], ids: readonly string[]) {
-  const known = new Map(sessions.map(({ sessionId }, place) => [sessionId, place]));
+function indexRanges(sessions: readonly { readonly sessionId: string }[], ids: readonly string[]) {
+  const known = new Map(sessions.map(({ sessionId }, index) => [sessionId, index]));
   const ranges: [first: number, last: number][] = [];
   for (const id of ids) {
-    const place = known.get(id) ?? -1;
+    const index = known.get(id) ?? -1;
     const range = ranges.at(-1);
-    if (range?.[1] === place - 1) range[1] = place;
-    else ranges.push([place, place]);
+    if (range?.[1] === index - 1) range[1] = index;
+    else ranges.push([index, index]);
   }
   return ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`)).join(" ");
-}
-
-function idsOf(sessions: readonly { readonly sessionId: string }[]): readonly string[] {
-  return sessions.map(({ sessionId }) => sessionId);
 }

@@ -2,7 +2,7 @@ import type { ListCursor } from "#server/store/commands/read-sessions.js";
 import type { SessionRecord } from "#server/store/commands/session-record.js";
 import { describe, expect } from "vitest";
 
-import { type ContractCase, START_MS, SUBJECT, TENANT, type World } from "../world.js";
+import { type ContractCase, sessionIds, START_MS, SUBJECT, TENANT, type World } from "../world.js";
 
 /** Contract cases for listing a subject's sessions. */
 export function describeList(test: ContractCase): void {
@@ -15,10 +15,7 @@ export function describeList(test: ContractCase): void {
 
       const listed = await listAll(world, 10);
 
-      expect(listed.map(({ sessionId }) => sessionId)).toEqual([
-        sessions[0]?.sessionId,
-        sessions[2]?.sessionId,
-      ]);
+      expect(sessionIds(listed)).toEqual([sessions[0]?.sessionId, sessions[2]?.sessionId]);
       expect(listed[0]).toEqual(
         await world.store.sessions.read(sessions[0]?.sessionId ?? expect.fail("no session")),
       );
@@ -34,20 +31,11 @@ export function describeList(test: ContractCase): void {
       const live = await world.create({ policy });
       await world.setTime(1_000);
 
-      expect((await listAll(world, 10)).map(({ sessionId }) => sessionId)).toEqual([
-        live.sessionId,
-      ]);
+      expect(sessionIds(await listAll(world, 10))).toEqual([live.sessionId]);
     });
 
     test("listing a subject without sessions returns an empty page and no cursor", async (world) => {
-      expect(
-        await world.store.sessions.list({
-          tenantId: TENANT,
-          subject: SUBJECT,
-          limit: 1,
-          after: undefined,
-        }),
-      ).toEqual({ records: [], next: undefined });
+      expect(await listPage(world, 1)).toEqual({ records: [], next: undefined });
     });
 
     for (const limit of [1, 2, 3, 7, 8, 100]) {
@@ -56,9 +44,7 @@ export function describeList(test: ContractCase): void {
 
         const listed = await listAll(world, limit);
 
-        expect(listed.map(({ sessionId }) => sessionId)).toEqual(
-          sessions.map(({ sessionId }) => sessionId),
-        );
+        expect(sessionIds(listed)).toEqual(sessionIds(sessions));
       });
     }
 
@@ -70,26 +56,17 @@ export function describeList(test: ContractCase): void {
 
       const listed = await listAll(world, 2);
 
-      expect(listed.map(({ sessionId }) => sessionId)).toEqual(
-        sessions.map(({ sessionId }) => sessionId).toSorted(),
-      );
+      expect(sessionIds(listed)).toEqual(sessionIds(sessions).toSorted());
     });
 
     test("a listing continues from a cursor whose session has since been revoked", async (world) => {
       const sessions = await createMany(world, 4);
-      const page = await world.store.sessions.list({
-        tenantId: TENANT,
-        subject: SUBJECT,
-        limit: 2,
-        after: undefined,
-      });
+      const page = await listPage(world, 2);
       await world.revoke(sessions[1] ?? expect.fail("no session"));
 
       const rest = await listAll(world, 2, page.next);
 
-      expect(rest.map(({ sessionId }) => sessionId)).toEqual(
-        sessions.slice(2).map(({ sessionId }) => sessionId),
-      );
+      expect(sessionIds(rest)).toEqual(sessionIds(sessions.slice(2)));
     });
 
     test("a listing continues from a revoked session's cursor among 1,200 with the same creation time", async (world) => {
@@ -97,7 +74,7 @@ export function describeList(test: ContractCase): void {
       const created = await Promise.all(
         Array.from({ length: 1_200 }, () => world.create({ policy })),
       );
-      const ids = created.map(({ sessionId }) => sessionId).toSorted();
+      const ids = sessionIds(created).toSorted();
       await world.revoke({ sessionId: ids[1_100] ?? expect.fail("no session") });
 
       const rest = await listAll(world, 50, {
@@ -105,7 +82,7 @@ export function describeList(test: ContractCase): void {
         sessionId: ids[1_100] ?? "",
       });
 
-      expect(rest.map(({ sessionId }) => sessionId)).toEqual(ids.slice(1_101));
+      expect(sessionIds(rest)).toEqual(ids.slice(1_101));
     });
 
     test("a listing continues from a cursor whose session has since expired but is recoverable", async (world) => {
@@ -119,25 +96,18 @@ export function describeList(test: ContractCase): void {
       const rest = await listAll(world, 1, { createdAtMs: START_MS, ...first });
 
       expect(await world.outcome(first)).toBe("expired-idle");
-      expect(rest.map(({ sessionId }) => sessionId)).toEqual([second.sessionId, third.sessionId]);
+      expect(sessionIds(rest)).toEqual([second.sessionId, third.sessionId]);
     });
 
     test("creating a session between two pages causes no session to be skipped or repeated", async (world) => {
       const sessions = await createMany(world, 4);
-      const page = await world.store.sessions.list({
-        tenantId: TENANT,
-        subject: SUBJECT,
-        limit: 2,
-        after: undefined,
-      });
+      const page = await listPage(world, 2);
       await world.setTime(60_000);
       const later = await world.create({ policy: { maxSessionsPerSubject: 0 } });
 
       const rest = await listAll(world, 2, page.next);
 
-      expect([...page.records, ...rest].map(({ sessionId }) => sessionId)).toEqual(
-        [...sessions, later].map(({ sessionId }) => sessionId),
-      );
+      expect(sessionIds([...page.records, ...rest])).toEqual(sessionIds([...sessions, later]));
     });
   });
 }
@@ -155,6 +125,10 @@ async function createMany(
   return sessions;
 }
 
+async function listPage(world: World, limit: number, after?: ListCursor) {
+  return await world.store.sessions.list({ tenantId: TENANT, subject: SUBJECT, limit, after });
+}
+
 async function listAll(
   world: World,
   limit: number,
@@ -163,12 +137,7 @@ async function listAll(
   const records: SessionRecord[] = [];
   let cursor = after;
   do {
-    const page = await world.store.sessions.list({
-      tenantId: TENANT,
-      subject: SUBJECT,
-      limit,
-      after: cursor,
-    });
+    const page = await listPage(world, limit, cursor);
     expect(page.records.length).toBeLessThanOrEqual(limit);
     records.push(...page.records);
     cursor = page.next;

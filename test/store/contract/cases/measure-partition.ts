@@ -84,8 +84,7 @@ export function describeMeasure(test: ContractCase): void {
       expect(await size(world)).toMatchObject({ liveSessions: 1, expiredSessions: 0 });
       await world.store.sessions.reap(PARTITION, 100);
       expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 1 });
-      await world.setTime(70_000);
-      await world.store.sessions.reap(PARTITION, 100);
+      await world.reapAt(70_000);
 
       expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
     });
@@ -93,8 +92,7 @@ export function describeMeasure(test: ContractCase): void {
     test("an expiry is counted even if the reaper first sees the session when deleting it", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
 
-      await world.setTime(70_000);
-      await world.store.sessions.reap(PARTITION, 100);
+      await world.reapAt(70_000);
 
       expect(await size(world)).toEqual({ ...nothing, expiredSessions: 1 });
     });
@@ -103,10 +101,8 @@ export function describeMeasure(test: ContractCase): void {
       await world.create({ policy: { idleTimeoutMs: 60_000, retentionMs: 10_000 } });
       await world.revokeSubject();
 
-      await world.setTime(70_000);
-      await world.store.sessions.reap(PARTITION, 100);
-      await world.setTime(80_000);
-      await world.store.sessions.reap(PARTITION, 100);
+      await world.reapAt(70_000);
+      await world.reapAt(80_000);
 
       expect(await size(world)).toMatchObject({ liveSessions: 0, expiredSessions: 0 });
     });

@@ -218,11 +218,11 @@ class Run {
     }
   }
 
-  #end(isMeant: (session: ModelSession) => boolean): void {
+  #end(matches: (session: ModelSession) => boolean): void {
     for (const session of this.#sessions) {
       // An expired session may already have left the subject's index, so a revocation can miss it.
       // It is invalid either way.
-      session.revoked ||= this.#isLive(session) && isMeant(session);
+      session.revoked ||= this.#isLive(session) && matches(session);
     }
   }
 

@@ -94,10 +94,10 @@ export function describeLog(test: ContractCase): void {
     });
 
     test("an append notifies subscribed listeners, but not those that have unsubscribed", async (world) => {
-      const heard: number[] = [];
+      const notified: number[] = [];
       const arrived = new Promise<void>((resolve) => {
         world.store.log.onNotification((partition) => {
-          heard.push(partition);
+          notified.push(partition);
           resolve();
         });
       });
@@ -107,7 +107,7 @@ export function describeLog(test: ContractCase): void {
       await append(world, 1);
       await arrived;
 
-      expect(new Set(heard)).toEqual(new Set([PARTITION]));
+      expect(new Set(notified)).toEqual(new Set([PARTITION]));
       expect(never).toEqual([]);
     });
 

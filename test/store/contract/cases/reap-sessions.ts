@@ -17,6 +17,11 @@ export function describeReap(test: ContractCase): void {
     return await world.store.sessions.reap(PARTITION, limit);
   }
 
+  async function reapAt(world: World, offsetMs: number): Promise<void> {
+    await world.setTime(offsetMs);
+    await reap(world);
+  }
+
   async function isGone(world: World, session: { readonly sessionId: string }): Promise<boolean> {
     return (await world.store.sessions.read(session.sessionId)) === undefined;
   }
@@ -50,13 +55,11 @@ export function describeReap(test: ContractCase): void {
       test(`the reaper deletes a session past its ${name} deadline only after the retention period`, async (world) => {
         const session = await world.create({ policy });
 
-        await world.setTime(69_999);
-        await reap(world);
+        await reapAt(world, 69_999);
         await reap(world);
         expect(await world.outcome(session)).toBe(`expired-${name}`);
 
-        await world.setTime(70_000);
-        await reap(world);
+        await reapAt(world, 70_000);
         expect(await isGone(world, session)).toBe(true);
       });
     }
@@ -66,11 +69,9 @@ export function describeReap(test: ContractCase): void {
         policy: { idleTimeoutMs: 60_000, retentionMs: 10_000, recoveryWindowMs: 3_600_000 },
       });
 
-      await world.setTime(3_659_999);
-      await reap(world);
+      await reapAt(world, 3_659_999);
       expect(await world.outcome(session)).toBe("expired-idle");
-      await world.setTime(3_660_000);
-      await reap(world);
+      await reapAt(world, 3_660_000);
       expect(await isGone(world, session)).toBe(true);
     });
 
@@ -97,8 +98,7 @@ export function describeReap(test: ContractCase): void {
 
     test("the reaper logs no event for an expiry, because clients already know the deadline", async (world) => {
       await world.create({ policy: { idleTimeoutMs: 1_000, retentionMs: 0 } });
-      await world.setTime(1_000);
-      await reap(world);
+      await reapAt(world, 1_000);
 
       expect(await world.events()).toEqual([]);
     });
@@ -112,8 +112,7 @@ export function describeReap(test: ContractCase): void {
       await world.revokeSubject();
       const login = await world.create({ policy: { idleTimeoutMs: 3_600_000 } });
 
-      await world.setTime(60_000);
-      await reap(world);
+      await reapAt(world, 60_000);
       await world.revoke(login);
 
       // The index is now empty, and the subject's cutoff was deleted with its last id.
@@ -137,10 +136,10 @@ export function describeReap(test: ContractCase): void {
 
     test("a subject revocation stays in force after the session that it exempted is revoked", async (world) => {
       const covered = await world.create();
-      const spared = await world.create();
-      await world.revokeSubject({ exceptSessionId: spared.sessionId });
+      const exempted = await world.create();
+      await world.revokeSubject({ exceptSessionId: exempted.sessionId });
 
-      await world.revoke(spared);
+      await world.revoke(exempted);
 
       expect(await world.outcome(covered)).toBe("revoked");
     });
@@ -233,17 +232,15 @@ export function describeReap(test: ContractCase): void {
         await world.setTime(60_000);
         await prune(world);
 
-        await world.setTime(69_999);
-        await reap(world);
+        await reapAt(world, 69_999);
         expect(await world.outcome(session)).toBe("expired-idle");
-        await world.setTime(70_000);
-        await reap(world);
+        await reapAt(world, 70_000);
         expect(await isGone(world, session)).toBe(true);
       });
     }
 
     test("after random operations, the subject's index still holds every session not recorded as ended", async (world) => {
-      const sessions = await liveThrough(world, 600);
+      const sessions = await runRandomOperations(world, 600);
 
       // The device revocation reaches every session in the index. The subject cutoff then covers
       // any other session without a recorded end, so a session with the cutoff's reason was missing
@@ -290,8 +287,7 @@ export function describeReap(test: ContractCase): void {
       });
       await world.setTime(1);
       await world.revokeTenant();
-      await world.setTime(3_599_999);
-      await reap(world);
+      await reapAt(world, 3_599_999);
 
       expect(await world.outcome(session)).toBe("revoked");
     });
@@ -302,7 +298,10 @@ export function describeReap(test: ContractCase): void {
  * Randomly creates, uses, expires, revokes and reaps one subject's sessions, using the test seed.
  * Returns every session that it created.
  */
-async function liveThrough(world: World, steps: number): Promise<readonly SessionCredential[]> {
+async function runRandomOperations(
+  world: World,
+  steps: number,
+): Promise<readonly SessionCredential[]> {
   const sessions: SessionCredential[] = [];
   let offsetMs = 0;
   let state = SEED;

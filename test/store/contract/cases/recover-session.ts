@@ -43,6 +43,13 @@ export function describeRecover(test: ContractCase): void {
     return { ...(await world.create(given)), recoveryDigest };
   }
 
+  /** Creates a session and advances the clock to its idle deadline. */
+  async function createIdle(world: World, overrides?: Overrides): Promise<Created & Recoverable> {
+    const session = await create(world, overrides);
+    await world.setTime(IDLE_MS);
+    return session;
+  }
+
   async function tryRecover(
     world: World,
     { sessionId, recoveryDigest }: Recoverable,
@@ -82,19 +89,18 @@ export function describeRecover(test: ContractCase): void {
     });
 
     test('a recovery creates a new session and revokes the old one as "replaced" with one event', async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world);
 
-      const heir = await recover(world, former, { eventId: "a-recovery" });
+      const recovered = await recover(world, former, { eventId: "a-recovery" });
 
       const end = { reason: "replaced", initiatingEntity: "system", atMs: START_MS + IDLE_MS };
-      expect(heir.sessionId).not.toBe(former.sessionId);
-      expect(await world.outcome(heir)).toBe("valid");
+      expect(recovered.sessionId).not.toBe(former.sessionId);
+      expect(await world.outcome(recovered)).toBe("valid");
       expect(await world.validate(former)).toMatchObject({ outcome: "rotated", end });
-      expect(heir.record.issued).toEqual(former.record.issued);
+      expect(recovered.record.issued).toEqual(former.record.issued);
       expect(await world.events()).toMatchObject([
         {
-          revision: heir.revision,
+          revision: recovered.revision,
           eventId: "a-recovery.0",
           kind: "revoked",
           reason: "replaced",
@@ -105,31 +111,29 @@ export function describeRecover(test: ContractCase): void {
 
     test("a recovered session keeps the original creation time, authentication time and absolute deadline", async (world) => {
       const checked = { aal: 1, amr: ["pwd"], authenticationAgeMs: 5_000 };
-      const former = await create(world, { authentication: checked });
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world, { authentication: checked });
 
-      const heir = await recover(world, former, {
+      const recovered = await recover(world, former, {
         authentication: { ...checked, authenticationAgeMs: 0 },
       });
 
-      expect(heir.record).toMatchObject({
+      expect(recovered.record).toMatchObject({
         state: "active",
         createdAtMs: START_MS,
         lastSeenAtMs: START_MS + IDLE_MS,
         absoluteDeadlineMs: START_MS + ABSOLUTE_MS,
         version: 1,
       });
-      expect((await world.validate(heir)).authenticatedAtMs).toBe(START_MS - 5_000);
+      expect((await world.validate(recovered)).authenticatedAtMs).toBe(START_MS - 5_000);
     });
 
     test("a recovered session adopts the policy's absolute timeout if that has since been shortened", async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world);
 
       const policy = { absoluteTimeoutMs: 120_000 };
-      const heir = mustBe(await tryRecover(world, former, { policy }), "created");
+      const recovered = mustBe(await tryRecover(world, former, { policy }), "created");
 
-      expect(heir.record.absoluteDeadlineMs).toBe(START_MS + IDLE_MS + 120_000);
+      expect(recovered.record.absoluteDeadlineMs).toBe(START_MS + IDLE_MS + 120_000);
     });
 
     for (const [offsetMs, kind] of [
@@ -159,8 +163,7 @@ export function describeRecover(test: ContractCase): void {
     });
 
     test("a recovery is rejected if the session was created without a recovery window", async (world) => {
-      const former = await create(world, { policy: { recoveryWindowMs: 0 } });
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world, { policy: { recoveryWindowMs: 0 } });
 
       expect(await tryRecover(world, former)).toMatchObject({
         kind: "unrecoverable",
@@ -209,19 +212,17 @@ export function describeRecover(test: ContractCase): void {
       }
 
       test(`revoking ${name} after a recovery also revokes the recovered session`, async (world) => {
-        const former = await create(world);
-        await world.setTime(IDLE_MS);
-        const heir = await recover(world, former);
+        const former = await createIdle(world);
+        const recovered = await recover(world, former);
 
         await revoke(world, former);
 
-        expect(await world.outcome(heir)).toBe("revoked");
+        expect(await world.outcome(recovered)).toBe("revoked");
       });
     }
 
     test('only one of 16 concurrent recoveries succeeds, and the others return "rotated"', async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world);
 
       const results = await Promise.all(
         Array.from({ length: 16 }, () => tryRecover(world, former)),
@@ -236,8 +237,7 @@ export function describeRecover(test: ContractCase): void {
     });
 
     test("a retried recovery returns the same result until the recovered session is revoked", async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world);
       const first = await recover(world, former, { request: request("a") });
 
       const repeats = await Promise.all(
@@ -268,8 +268,7 @@ export function describeRecover(test: ContractCase): void {
       ["30 s", 30_000, "revoked"],
     ] as const) {
       test(`reusing a recovery token ${name} after its first use returns "${outcome}"`, async (world) => {
-        const former = await create(world);
-        await world.setTime(IDLE_MS);
+        const former = await createIdle(world);
         const second = await recover(world, former);
         await world.setTime(2 * IDLE_MS);
         const third = await recover(world, second);
@@ -290,8 +289,7 @@ export function describeRecover(test: ContractCase): void {
     }
 
     test('a recovery with the wrong token, session id, tenant or subject returns "not-found"', async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world);
 
       const refusals = [
         await tryRecover(world, { ...former, recoveryDigest: freshDigest() }),
@@ -315,13 +313,12 @@ export function describeRecover(test: ContractCase): void {
     });
 
     test("an anonymous session can be recovered, and revoking its old id revokes the new session", async (world) => {
-      const former = await create(world, { subject: "" });
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world, { subject: "" });
 
-      const heir = await recover(world, former, { subject: "" });
+      const recovered = await recover(world, former, { subject: "" });
       await world.revoke(former);
 
-      expect(await world.outcome(heir)).toBe("revoked");
+      expect(await world.outcome(recovered)).toBe("revoked");
     });
 
     test("only the recovery token from the latest rotation is accepted", async (world) => {
@@ -335,16 +332,15 @@ export function describeRecover(test: ContractCase): void {
     });
 
     test("a recovery writes audit entries for both the new session and the replaced one", async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world);
       const audit = { method: "coatcheck.v1.SessionService/RecoverSession", caller: "orders" };
 
-      const heir = await recover(world, former, { audit, eventId: "a-recovery" });
+      const recovered = await recover(world, former, { audit, eventId: "a-recovery" });
 
       const read = { partition: PARTITION, stream: "audit", before: undefined, limit: 10 } as const;
       const whose = { ...audit, tenantId: TENANT, subject: SUBJECT };
       expect((await world.store.audit.read(read)).entries).toMatchObject([
-        { ...whose, eventId: "a-recovery", sessionId: heir.sessionId },
+        { ...whose, eventId: "a-recovery", sessionId: recovered.sessionId },
         { ...whose, eventId: "a-recovery.0", sessionId: former.sessionId, reason: "replaced" },
       ]);
     });
@@ -353,13 +349,13 @@ export function describeRecover(test: ContractCase): void {
   describe("a recovered session", () => {
     test("after three recoveries, revoking any id in the chain revokes and reports the newest session", async (world) => {
       for (const named of [0, 1, 2, 3]) {
-        const line = [await create(world)];
+        const chain = [await create(world)];
         const startMs = named * 10 * IDLE_MS;
         for (const turn of [1, 2, 3]) {
           await world.setTime(startMs + turn * IDLE_MS);
-          line.push(await recover(world, line.at(-1) ?? expect.fail()));
+          chain.push(await recover(world, chain.at(-1) ?? expect.fail()));
         }
-        const [newest, session] = [line[3], line[named]];
+        const [newest, session] = [chain[3], chain[named]];
         if (newest === undefined || session === undefined) throw new Error("nothing was created");
 
         const revoked = mustBe(await world.revoke(session), "revoked");
@@ -379,24 +375,22 @@ export function describeRecover(test: ContractCase): void {
     });
 
     test("logging out with a pre-recovery token revokes the recovered session, idempotently", async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
-      const heir = await recover(world, former);
+      const former = await createIdle(world);
+      const recovered = await recover(world, former);
       const logout = { presentedDigest: former.tokenDigest, request: request("logout") };
 
       const revoked = await world.revoke(former, logout);
 
-      expect(revoked).toMatchObject({ kind: "revoked", recoveredAs: heir.sessionId });
+      expect(revoked).toMatchObject({ kind: "revoked", recoveredAs: recovered.sessionId });
       expect(await world.revoke(former, logout)).toEqual(revoked);
-      expect(await world.outcome(heir)).toBe("revoked");
+      expect(await world.outcome(recovered)).toBe("revoked");
       expect(await world.revoke(former, { presentedDigest: freshDigest() })).toEqual({
         kind: "not-found",
       });
     });
 
     test("the records of replaced sessions are kept while the recovered session exists, then deleted", async (world) => {
-      const first = await create(world);
-      await world.setTime(IDLE_MS);
+      const first = await createIdle(world);
       const second = await recover(world, first);
       await world.setTime(2 * IDLE_MS);
       const third = await recover(world, second);
@@ -425,8 +419,7 @@ export function describeRecover(test: ContractCase): void {
     test("a session recovered during a multi-batch device revocation is still revoked", async (world) => {
       const device = { id: "phone", ipAddress: "", userAgent: "" };
       const unlimited = { maxSessionsPerSubject: 0 };
-      const former = await create(world, { device, policy: unlimited });
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world, { device, policy: unlimited });
       // These creations move the recoverable session to the end of the index, beyond the first
       // batch.
       for (let count = 0; count < 120; count += 1) {
@@ -436,7 +429,7 @@ export function describeRecover(test: ContractCase): void {
         await world.store.sessions.revokeDevice(world.deviceCommand({ deviceId: "phone" })),
         "progress",
       );
-      const heir = mustBe(
+      const recovered = mustBe(
         await tryRecover(world, former, { device, policy: unlimited }),
         "created",
       );
@@ -447,7 +440,7 @@ export function describeRecover(test: ContractCase): void {
       );
 
       expect([first.finished, mustBe(last, "progress").finished]).toEqual([false, true]);
-      expect(await world.outcome(heir)).toBe("revoked");
+      expect(await world.outcome(recovered)).toBe("revoked");
     });
 
     test("a repeatedly recovered session counts once towards the tenant cap and the revoked count", async (world) => {
@@ -470,8 +463,7 @@ export function describeRecover(test: ContractCase): void {
     });
 
     test("a recovery is subject to the session limit, so it is denied or evicts another session", async (world) => {
-      const former = await create(world);
-      await world.setTime(IDLE_MS);
+      const former = await createIdle(world);
       const later = await create(world, { policy: { maxSessionsPerSubject: 1 } });
 
       const denied = { maxSessionsPerSubject: 1, limitAction: "deny" } as const;
@@ -479,13 +471,13 @@ export function describeRecover(test: ContractCase): void {
         kind: "limit-reached",
         liveSessions: 1,
       });
-      const heir = mustBe(
+      const recovered = mustBe(
         await tryRecover(world, former, { policy: { maxSessionsPerSubject: 1 } }),
         "created",
       );
 
-      expect(heir.evicted).toEqual([later.sessionId]);
-      expect(await world.outcome(heir)).toBe("valid");
+      expect(recovered.evicted).toEqual([later.sessionId]);
+      expect(await world.outcome(recovered)).toBe("valid");
     });
   });
 }

@@ -152,29 +152,29 @@ function describeSubject(test: ContractCase): void {
 function describeExcept(test: ContractCase): void {
   describe("exempting one session from a subject revocation", () => {
     test("an exempt session stays valid and is reissued at the revocation's revision", async (world) => {
-      const [spared, other] = [await world.create(), await world.create()];
+      const [exempted, other] = [await world.create(), await world.create()];
 
       const revoked = mustBe(
-        await world.revokeSubject({ exceptSessionId: spared.sessionId }),
+        await world.revokeSubject({ exceptSessionId: exempted.sessionId }),
         "revoked",
       );
 
-      const reply = await world.validate(spared);
+      const reply = await world.validate(exempted);
       expect(reply.outcome).toBe("valid");
       expect(reply.record?.issued).toEqual(revoked.revision);
       expect(await world.outcome(other)).toBe("revoked");
       expect(revoked.countEstimate).toBe(1);
       expect(await world.events()).toMatchObject([
-        { target: { kind: "subject", subject: "alice", except: [spared.sessionId] } },
+        { target: { kind: "subject", subject: "alice", except: [exempted.sessionId] } },
       ]);
     });
 
     test("an exempt session is revoked by the next subject revocation that does not exempt it", async (world) => {
-      const spared = await world.create();
-      await world.revokeSubject({ exceptSessionId: spared.sessionId });
+      const exempted = await world.create();
+      await world.revokeSubject({ exceptSessionId: exempted.sessionId });
       await world.revokeSubject();
 
-      expect(await world.outcome(spared)).toBe("revoked");
+      expect(await world.outcome(exempted)).toBe("revoked");
     });
 
     test("a subject revocation is rejected entirely if the exempt session is revoked or unknown", async (world) => {
@@ -193,13 +193,13 @@ function describeExcept(test: ContractCase): void {
 
     test("a subject revocation is rejected entirely if the exempt session belongs to someone else", async (world) => {
       const theirs = await world.create();
-      const strangers = [
+      const foreign = [
         await world.create({ subject: "bob" }),
         await world.create({ tenantId: "umbrella" }),
         await world.create({ subject: "" }),
       ];
 
-      for (const { sessionId } of strangers) {
+      for (const { sessionId } of foreign) {
         expect(await world.revokeSubject({ exceptSessionId: sessionId })).toEqual({
           kind: "except-not-live",
         });
@@ -395,13 +395,13 @@ function describeCreatedBefore(test: ContractCase): void {
     });
 
     test("a createdBefore revocation also revokes a session that a subject revocation exempted", async (world) => {
-      const spared = await world.create();
-      await world.revokeSubject({ exceptSessionId: spared.sessionId });
+      const exempted = await world.create();
+      await world.revokeSubject({ exceptSessionId: exempted.sessionId });
       await world.setTime(1_000);
 
       await world.revokeTenant({ createdBeforeMs: START_MS + 1 });
 
-      expect(await world.outcome(spared)).toBe("revoked");
+      expect(await world.outcome(exempted)).toBe("revoked");
       expect(await world.store.sessions.reap(PARTITION, 100)).toBe(0);
     });
   });

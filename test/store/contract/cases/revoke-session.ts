@@ -78,10 +78,10 @@ export function describeRevoke(test: ContractCase): void {
 
         await world.revoke(session, { cause: { ...cause(reason), initiatingEntity } });
 
-        const told = { reason, initiatingEntity };
-        expect(await world.validate(session)).toMatchObject({ end: told });
-        expect(await world.store.sessions.read(session.sessionId)).toMatchObject({ end: told });
-        expect((await world.events()).at(-1)).toMatchObject(told);
+        const fields = { reason, initiatingEntity };
+        expect(await world.validate(session)).toMatchObject({ end: fields });
+        expect(await world.store.sessions.read(session.sessionId)).toMatchObject({ end: fields });
+        expect((await world.events()).at(-1)).toMatchObject(fields);
       }
     });
 
@@ -127,7 +127,7 @@ export function describeRevoke(test: ContractCase): void {
       expect(await world.events()).toEqual([]);
     });
 
-    test("revoking an unknown session id with tellsCaches logs a CHANGED event for caches, R1", async (world) => {
+    test("revoking an unknown session id with notifiesCaches logs a CHANGED event for caches, R1", async (world) => {
       const { sessionId } = world.createCommand();
 
       const { revision } = mustBe(
@@ -151,8 +151,8 @@ export function describeRevoke(test: ContractCase): void {
         );
       }
 
-      const told = (await world.events()).map(({ tenantId }) => tenantId);
-      expect(told).toEqual(["globex", "initech", "globex", "initech"]);
+      const tenantIds = (await world.events()).map(({ tenantId }) => tenantId);
+      expect(tenantIds).toEqual(["globex", "initech", "globex", "initech"]);
       expect(await world.outcome(foreign)).toBe("valid");
     });
 
@@ -250,12 +250,10 @@ export function describeRevoke(test: ContractCase): void {
       await world.setTime(1_000);
       await world.revoke(session);
 
-      await world.setTime(10_999);
-      await world.store.sessions.reap(PARTITION, 100);
+      await world.reapAt(10_999);
       expect(await world.outcome(session)).toBe("revoked");
 
-      await world.setTime(11_000);
-      await world.store.sessions.reap(PARTITION, 100);
+      await world.reapAt(11_000);
       expect(await world.outcome(session)).toBe("not-found");
       expect(await world.store.sessions.read(session.sessionId)).toBeUndefined();
     });

@@ -16,7 +16,7 @@ export function describeSweep(test: ContractCase): void {
     test("the sweep does nothing if there was no group revocation", async (world) => {
       await world.create();
 
-      expect(await settle(world)).toEqual([{ swept: 0, nextInMs: undefined }]);
+      expect(await sweep(world)).toEqual([{ swept: 0, nextInMs: undefined }]);
     });
 
     test("one sweep handles all group revocations made before it started", async (world) => {
@@ -24,7 +24,7 @@ export function describeSweep(test: ContractCase): void {
       await world.revokeTenant();
       await world.revokeTenant({ clientId: "mobile" });
 
-      expect(await settle(world)).toEqual([{ swept: 1, nextInMs: undefined }]);
+      expect(await sweep(world)).toEqual([{ swept: 1, nextInMs: undefined }]);
     });
 
     test("the sweep removes revoked sessions from the active count in steps, without changing how they validate", async (world) => {
@@ -33,10 +33,10 @@ export function describeSweep(test: ContractCase): void {
       const before = await world.validate(first(sessions));
       expect(await liveCount(world)).toBe(MANY);
 
-      const steps = await settle(world);
+      const steps = await sweep(world);
 
       expect(steps.length).toBeGreaterThan(2);
-      expect(Math.max(...steps.map(({ swept: settled }) => settled))).toBeLessThan(MANY / 2);
+      expect(Math.max(...steps.map(({ swept }) => swept))).toBeLessThan(MANY / 2);
       expect(await liveCount(world)).toBe(0);
       expect(await world.validate(first(sessions))).toEqual(before);
     });
@@ -47,7 +47,7 @@ export function describeSweep(test: ContractCase): void {
       await world.revokeTenant({ clientId: "web" });
       const since = await world.create({ policy: UNLIMITED });
 
-      await settle(world);
+      await sweep(world);
 
       expect(await liveCount(world)).toBe(MANY + 1);
       expect(await world.outcome(since)).toBe("valid");
@@ -60,7 +60,7 @@ export function describeSweep(test: ContractCase): void {
       await world.store.sessions.sweep(PARTITION, 0);
       await world.revokeSubject({ exceptSessionId: first(sessions).sessionId });
 
-      await settle(world);
+      await sweep(world);
 
       expect(await liveCount(world)).toBe(1);
       expect(await world.outcome(first(sessions))).toBe("valid");
@@ -73,7 +73,7 @@ export function describeSweep(test: ContractCase): void {
       for (let step = 0; step < 5; step += 1) await world.store.sessions.sweep(PARTITION, 0);
       await world.revokeTenant({ clientId: "mobile" });
 
-      await settle(world);
+      await sweep(world);
 
       expect(await liveCount(world)).toBe(0);
     });
@@ -84,7 +84,7 @@ export function describeSweep(test: ContractCase): void {
       await world.store.sessions.sweep(PARTITION, 0);
       await world.openGeneration();
 
-      await settle(world);
+      await sweep(world);
 
       expect(await liveCount(world)).toBe(0);
     });
@@ -94,7 +94,7 @@ export function describeSweep(test: ContractCase): void {
       await world.revokeSubject();
 
       expect(await liveCount(world)).toBe(0);
-      expect(await settle(world)).toEqual([{ swept: 0, nextInMs: undefined }]);
+      expect(await sweep(world)).toEqual([{ swept: 0, nextInMs: undefined }]);
       expect(await world.validate(session)).toMatchObject({
         outcome: "revoked",
         end: { reason: "admin" },
@@ -103,15 +103,15 @@ export function describeSweep(test: ContractCase): void {
 
     for (const number of [25, 26, 27]) {
       test(`after revoking all but one of a subject's ${number} sessions, the sweep leaves only that one active`, async (world) => {
-        const spared = await world.create({ policy: UNLIMITED });
+        const exempted = await world.create({ policy: UNLIMITED });
         await world.elapse(1);
         await createMany(world, {}, number - 1);
-        await world.revokeSubject({ exceptSessionId: spared.sessionId });
+        await world.revokeSubject({ exceptSessionId: exempted.sessionId });
 
-        await settle(world);
+        await sweep(world);
 
         expect(await liveCount(world)).toBe(1);
-        expect(await world.outcome(spared)).toBe("valid");
+        expect(await world.outcome(exempted)).toBe("valid");
       });
     }
 
@@ -120,7 +120,7 @@ export function describeSweep(test: ContractCase): void {
       await world.revokeSubject();
       expect(await liveCount(world)).toBeGreaterThan(0);
 
-      await settle(world);
+      await sweep(world);
 
       expect(await liveCount(world)).toBe(0);
     });
@@ -128,7 +128,7 @@ export function describeSweep(test: ContractCase): void {
 }
 
 /** Sweeps until nothing is left, and returns the result of each step. */
-async function settle(world: World) {
+async function sweep(world: World) {
   const steps = [];
   do {
     steps.push(await world.store.sessions.sweep(PARTITION, 0));

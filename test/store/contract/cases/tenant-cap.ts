@@ -210,8 +210,8 @@ export function describeTenantCap(test: ContractCase): void {
 
     test("revoking a subject immediately frees the tenant cap slots of all but the exempt session", async (world) => {
       await fill(world, { subject: "alice" });
-      const spared = await tryCreate(world, { subject: "alice", tenantSessionsMax: undefined });
-      await world.revokeSubject({ exceptSessionId: mustBe(spared, "created").sessionId });
+      const exempted = await tryCreate(world, { subject: "alice", tenantSessionsMax: undefined });
+      await world.revokeSubject({ exceptSessionId: mustBe(exempted, "created").sessionId });
 
       await create(world);
       await create(world);

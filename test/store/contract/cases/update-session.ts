@@ -63,8 +63,8 @@ export function describeUpdate(test: ContractCase): void {
 
       for (const [index, historyVersions] of [2, 2, 2, 1, 0].entries()) {
         await world.setTime(1_000 * (index + 1));
-        const facts = Buffer.alloc(index + 2);
-        await world.update(session, { data: facts, expectedVersion: index + 1, historyVersions });
+        const data = Buffer.alloc(index + 2);
+        await world.update(session, { data, expectedVersion: index + 1, historyVersions });
         const read = await world.store.sessions.read(session.sessionId, undefined, {
           history: true,
         });

@@ -138,18 +138,18 @@ export const BINDING = rule({
   local mismatch, warnings = evaluate_binding({ key = KEYS[2] }, {
     ip = presented.ipAddress, agent = presented.userAgent, device = presented.deviceId,
   })
-  local told = { mismatch and 'refused' or 'fine' }
+  local result = { mismatch and 'refused' or 'fine' }
   for position, field in ipairs({ 'ip_address', 'user_agent', 'device_id' }) do
     if bit.band(warnings, 2 ^ (position + 2)) > 0 then
-      told[#told + 1] = field
+      result[#result + 1] = field
     end
   end
-  return table.concat(told, ' ')`,
+  return table.concat(result, ' ')`,
 });
 
 interface RequirementCheck {
-  readonly asked: AuthenticationRequirements;
-  readonly facts: StoredAuthentication;
+  readonly required: AuthenticationRequirements;
+  readonly authentication: StoredAuthentication;
   readonly nowMs: number;
 }
 
@@ -166,11 +166,11 @@ const NO_REQUIREMENTS: AuthenticationRequirements = {
 };
 
 function requiring(
-  asked: Partial<AuthenticationRequirements>,
-  facts = AUTHENTICATED,
+  required: Partial<AuthenticationRequirements>,
+  authentication = AUTHENTICATED,
   nowMs = 5_000,
 ): RequirementCheck {
-  return { asked: { ...NO_REQUIREMENTS, ...asked }, facts, nowMs };
+  return { required: { ...NO_REQUIREMENTS, ...required }, authentication, nowMs };
 }
 
 const requirementRows: readonly Row<RequirementCheck, string>[] = [
@@ -239,18 +239,19 @@ export const REQUIREMENTS = rule({
   title: "authentication requirements",
   fileName: "checks",
   rows: requirementRows,
-  typescript: ({ asked, facts, nowMs }) => evaluateRequirements(asked, facts, nowMs) ?? "hold",
+  typescript: ({ required, authentication, nowMs }) =>
+    evaluateRequirements(required, authentication, nowMs) ?? "hold",
   lua: `
-  local asked, facts = given.asked, given.facts
+  local required, authentication = given.required, given.authentication
   redis.call('HSET', KEYS[2], 'state', 'A')
-  if facts.aal > 0 then
-    redis.call('HSET', KEYS[2], 'aal', text(facts.aal))
+  if authentication.aal > 0 then
+    redis.call('HSET', KEYS[2], 'aal', text(authentication.aal))
   end
-  if #facts.amr > 0 then
-    redis.call('HSET', KEYS[2], 'amr', cjson.encode(facts.amr))
+  if #authentication.amr > 0 then
+    redis.call('HSET', KEYS[2], 'amr', cjson.encode(authentication.amr))
   end
   now = given.nowMs
-  return evaluate_requirements({ key = KEYS[2], auth = facts.authenticatedAtMs }, {
-    aal = asked.minAal, amr = asked.requiredAmr, age = asked.maxAuthAgeMs,
+  return evaluate_requirements({ key = KEYS[2], auth = authentication.authenticatedAtMs }, {
+    aal = required.minAal, amr = required.requiredAmr, age = required.maxAuthAgeMs,
   }) or 'hold'`,
 });

@@ -22,13 +22,16 @@ const FIELD = `
     return text(c.generation) .. '-' .. text(c.sequence) .. ' ' .. instant .. ' 0 admin admin - '
   end`;
 
-function cutoffOf({ createdBeforeMs, ...place }: GivenCutoff, field = ""): Cutoff {
+function cutoffOf({ createdBeforeMs, ...revision }: GivenCutoff, field = ""): Cutoff {
   const canExempt = field.startsWith("cut:s:");
-  return { revision: revisionOf(place), createdBeforeMs, canExempt, end: END };
+  return { revision: revisionOf(revision), createdBeforeMs, canExempt, end: END };
 }
 
-function revisionOf(place: { readonly generation: number; readonly sequence: number }): Revision {
-  return { partition: 3, generation: place.generation, sequence: place.sequence };
+function revisionOf(revision: {
+  readonly generation: number;
+  readonly sequence: number;
+}): Revision {
+  return { partition: 3, generation: revision.generation, sequence: revision.sequence };
 }
 
 interface CoveredSession {
@@ -121,8 +124,8 @@ export const FIRST_CUTOFF = rule({
   title: "which cutoff (group revocation) revokes a session",
   fileName: "cutoff",
   rows: coveredRows,
-  typescript: ({ cutoffs, createdAtMs, first = Infinity, ...place }) => {
-    const issued = revisionOf(place);
+  typescript: ({ cutoffs, createdAtMs, first = Infinity, ...revision }) => {
+    const issued = revisionOf(revision);
     const issuedFirst = { ...issued, sequence: Math.min(first, issued.sequence) };
     const given = Object.entries(cutoffs).map(([field, cutoff]) => cutoffOf(cutoff, field));
     const found = firstCutoff(given, { issued, issuedFirst, createdAtMs });

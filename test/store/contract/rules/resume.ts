@@ -16,14 +16,14 @@ interface Resumption {
   readonly position: Revision;
   readonly history: LogHistory;
   /** The stream ids of the events that the log still retains. */
-  readonly places: readonly string[];
+  readonly streamIds: readonly string[];
 }
 
 function resume(position: Revision, history: LogHistory): Resumption {
-  return { position, history, places: placesOf(history) };
+  return { position, history, streamIds: streamIdsOf(history) };
 }
 
-function placesOf({ head, trimmedThrough, forks }: LogHistory): readonly string[] {
+function streamIdsOf({ head, trimmedThrough, forks }: LogHistory): readonly string[] {
   const generations = [
     ...forks,
     { generation: head.generation, lastSequence: head.sequence },
@@ -34,7 +34,7 @@ function placesOf({ head, trimmedThrough, forks }: LogHistory): readonly string[
       generation,
       sequence: index + 1,
     }))
-      .filter((place) => compareRevisions(place, trimmedThrough) > 0)
+      .filter((revision) => compareRevisions(revision, trimmedThrough) > 0)
       .map(({ sequence }) => `${generation}-${sequence}`),
   );
 }
@@ -197,8 +197,8 @@ export const RESUME = rule({
       text(fork.lastSequence) .. ':' .. text(next_gen))
     redis.call('HSETNX', head_key, 'fork:first', text(fork.generation))
   end
-  for _, place in ipairs(given.places) do
-    redis.call('XADD', log_key, place, 'kind', 'revoked')
+  for _, id in ipairs(given.streamIds) do
+    redis.call('XADD', log_key, id, 'kind', 'revoked')
   end
   return decide_resume(given.position.generation, given.position.sequence)`,
 });

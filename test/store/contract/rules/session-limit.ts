@@ -157,9 +157,9 @@ export const SESSION_LIMIT = rule({
   else
     leaving = (given.isStep and find_surplus or apply_session_limit)(live, given.max, given.action)
   end
-  local told = { leaving and 'admit' or is_device_full and 'device-full' or 'deny' }
+  local result = { leaving and 'admit' or is_device_full and 'device-full' or 'deny' }
   for _, s in ipairs(leaving or {}) do
-    told[#told + 1] = s.id
+    result[#result + 1] = s.id
   end
-  return table.concat(told, ' ')`,
+  return table.concat(result, ' ')`,
 });

@@ -211,7 +211,7 @@ export class SequenceRun {
         );
       case "revoke-device":
         return await this.#revokeDevice(step);
-      case "settle":
+      case "sweep":
         return await sessions.sweep(PARTITION, 0);
       case "reap":
         return await sessions.reap(PARTITION, pick([1, 3, 100], step.variant));

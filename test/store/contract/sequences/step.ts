@@ -25,7 +25,7 @@ const WEIGHTS = {
   "revoke-tenant": 2,
   "revoke-all": 1,
   "revoke-device": 2,
-  settle: 2,
+  sweep: 2,
   reap: 2,
   "set-incident": 1,
   advance: 6,

@@ -59,8 +59,8 @@ describe("validate", () => {
 
   it("retries immediately if the failure has no retry-after or is not load shedding", async () => {
     await using bench = await createBench();
-    const away = authorityError("store-unavailable", 100);
-    for (const error of [authorityError("overloaded"), away, away]) {
+    const unavailable = authorityError("store-unavailable", 100);
+    for (const error of [authorityError("overloaded"), unavailable, unavailable]) {
       const before = bench.transport.validations.length;
       const answer = bench.ask();
       expect(bench.transport.validations.length).toBe(before + 1);

@@ -136,7 +136,7 @@ class PullQueueModel {
 
   #answer(pull: number, hasMore: boolean): void {
     const counts = pullUnderWay(this.queue) === pull;
-    expect(counts, "only the answer of the pull under way counts").toBe(this.#counts(pull));
+    expect(counts, "only the answer of the pull in flight counts").toBe(this.#counts(pull));
     if (counts) {
       this.#end(pull, "answered");
       this.#isUpdateWanted ||= hasMore;
@@ -160,7 +160,7 @@ class PullQueueModel {
   #end(pull: number, end: "answered" | "failed"): void {
     this.#isInFlight = false;
     for (const caller of this.callers.filter((each) => each.pull === pull)) {
-      expect(caller.end, "a caller is told once").toBe("waiting");
+      expect(caller.end, "a caller is notified once").toBe("waiting");
       expect(pull, "answered by a pull that started after it asked").toBeGreaterThan(
         caller.startedBefore,
       );
@@ -182,10 +182,10 @@ class PullQueueModel {
   }
 
   #onStart(pull: number): void {
-    expect(this.#isInFlight, "two pulls under way").toBe(false);
+    expect(this.#isInFlight, "two pulls in flight").toBe(false);
     expect(pull).toBe(this.#started + 1);
     const isCalled = this.callers.some((caller) => caller.pull === pull);
-    expect(isCalled || this.#isUpdateWanted, "a pull that nobody asked for").toBe(true);
+    expect(isCalled || this.#isUpdateWanted, "an unrequested pull").toBe(true);
     if (!this.#isUpdateWanted) {
       expect(this.#nowMs - this.#lastCalledAtMs, "spacing").toBeGreaterThanOrEqual(SPACING_MS);
     }

@@ -23,7 +23,7 @@ const revision = fc.record({
   generation: fc.maxSafeNat(),
   sequence: fc.maxSafeNat(),
 });
-const facts = fc
+const sessionData = fc
   .record({
     sessionId: fc.string(),
     subject: fc.string(),
@@ -35,7 +35,7 @@ const facts = fc
 
 const record = fc
   .record({
-    data: facts.map(encodeSessionData),
+    data: sessionData.map(encodeSessionData),
     createdAtMs: instant,
     lastSeenAtMs: instant,
     idleTimeoutMs: fc.integer({ min: 0, max: 1_000_000_000 }),

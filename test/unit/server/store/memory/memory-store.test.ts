@@ -137,8 +137,8 @@ describe("the memory store", () => {
 
   it("notifies once for a step that appends many events", async () => {
     const { store } = open();
-    const heard: number[] = [];
-    store.log.onNotification((partition) => heard.push(partition));
+    const notified: number[] = [];
+    store.log.onNotification((partition) => notified.push(partition));
     const sessions = Array.from({ length: 3 }, () => createCommand());
     for (const session of sessions) {
       await store.sessions.create(session);
@@ -156,7 +156,7 @@ describe("the memory store", () => {
       ),
     );
 
-    expect(heard).toEqual([PARTITION]);
+    expect(notified).toEqual([PARTITION]);
   });
 
   it("remembers sixteen generation changes, and reports older positions as too old", async () => {

@@ -34,7 +34,9 @@ afterEach(async () => {
   fs.rmSync(root, { recursive: true });
 });
 
-async function start({ namespace = "cc:", ...options } = {}) {
+type StartOptions = Partial<ConstructorParameters<typeof Journal>[0]> & { namespace?: string };
+
+async function start({ namespace = "cc:", ...options }: StartOptions = {}) {
   const journal = new Journal({
     ...{ clock, log, directory: new JournalDirectory(path, namespace) },
     ...{ bytesMax: Infinity, storeNowMs: () => clock.wallMs(), isReplaying: () => false },
