@@ -8,12 +8,12 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * The client's rows of docs/internals/faults.md between healthy processes: replies that an event
- * overtakes, a stream or an authority that is not there, an event loop that stands still.
+ * The client's rows of docs/internals/faults.md, between healthy processes: replies that an event
+ * overtakes, an unreachable stream or authority, and a blocked event loop.
  */
 
 const L_MS = 2_000;
-/** This test's own polling, and ρ. */
+/** Allows for this test's polling, and for the clock drift ρ. */
 const SLACK_MS = 60;
 
 let authority: Instance;
@@ -32,19 +32,19 @@ beforeEach(async () => {
   await eventually(() => service.status().isStreaming);
 });
 
-/** Asks, and returns once the authority has answered; the answer waits in the proxy. */
+/** Starts a validation, and returns once its response is stalled in the proxy. */
 async function holdResponse(token: Token): Promise<{ readonly response: Promise<Validation> }> {
   const sent = calls.bytes["client-to-server"];
   calls.stall("server-to-client");
   const response = service.validate(token);
   await eventually(() => calls.bytes["client-to-server"] > sent);
-  // Two questions more, on a connection that is free: by then the first one is computed.
+  // After two round trips on another connection, the authority has processed the validation.
   await issuer.list("nobody");
   await issuer.list("nobody");
   return { response };
 }
 
-/** Resolves with the next revocation that the service hears of. */
+/** Resolves when the service receives the next revocation. */
 async function nextRevocation(): Promise<void> {
   await new Promise<void>((resolve) => {
     const stop = service.onRevoked(() => {
@@ -54,8 +54,8 @@ async function nextRevocation(): Promise<void> {
   });
 }
 
-describe("a reply that is held on its way", () => {
-  it("does not bring back the session whose end overtook it (F-08, J-14)", async () => {
+describe("a delayed reply", () => {
+  it("does not revive a session whose revocation overtook it (F-08, J-14)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     const held = await holdResponse(token);
     const heard = nextRevocation();
@@ -67,7 +67,7 @@ describe("a reply that is held on its way", () => {
     expect(service.status().entries).toBe(0);
   });
 
-  it("is nothing to whoever asked once it comes later than L (F-08)", async () => {
+  it("is discarded if it arrives later than L (F-08)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     streams.cut();
     const held = await holdResponse(token);
@@ -83,7 +83,7 @@ describe("a reply that is held on its way", () => {
     expect(await validationOutcome(service, token.reveal())).toBe("revoked");
   });
 
-  it("is denied where its subject was logged out, a subject never heard of (F-09)", async () => {
+  it("is rejected if its subject was revoked, even a subject that the cache has never seen (F-09)", async () => {
     const { token } = await issuer.create({ subject: "ada" });
     const held = await holdResponse(token);
     const heard = nextRevocation();
@@ -107,7 +107,7 @@ describe("a reply that is held on its way", () => {
 });
 
 describe("a login right after the subject was logged out everywhere", () => {
-  it("lives, in memory too, while the sessions before it are dead (F-10, I11)", async () => {
+  it("is valid and cached, while the earlier sessions are revoked (F-10, I11)", async () => {
     const before = await issuer.create({ subject: "ada" });
     await warmCache(service, before.token.reveal());
     for (let logins = 0; logins < 20; logins += 1) {
@@ -140,8 +140,8 @@ describe("without the stream", () => {
   });
 });
 
-describe("a system in which nothing happens", () => {
-  it("keeps every partition fresh, and the first revocation after it is heard of (F-16)", async () => {
+describe("an idle system", () => {
+  it("keeps every partition fresh, and delivers the next revocation in time (F-16)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     await warmCache(service, token.reveal());
     const { resets, syncFailures } = service.status().counters;
@@ -161,7 +161,7 @@ describe("a system in which nothing happens", () => {
 });
 
 describe("an authority that cannot be reached for a while", () => {
-  it("logs nobody out, and needs nobody to come back (F-29)", async () => {
+  it("logs no user out, and the client recovers by itself (F-29)", async () => {
     const tokens: string[] = [];
     for (let index = 0; index < 50; index += 1) {
       tokens.push((await issuer.create({ subject: `user-${index}` })).token.reveal());
@@ -170,7 +170,7 @@ describe("an authority that cannot be reached for a while", () => {
     const follows = tokens.map((token) => service.follow(token));
     calls.cut();
     streams.cut();
-    // An entry may outlive its partition's lease by its own question's.
+    // An entry's own lease may outlast its partition's.
     await eventually(() => tokens.every((token) => service.peek(token) === undefined));
 
     const during = await Promise.all(
@@ -181,7 +181,7 @@ describe("an authority that cannot be reached for a while", () => {
     streams.heal();
     await eventually(() => service.status().state === "fresh");
 
-    // A gapless resume: memory answers again, and the authority is not asked 50 times.
+    // The resume has no gap, so the cache serves again without 50 requests to the authority.
     const after = tokens.map((token) => service.peek(token)?.kind);
     expect(new Set(after)).toEqual(new Set(["valid"]));
     expect(follows.filter(({ signal }) => signal.aborted)).toEqual([]);
@@ -189,7 +189,7 @@ describe("an authority that cannot be reached for a while", () => {
 });
 
 describe("a connection that is followed", () => {
-  it("is ended where nobody can say any more that its session lives", async () => {
+  it("is closed once its session can no longer be proven valid", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     const cutOff = deployment.sdk(calls, { followUnprovenMaxMs: 1_000 });
     await cutOff.ready({ signal: AbortSignal.timeout(60_000) });
@@ -204,8 +204,8 @@ describe("a connection that is followed", () => {
   });
 });
 
-describe("an event loop that stands still for 5 s", () => {
-  it("accepts nothing from memory when it goes on, before it has heard anything (J-04)", async () => {
+describe("an event loop that is blocked for 5 s", () => {
+  it("accepts nothing from the cache when it resumes, even before it reads the event (J-04)", async () => {
     const { address } = await deployment.startAuthorityProcess({
       env: { COATCHECK_CONFIG: undefined },
     });
@@ -220,7 +220,7 @@ describe("an event loop that stands still for 5 s", () => {
 
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5_000);
 
-    // The event is in a socket buffer that nobody has read yet.
+    // The event is still unread in a socket buffer.
     expect(blocked.status().tombstones).toBe(0);
     expect(blocked.peek(token)).toBeUndefined();
     expect(await validationOutcome(blocked, token.reveal())).not.toBe("valid");
@@ -230,7 +230,7 @@ describe("an event loop that stands still for 5 s", () => {
 });
 
 describe("a service's memory", () => {
-  it("holds no token after 10,000 validations, and nothing holds the process (S-20, B-17)", async () => {
+  it("holds no token after 10,000 validations, and nothing keeps the process alive (S-20, B-17)", async () => {
     const probe = deployment.startChild("test/guarantee/fault/heap-probe.ts", {
       args: [authority.address, "1000"],
       nodeArgs: ["--expose-gc"],

@@ -8,16 +8,16 @@ import type { RedisCluster } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * F-17, F-20: services of two authorities that share a cluster of Redis, while one of its primaries
- * is frozen or replaced.
+ * F-17, F-20: services of two authority instances on a Redis Cluster, while one of its primaries is
+ * frozen or replaced.
  */
 
 const L_MS = 1_000;
 /** The time that a call may take on a busy machine, in ms. */
 const PATIENCE_MS = 10_000;
-/** So many subjects that every node of the cluster has sessions. */
+/** Enough subjects that every node of the cluster has sessions. */
 const SUBJECTS = 40;
-/** The partitions whose slots are all at the first node, and those that have none there. */
+/** Partitions up to the first number are on the first node, and those from the second are not. */
 const FROZEN_LAST = 4;
 const OTHERS_FIRST = 6;
 
@@ -27,7 +27,7 @@ let issuer: SessionClient;
 let listener: SessionClient;
 
 beforeEach(async () => {
-  // Nobody takes over by himself: a busy machine makes a living node late.
+  // Disable automatic failover, because a healthy node may respond late on a busy machine.
   const config = { "cluster-node-timeout": "600000" };
   cluster = await deployment.startRedis({ topology: "cluster", config });
   // Pub/Sub notifications would hide an event that a pull misses.
@@ -49,7 +49,7 @@ beforeEach(async () => {
 });
 
 describe("services on a cluster", () => {
-  it("cannot tell where a primary is frozen, and go on with all other partitions", async () => {
+  it("report a frozen primary's sessions as unavailable, and keep serving the other partitions", async () => {
     const sessions = await Promise.all(
       Array.from({ length: SUBJECTS }, async (_none, index) => {
         const { session, token } = await issuer.create({ subject: `user-${String(index)}` });
@@ -65,7 +65,7 @@ describe("services on a cluster", () => {
     }
 
     cluster.servers[0].pause();
-    // At one and the same moment: the leases of the others have been renewed meanwhile.
+    // Both must hold at once, which shows that the other partitions' leases were renewed.
     await eventually(() => !kindsOf(frozen).has("valid") && isOnly(kindsOf(others), "valid"));
     expect(await validationOutcome(listener, frozen[0]?.token ?? "")).toBe("unavailable");
     await issuer.revoke({ sessionId: ended?.sessionId ?? "" });
@@ -82,15 +82,15 @@ describe("services on a cluster", () => {
   });
 
   it.each([
-    { how: "that has all", isBehind: false },
-    { how: "by force that lacks the latest", isBehind: true },
-  ])("hear of every revocation while a replica takes over $how", async ({ isBehind }) => {
+    { how: "with every write", isBehind: false },
+    { how: "by force, without the latest writes", isBehind: true },
+  ])("receive every revocation while a replica takes over $how", async ({ isBehind }) => {
     const { admin: replica } = await cluster.addReplica();
     const rounds = new Rounds();
     await rounds.more();
 
     if (isBehind) {
-      // It is refused from now on, since the primary wants no password.
+      // Replication now fails to authenticate, because the primary has no password.
       await replica.config("SET", "masterauth", "wrong");
       await replica.call("CLIENT", "KILL", "TYPE", "master");
       await rounds.more();
@@ -108,10 +108,10 @@ describe("services on a cluster", () => {
   });
 });
 
-/** Sessions that begin, are kept by both services, and end, until there were enough. */
+/** Continuously creates sessions, caches them in both services, and revokes them. */
 class Rounds {
   readonly ended: string[] = [];
-  /** The times for which memory accepted a session after its revocation was answered. */
+  /** How long each cache accepted a session after its revocation was acknowledged. */
   readonly acceptedMs: number[] = [];
   readonly #work: Promise<unknown>;
   #isOver = false;
@@ -124,7 +124,7 @@ class Rounds {
     );
   }
 
-  /** Waits until so many more sessions have ended. */
+  /** Waits until `count` more sessions are revoked. */
   async more(count = 20): Promise<void> {
     const before = this.ended.length;
     await eventually(() => this.ended.length >= before + count);
@@ -137,10 +137,10 @@ class Rounds {
 
   async #runRound(worker: string): Promise<void> {
     const subject = `${worker}-${String(this.ended.length)}`;
-    // A call that a failover cuts off is made again.
+    // Retry a call that the failover interrupts.
     const { session, token } = await eventually(async () => await issuer.create({ subject }));
     const secret = token.reveal();
-    // A session that a failover has lost is no longer any of ours.
+    // Skip a session that the failover has lost.
     const cached = await Promise.all(
       services.map(async (service) => await isCached(service, secret)),
     );
@@ -155,7 +155,7 @@ class Rounds {
   }
 }
 
-/** Validates until the answer comes from memory; false where there is no such session. */
+/** Validates until the result is a cache hit. Returns false if the session does not exist. */
 async function isCached(service: SessionClient, token: string): Promise<boolean> {
   const answer = await eventually(async () => {
     const now = await service.validate(token);

@@ -7,14 +7,13 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * F-05, J-10 and J-11: a connection whose
- * peer went without a word. TCP takes minutes to notice and keepalive half a
- * minute; a client that goes on asking on it is down for as long, although the
- * authority is there and would take a new connection.
+ * F-05, J-10, J-11: a connection whose peer has silently vanished. TCP takes minutes to notice, and
+ * keepalive half a minute. A client that kept using the connection would be down for as long,
+ * although the authority would accept a new one.
  */
 
 const L_MS = 1_000;
-/** The time from healing to answers that F-05 asks for, and how long there were none. */
+/** The recovery time that F-05 requires, and the duration of the outage. */
 const RECOVERY_MS = 2_000;
 const BLACKHOLE_MS = 5_000;
 
@@ -32,8 +31,8 @@ beforeEach(async () => {
   await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
 });
 
-describe("a connection whose peer is gone without a word", () => {
-  it("is given up by Sync, by calls and by the stream, long before keepalive notices", async () => {
+describe("a connection whose peer has silently vanished", () => {
+  it("is abandoned by Sync, by calls and by the stream, long before keepalive notices", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     const other = await issuer.create({ subject: "bob" });
     await warmCache(service, token.reveal());
@@ -50,7 +49,7 @@ describe("a connection whose peer is gone without a word", () => {
     expect(service.status().counters.resets).toEqual({ first: 16 });
   });
 
-  it("is given up once more where the new one is as dead, and the dead ones are let go", async () => {
+  it("is abandoned again if the new one is dead too, and the dead ones are closed", async () => {
     proxy.blackhole();
     await eventually(() => service.status().counters.syncFailures >= 8);
     const connectionsMade = proxy.acceptedCount;
@@ -72,9 +71,9 @@ describe("a network that heals and resets nothing", () => {
   });
 });
 
-describe("a dead connection of calls that are few", () => {
+describe("a dead connection with few calls", () => {
   const LONG_MS = 10_000;
-  /** The answer to a change of nothing. */
+  /** The response to an empty update. */
   const SAME = { session: { version: 1 } };
   let sessionId = "";
 
@@ -83,7 +82,7 @@ describe("a dead connection of calls that are few", () => {
     await service.get(sessionId);
   });
 
-  it("is replaced when Sync finds its own dead, so that no call has to run out on it", async () => {
+  it("is replaced when Sync finds its own connection dead, so that no call times out on it", async () => {
     proxy.blackhole();
     await eventually(() => service.status().counters.syncFailures >= 4);
     proxy.healWithoutReset();
@@ -93,7 +92,7 @@ describe("a dead connection of calls that are few", () => {
     expect(await service.update(sessionId, { deadlineMs: LONG_MS })).toMatchObject(SAME);
   });
 
-  it("is replaced after one of them ran out, where the same peer answers Sync", async () => {
+  it("is replaced after one call has timed out, if the same peer responds to Sync", async () => {
     proxy.blackholeNewest();
     const lost = service.update(sessionId, { deadlineMs: 200 });
     await expect(lost).rejects.toMatchObject({ reason: "timeout" });
@@ -103,13 +102,13 @@ describe("a dead connection of calls that are few", () => {
   });
 });
 
-/** Waits until Sync was answered, and the answer acted upon. */
+/** Waits until the client has received and processed a Sync response. */
 async function nextSyncs(): Promise<void> {
   const { syncs } = service.status().counters;
   await eventually(() => service.status().counters.syncs >= syncs + 3);
 }
 
-/** Loses everything for a while, and returns the ms from healing until all is well. */
+/** Blackholes the network for a while, and returns the ms from healing until recovery. */
 async function recoverFromBlackhole(token: string): Promise<number> {
   const endsAtMs = performance.now() + BLACKHOLE_MS;
   proxy.blackhole();

@@ -22,10 +22,10 @@ type Method = MethodDefinition<unknown, unknown>;
 
 const LOG_SERVICE = "RevocationService";
 
-/** The replies that are remembered, to be told again in place of others. */
+/** The number of earlier replies that are kept, to be sent in place of others. */
 const EARLIER_REPLIES_MAX = 200;
 
-/** Numbers that end fields: in varints, the largest ones and those at the edges of what JavaScript counts. */
+/** Boundary varints: the largest one, those around JavaScript's safe integer limit, and zero. */
 const HUGE = [
   Buffer.from("ffffffffffffffffff01", "hex"),
   Buffer.from("ffffffffffffff0f", "hex"),
@@ -34,14 +34,15 @@ const HUGE = [
 ];
 
 /**
- * An authority that says anything: it asks a real one and, while `isGarbling`, changes the bytes of
- * what that said, or says something that it has said before.
+ * A gRPC server that forwards calls to a real authority. While `isGarbling`, it corrupts the
+ * replies or repeats earlier ones. It changes whole messages, which a TCP proxy cannot do without
+ * breaking HTTP/2 framing.
  */
 export class GarblingAuthority {
   isGarbling = false;
-  /** True: what is said of the revocation log is passed on as it is. */
+  /** Passes the replies of the revocation service on unchanged. */
   isLogExempt = false;
-  /** The replies that were changed. */
+  /** The number of changed replies. */
   garbled = 0;
   readonly #random: () => number;
   readonly #client: Client;
@@ -128,7 +129,7 @@ export class GarblingAuthority {
 
   #garble(path: string, reply: Buffer): Buffer {
     if (this.#earlierReplies.length < EARLIER_REPLIES_MAX) this.#earlierReplies.push(reply);
-    // Now and then the truth, or nobody gets anywhere.
+    // Leave some replies intact, so that the client makes progress.
     if (!this.isGarbling || this.#random() < 0.2) return reply;
     if (this.isLogExempt && path.includes(LOG_SERVICE)) return reply;
     this.garbled += 1;

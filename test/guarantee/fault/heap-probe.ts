@@ -1,7 +1,7 @@
 /*
- * Validates many tokens, then searches its own heap for them: `address count`.
- * One is kept on purpose, so that a search that finds nothing proves something.
- * Ends by itself once the client is closed: nothing may hold it.
+ * Validates many tokens, and then searches its own heap for them. Arguments: `address count`. It
+ * keeps one token on purpose, to prove that the search works. It must exit by itself once the
+ * client is closed.
  */
 import { argv, stdout } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,7 +10,7 @@ import { getHeapSnapshot } from "node:v8";
 import { createTestClient } from "../../kit/clients/sdk.js";
 
 const TOKEN = /cc1_0[0-9a-f][0-9A-Za-z]{71}/g;
-/** The longest match: a token that two chunks share is in the second one's head. */
+/** At least a token's length, so that the search finds a token that spans two chunks. */
 const OVERLAP = 80;
 
 const [, , address = "", count = "0"] = argv;
@@ -19,7 +19,7 @@ await service.ready();
 const kept = (await service.create({ subject: "kept" })).token.reveal();
 await validateMany(Number(count));
 await service.validate(kept);
-// The last message is still in buffers of the transport; it goes with the next.
+// The transport's buffers still hold the last message for a moment.
 await sleep(100);
 global.gc?.();
 const { entries } = service.status();

@@ -8,9 +8,9 @@ import { eventually } from "../../kit/time/eventually.js";
 import { GarblingAuthority } from "./garbling-authority.js";
 
 /*
- * J-33: an authority whose replies are garbled. A service has to believe what can be read of them, but
- * it goes on. What was said of sessions is forgotten once the truth is told again. A place in the log
- * that never was is not: docs/protocol says so among its limits.
+ * J-33: an authority whose replies are garbled. A service must trust whatever it can decode, but
+ * keeps running. It recovers from false session data once the replies are correct again. It does
+ * not recover from a false log revision, which docs/protocol lists among its limits.
  */
 
 const L_MS = 1_000;
@@ -34,14 +34,14 @@ beforeEach(async () => {
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });
 
-describe("an authority that says anything", () => {
-  it(`is survived, seed ${String(SEED)}`, async () => {
+describe("an authority whose replies are garbled", () => {
+  it(`does not crash the service, seed ${String(SEED)}`, async () => {
     await callWhileGarbling(await createSessions());
 
     expect(service.status().entries).toBeLessThanOrEqual(ENTRIES_MAX);
   });
 
-  it(`of sessions is heard once it speaks the truth, seed ${String(SEED)}`, async () => {
+  it(`except for the log is trusted again once they are correct, seed ${String(SEED)}`, async () => {
     proxy.isLogExempt = true;
     const created = await createSessions();
     await callWhileGarbling(created);
@@ -61,7 +61,10 @@ async function createSessions(): Promise<readonly CreatedSession[]> {
   return await Promise.all(subjects.map(async (subject) => await issuer.create({ subject })));
 }
 
-/** Makes calls about sessions while the replies are garbled. Each has an answer, or an error of the contract. */
+/**
+ * Makes session calls while the replies are garbled. Each must return a result or a documented
+ * error.
+ */
 async function callWhileGarbling(created: readonly CreatedSession[]): Promise<void> {
   proxy.isGarbling = true;
   // The rounds do not wait for these, because one whose result is lost takes its whole deadline.
@@ -80,7 +83,7 @@ async function callWhileGarbling(created: readonly CreatedSession[]): Promise<vo
   expect(proxy.garbled).toBeGreaterThan(ROUNDS);
 }
 
-/** An error that the contract names; any other is thrown. */
+/** Returns the reason of a documented error, and rethrows any other. */
 function refusal(error: unknown): string {
   if (error instanceof SessionAuthorityError) return error.reason;
   throw error;

@@ -21,9 +21,9 @@ import { eventually } from "../../kit/time/eventually.js";
  */
 
 let proxy: TcpProxy;
-/** Through the proxy: the attempt that gets into trouble. */
+/** Sends the first attempt, through the proxy. */
 let shaky: SessionApi;
-/** Straight to the replica: the retry. */
+/** Sends the retry, directly to the instance. */
 let steady: SessionApi;
 
 beforeEach(async () => {

@@ -8,18 +8,18 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * J-35: a name whose only address died, and that leads to a live one by now. Test files have
- * processes of their own, so nobody else's names are looked up here.
+ * J-35: a DNS name whose only address died, and that now resolves to a live one. The mock of
+ * `dns.lookup` is removed after each test.
  */
 
 const NAME = "authority.test";
-/** An address of this machine where nobody listens. */
+/** A loopback address at which nothing listens. */
 const DEAD = "127.0.0.2";
 /** Far above the interval at which the name may be looked up, far below the 30 s of grpc-js. */
 const PATIENCE_MS = 20_000;
 
 let authority: Instance;
-/** The address that the name leads to; undefined: none. */
+/** The address that the name resolves to, or undefined if the lookup fails. */
 let address: string | undefined;
 let lookups: number;
 
@@ -41,7 +41,7 @@ afterEach(async () => {
   vi.restoreAllMocks();
 });
 
-describe("a name that leads to another address than before", () => {
+describe("a name that resolves to a new address", () => {
   it("is looked up again soon, and calls reach the authority there", async () => {
     const { token } = await createAt(authority.address);
     const service = deployment.sdk(`dns:///${NAME}:${String(authority.port)}`);
@@ -56,7 +56,7 @@ describe("a name that leads to another address than before", () => {
     expect(lookups).toBeGreaterThan(lookupsBefore);
   });
 
-  it("logs nobody out while it cannot be looked up, and is asked for again", async () => {
+  it("logs no user out while its lookup fails, and is looked up again", async () => {
     const { token } = await createAt(authority.address);
     address = undefined;
     const service = deployment.sdk(`dns:///${NAME}:${String(authority.port)}`);

@@ -11,8 +11,8 @@ import type { SessionApi } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 
 /*
- * Races over the wire, through two replicas at once, so that nothing but the
- * scripts can keep order (S-06, S-10, INC-03).
+ * gRPC calls that race through two instances, so that only the Lua scripts can order them (S-06,
+ * S-10, INC-03).
  */
 
 const AT_ONCE = 64;
@@ -28,7 +28,7 @@ beforeEach(async () => {
   apis = instances.map(({ api }) => api);
 });
 
-describe("races through two replicas", () => {
+describe("races through two instances", () => {
   it(`${String(AT_ONCE)} creates at limit 3 leave 3 live and evict ${String(AT_ONCE - 3)}, each once`, async () => {
     const { heads, deploymentId } = await one().sync();
 

@@ -12,8 +12,7 @@ import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * J-05, J-11, S-47: Redis goes away, by kill -9 and by freezing, and
- * comes back. Nothing is restarted but Redis.
+ * J-05, J-11, S-47: Redis is killed or frozen, and then returns. Only Redis is restarted.
  */
 
 const DEADLINE_MS = 1_500;
@@ -32,7 +31,7 @@ beforeEach(async () => {
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });
 
-/** Starts a replica that waits for Redis no longer than by default. */
+/** Starts an instance with the default store_wait_max. */
 async function startImpatient(): Promise<AuthorityProcess> {
   const env = { COATCHECK_CONFIG: undefined };
   return await deployment.startAuthorityProcess({ redisUrl: redis.url, env });
@@ -75,7 +74,7 @@ describe.each([
 
     expect(new Set(statuses.map(({ code }) => code))).toEqual(new Set(["UNAVAILABLE"]));
     expect(await health.check("liveness")).toBe("SERVING");
-    // The lease lapses; from then on the SDK cannot tell, and says so.
+    // The lease expires, and the SDK then reports the session as unavailable.
     const outcomes = new Set<string>();
     await eventually(async () => {
       outcomes.add(await validationOutcome(service, token));

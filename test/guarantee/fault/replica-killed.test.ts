@@ -6,8 +6,7 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * F-01 (kill -9 of a server with watchers) and B-14: two replicas behind one
- * target, one killed under load.
+ * F-01, B-14: two instances are behind one target, and one of them is killed under load.
  */
 
 const SESSIONS = 40;
@@ -28,7 +27,7 @@ beforeEach(async () => {
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });
 
-describe("two replicas behind one target", () => {
+describe("two instances behind one target", () => {
   it("share the calls; kill -9 of one under load fails no validate and resets nothing", async () => {
     const tokens = await createTokens();
     const answered = { valid: 0, other: [] as string[] };
@@ -42,7 +41,7 @@ describe("two replicas behind one target", () => {
       }
     });
 
-    // Both take their share before one of them goes.
+    // Both instances must serve calls before one is killed.
     await eventually(async () => {
       const shares = await Promise.all(instances.map(({ api }) => api.validCount()));
       return Math.min(...shares) > 300;
@@ -60,13 +59,13 @@ describe("two replicas behind one target", () => {
     expect(service.status().counters.resets).toEqual(resetsBefore);
   });
 
-  it("leave out the one that was frozen (SIGSTOP), and take it back when it goes on", async () => {
+  it("skip a frozen instance (SIGSTOP), and use it again when it resumes", async () => {
     const tokens = await createTokens();
     const [token = ""] = tokens;
     const frozen = await serving(token);
     frozen.child.pause();
-    // Calls time out until the frozen one's connections are given up.
-    // It never shakes hands on a new one, so keepalive's 30 s are not what ends this.
+    // Calls time out until the client abandons the frozen instance's connections. That instance
+    // never completes a new handshake, so this does not depend on the keepalive of 30 s.
     await eventually(async () => await validatesInARow(service, token, 50));
     await eventually(() => service.status().state === "fresh");
     frozen.child.resume();
@@ -88,7 +87,7 @@ async function createTokens(): Promise<string[]> {
   return created.map(({ token }) => token.reveal());
 }
 
-/** True if so many validations in a row are answered. */
+/** True if `count` validations in a row succeed. */
 async function validatesInARow(
   client: SessionClient,
   token: string,

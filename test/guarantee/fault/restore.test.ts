@@ -85,8 +85,8 @@ beforeAll(async () => {
   const sessions = await Promise.all(
     Array.from({ length: 11 }, (_, index) => a.service.create({ subject: `user-${index}` })),
   );
-  kept = sessions.pop()?.token ?? "";
-  ended.push(...sessions.map(({ token }) => token));
+  kept = sessions.pop()?.token.reveal() ?? "";
+  ended.push(...sessions.map(({ token }) => token.reveal()));
   shell("--rdb", folder);
   for (const token of ended.slice(0, 4)) await a.service.revoke({ token });
   await a.service.rotate(ended[4] ?? "", { trigger: "login" });

@@ -1,6 +1,6 @@
 /*
- * Revokes a session from a process of its own: `address session-id delay-ms`. It
- * says `ready` first and the session's id once it has been revoked.
+ * Revokes a session after a delay. Arguments: `address session-id delay-ms`. Prints `ready` first,
+ * and the session's id after the revocation.
  */
 import { argv, stdout } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";

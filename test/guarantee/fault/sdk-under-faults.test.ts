@@ -9,9 +9,8 @@ import { type ServiceProcess, startServiceProcess } from "../../kit/services/ser
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * F-03, F-04, F-05, F-07, J-10: an SDK between healthy processes and
- * a network that is not. What must hold is I1: nothing is accepted from memory
- * later than L after its revocation committed.
+ * F-03, F-04, F-05, F-07, J-10: an SDK on a failing network between healthy processes. I1 must
+ * hold: the cache accepts no session later than L after its revocation committed.
  */
 
 const L_MS = 1_000;
@@ -29,24 +28,24 @@ beforeEach(async () => {
   issuer = deployment.sdk(authority);
 });
 
-/** The ways a network takes the truth away from a client without telling it. */
+/** The network faults that keep revocations from a client. */
 const FAULTS: readonly { readonly name: string; readonly begin: () => void }[] = [
   {
-    name: "only what comes from the server is held back, so that it arrives late and looks new",
+    name: "the server's bytes are stalled, so that they arrive late and look new",
     begin: () => {
       calls.stall("server-to-client");
       streams.stall("server-to-client");
     },
   },
   {
-    name: "only what goes to the server is held back",
+    name: "the client's bytes are stalled",
     begin: () => {
       calls.stall("client-to-server");
       streams.stall("client-to-server");
     },
   },
   {
-    name: "everything is lost and no connection notices",
+    name: "everything is dropped silently",
     begin: () => {
       calls.blackhole();
       streams.blackhole();
@@ -62,7 +61,7 @@ const FAULTS: readonly { readonly name: string; readonly begin: () => void }[] =
 ];
 
 describe.each(FAULTS)("while $name", ({ begin }) => {
-  it("a revoked session is gone from memory within L, then nobody can say, and all recovers", async () => {
+  it("a revoked session leaves the cache within L, validations are unavailable, and then recover", async () => {
     const service = deployment.sdk(calls, { watchTarget: streams.address });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const revoked = await issuer.create({ subject: "ada" });
@@ -118,13 +117,13 @@ describe("a service process", () => {
     service.kill();
   });
 
-  it("that was stopped (SIGSTOP) past L accepts nothing from memory when it goes on (F-03)", async () => {
+  it("that was stopped (SIGSTOP) for longer than L accepts nothing from the cache when it resumes (F-03)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     async function validate(): Promise<ValidationSummary> {
       return await service.call("validate", { token: token.reveal() });
     }
     await eventually(async () => (await validate()).source === "cache");
-    // The answer must come from memory or not at all: nobody is there to be asked.
+    // With the authority unreachable, only the cache could return a result.
     calls.stall("both");
     streams.stall("both");
 

@@ -6,17 +6,16 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /*
- * Two replicas that share nothing but Redis. What one does, the other's watchers
- * see: within milliseconds while Pub/Sub and the stream work, and within L when
- * neither does.
+ * Two instances that share only Redis. The watchers of one see the other's changes within
+ * milliseconds while Pub/Sub and the stream work, and within L if neither does.
  */
 
 const L_MS = 1_000;
 
 describe.each([
-  { name: "with everything in health", pubSub: true, streamBlocked: false },
+  { name: "without faults", pubSub: true, streamBlocked: false },
   { name: "with Pub/Sub disabled and the stream blocked", pubSub: false, streamBlocked: true },
-])("two replicas on one Redis, $name", ({ name, pubSub, streamBlocked }) => {
+])("two instances on one Redis, $name", ({ name, pubSub, streamBlocked }) => {
   let issuer: SessionClient;
   let service: SessionClient;
 
@@ -50,13 +49,13 @@ describe.each([
         `dropped after ${droppedAfterMs.toFixed(1)} ms (bound ${String(L_MS)} ms)\n`,
     );
     expect(revoked).toMatchObject({ found: true, alreadyRevoked: false });
-    // The promise itself (I1), with 5 % for this test's own polling.
+    // This is the guarantee (I1), with 5 % for this test's polling.
     expect(droppedAfterMs).toBeLessThanOrEqual(committedAfterMs + L_MS * 1.05);
     expect(await validationOutcome(service, token)).toBe("revoked");
     expect(service.status().isStreaming).toBe(!streamBlocked);
   });
 
-  it("a LOGIN rotation through A kills the old token in B's SDK, and what was taken from it", async () => {
+  it("a LOGIN rotation through A invalidates the old token and its predecessor in B's SDK", async () => {
     const created = await issuer.create({ subject: "eve" });
     const stolen = created.token.reveal();
     await warmCache(service, stolen);
@@ -75,7 +74,7 @@ describe.each([
     expect(await validationOutcome(service, revealed(rotated))).toBe("valid");
   });
 
-  it("log out everywhere but here spares here, in B's SDK too", async () => {
+  it("a subject's revocation exempts the current session, in B's SDK too", async () => {
     const [here, there] = await Promise.all([
       issuer.create({ subject: "ada" }),
       issuer.create({ subject: "ada" }),
@@ -89,7 +88,7 @@ describe.each([
     await expect(dropped).resolves.toBeLessThanOrEqual(L_MS * 1.05);
     expect(await validationOutcome(service, there.token.reveal())).toBe("revoked");
     expect(await validationOutcome(service, here.token.reveal())).toBe("valid");
-    // A login right after it, at the other replica, is not caught by the cutoff.
+    // The cutoff does not cover a login that follows it at the other instance.
     const later = await service.create({ subject: "ada" });
     expect(await validationOutcome(service, later.token.reveal())).toBe("valid");
   });

@@ -7,10 +7,10 @@ import { type RedisServer, startRedis } from "./start-redis.js";
 
 const NAME = "coatcheck";
 
-/** The words of the ACL line that the operator's page gives, from the key pattern on. */
+/** The rules of the documented ACL line, from the key pattern on. */
 export const ACL_RULES: readonly string[] = readWords(/^ACL SETUSER coatcheck on >PASSWORD (.+)$/m);
 
-/** The words that the page adds to it for a cluster. */
+/** The additional rules that the manual gives for a cluster. */
 export const CLUSTER_ACL_RULES: readonly string[] = readWords(/ A cluster needs `(.+?)` as well\./);
 
 function readWords(shape: RegExp): readonly string[] {
@@ -20,14 +20,14 @@ function readWords(shape: RegExp): readonly string[] {
   return words.split(" ");
 }
 
-/** A Redis with a user that has the documented rights, in the namespaces of tests. */
+/** A Redis whose user has the documented permissions on the test namespaces. */
 export interface RestrictedRedis {
   readonly server: RedisServer;
   /** The URL with that user. */
   readonly url: string;
-  /** Takes rights away, or gives them: `-info`. */
+  /** Removes or grants permissions, such as `-info`. */
   change(...rights: readonly string[]): Promise<void>;
-  /** The connections to it, each as CLIENT LIST tells it. */
+  /** Returns the lines of CLIENT LIST. */
   clients(): Promise<readonly string[]>;
   close(): Promise<void>;
 }
@@ -36,8 +36,8 @@ export interface RestrictedRedis {
 const TEST_RIGHTS = ACL_RULES.map((word) => word.replace(/^([~&])cc:/, "$1t*:"));
 
 /**
- * Makes the user on a Redis, and returns the URL with it. Where that is not ours to do, on a Redis
- * that was given, it is the URL as it was.
+ * Creates the restricted user, and returns a URL that logs in as it. Returns `url` unchanged if an
+ * externally provided Redis does not allow that.
  */
 export async function withLeastPrivilege(url: string): Promise<string> {
   const admin = new Redis(url);
@@ -54,7 +54,7 @@ export async function withLeastPrivilege(url: string): Promise<string> {
   return restricted.href;
 }
 
-/** Starts a Redis whose user may do what the operator's page says, and nothing else. */
+/** Starts a Redis whose user has exactly the documented permissions. */
 export async function startRestrictedRedis(): Promise<RestrictedRedis> {
   const server = await startRedis();
   const { admin } = server;

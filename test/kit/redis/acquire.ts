@@ -1,8 +1,8 @@
-// The suite runs against a real Redis or not at all. The ways to one, in order:
+// Finds the Redis that the tests of a run share. The sources, in order:
 //
-//   1. COATCHECK_TEST_REDIS_URL: somebody chose it, so it is used or the run fails
+//   1. COATCHECK_TEST_REDIS_URL: if it is set, it must work
 //   2. COATCHECK_TEST_REDIS_SERVER: the same for a program, started on a free port
-//   3. a container, where an engine answers and the image starts
+//   3. a container, if an engine is running and the image starts
 //   4. the redis-server on the PATH, which scripts/launch.mjs provides, started on a free port
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -18,22 +18,22 @@ import {
 } from "./program.js";
 import { startRedis } from "./start-redis.js";
 
-/** A Redis that answers, and the way to give it back. */
+/** A running Redis, and the function that releases it. */
 export interface AcquiredRedis {
   readonly url: string;
   readonly product: RedisProduct;
-  /** The way in which it was found, for people. */
+  /** A description of the source, for the log. */
   readonly source: string;
   release(): Promise<void>;
 }
 
 const IMAGE = "redis:7.4.6-alpine3.21";
-/** Pulling and starting the image; a registry that hangs must not hang the suite. */
+/** The time limit for pulling and starting the image, because a registry may hang. */
 const CONTAINER_TIMEOUT_MS = 90_000;
-/** The first version whose scripts take `#!lua` flags. */
+/** The first version that supports `#!lua` flags. */
 const REDIS_MAJOR_MIN = 7;
 
-/** Finds a Redis, says which way on standard output, or throws one sentence. */
+/** Finds a Redis and prints its source. Throws `TestRedisMissing` if there is none. */
 export async function acquireRedis(): Promise<AcquiredRedis> {
   const redis =
     (await fromUrl()) ??
@@ -50,7 +50,7 @@ export async function acquireRedis(): Promise<AcquiredRedis> {
   return redis;
 }
 
-/** The suite cannot run here. The message is one sentence that says what to do about it. */
+/** No usable Redis was found. The message tells the user how to provide one. */
 export class TestRedisMissing extends Error {
   override readonly name = "TestRedisMissing";
 }
@@ -68,7 +68,7 @@ async function fromProgram(): Promise<AcquiredRedis | undefined> {
   return await started(checked("COATCHECK_TEST_REDIS_SERVER", productOfProgram(program)));
 }
 
-/** Fails the run unless what somebody chose can be used. */
+/** Fails the run unless the server that the variable selects is usable. */
 function checked(variable: string, product: RedisProduct | undefined): RedisProduct {
   if (product !== undefined && product.major >= REDIS_MAJOR_MIN) return product;
   const found = product === undefined ? "no server" : `${product.name} ${product.version}`;
@@ -78,7 +78,8 @@ function checked(variable: string, product: RedisProduct | undefined): RedisProd
 }
 
 async function fromContainer(): Promise<AcquiredRedis | undefined> {
-  // The reaper is an image of its own that may not be there to pull; we stop our container.
+  // The Testcontainers reaper is a separate image that may be unavailable. `release` stops the
+  // container.
   process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true";
   const { getContainerRuntimeClient } = await import("testcontainers");
   try {
@@ -104,7 +105,7 @@ async function fromContainer(): Promise<AcquiredRedis | undefined> {
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     process.stdout.write(`Redis: no container of ${IMAGE} (${reason.split("\n", 1).join("")})\n`);
-    // One that comes up after all is not left behind.
+    // Stop the container if it starts after the timeout.
     starting.then(
       async (late) => await late.stop(),
       () => undefined,
@@ -143,7 +144,7 @@ async function productAt(url: string): Promise<RedisProduct | undefined> {
     commandTimeout: 5_000,
     retryStrategy: () => null,
   });
-  // Its connection errors also reject the command, which is where they are looked at.
+  // A connection error also rejects the command, which is handled below.
   redis.on("error", () => undefined);
   try {
     return productOfInfo(await redis.info("server"));

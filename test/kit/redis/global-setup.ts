@@ -3,7 +3,7 @@ import { acquireRedis, TestRedisMissing, type AcquiredRedis } from "./acquire.js
 declare module "vitest" {
   /** The values that `inject()` gives to the tests of the projects that use Redis. */
   interface ProvidedContext {
-    /** The one real Redis of this run. Others use it too: take a fresh prefix, never flush. */
+    /** The Redis that all tests of this run share. Use a fresh key prefix, and never flush it. */
     redisUrl: string;
     /** The number of random steps that both stores take. */
     storeSteps: number;
@@ -19,7 +19,7 @@ interface Shared {
   readonly redis: Promise<AcquiredRedis>;
 }
 
-// Every project loads this module for itself, but they are to share one Redis.
+// Each project loads this module separately, but all of them share one Redis.
 const holder = globalThis as { coatcheckTestRedis?: Shared | undefined };
 
 /** Runs once in each project that uses Redis, before its tests. */
@@ -30,7 +30,7 @@ export async function setup(project: ProvidingProject): Promise<void> {
     project.provide("redisUrl", (await shared.redis).url);
   } catch (error) {
     if (!(error instanceof TestRedisMissing)) throw error;
-    // Thrown, it would be printed twice with a stack, below "no test files found".
+    // Vitest would print a thrown error twice, with a stack, below "no test files found".
     process.stderr.write(`\n${error.message}\n`);
     process.exit(1);
   }

@@ -8,16 +8,17 @@ import { Redis } from "ioredis";
 import type { StoreHarness } from "../store/store-harness.js";
 import { ManualClock } from "../time/manual-clock.js";
 
-/** A Redis store in a namespace of its own, with a plain connection beside it. */
+/** A Redis store in its own namespace, and a direct connection to its Redis. */
 export interface RedisHarness extends StoreHarness {
   readonly redis: Redis;
   readonly keys: KeySpace;
   readonly namespace: string;
 }
 
-/** The options of the store, and of the connection beside it. */
 export interface HarnessOptions extends Partial<RedisStoreOptions> {
-  /** The URL of that connection, where the store's user may not do what a test does. */
+  /**
+   * The URL of the direct connection, if the store's user lacks permissions that the test needs.
+   */
   readonly adminUrl?: string;
 }
 
@@ -28,7 +29,7 @@ export function storeOptions(url: string, options: Partial<RedisStoreOptions>): 
   return { dangerousRedis: true, clock: systemClock, ...limits, ...options, url };
 }
 
-/** Starts a Redis store that shares nothing with any other. Its reaper is off. */
+/** Starts a Redis store, by default in a random namespace and with its reaper off. */
 export async function createRedisHarness(
   url: string,
   { adminUrl = url, ...options }: HarnessOptions = {},
@@ -69,7 +70,7 @@ export async function createRedisHarness(
         await redis.xdel(log, ...newest.map(([id]) => id));
         await redis.hincrby(head, "seq", -newest.length);
       }
-      // As another primary would have it.
+      // A different replication id makes the store detect a failover.
       await redis.hset(head, "rid", "another");
       await store.log.pull(partition, undefined, 1);
     },
@@ -89,7 +90,7 @@ async function removeNamespace(redis: Redis, namespace: string): Promise<void> {
   if (keys.length > 0) await redis.unlink(...keys);
 }
 
-/** Every key of a namespace. */
+/** Returns every key of a namespace. */
 export async function scanKeys(redis: Redis, namespace: string): Promise<readonly string[]> {
   const found: string[] = [];
   let cursor = "0";

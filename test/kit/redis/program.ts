@@ -9,7 +9,7 @@ import { ROOT } from "../process/child.js";
  */
 export const REDIS_PROGRAM = configuredProgram() ?? "redis-server";
 
-/** The path that somebody chose; undefined if nobody did. */
+/** Returns the path in `COATCHECK_TEST_REDIS_SERVER`, if it is set. */
 export function configuredProgram(): string | undefined {
   const path = process.env["COATCHECK_TEST_REDIS_SERVER"];
   return path === "" ? undefined : path;
@@ -22,7 +22,7 @@ export interface RedisProduct {
   readonly major: number;
 }
 
-/** The product that a program is; undefined if it does not run, or is neither of the two. */
+/** Identifies a program. Returns undefined if it does not run, or is neither Redis nor Valkey. */
 export function productOfProgram(program: string): RedisProduct | undefined {
   const run = spawnSync(program, ["--version"], { cwd: ROOT, encoding: "utf8" });
   if (run.error !== undefined) return undefined;
@@ -30,9 +30,9 @@ export function productOfProgram(program: string): RedisProduct | undefined {
   return name === undefined ? undefined : product(name === "Valkey", version);
 }
 
-/** The product that an answer to INFO is from. */
+/** Identifies a server from its reply to INFO. */
 export function productOfInfo(info: string): RedisProduct | undefined {
-  // Valkey gives the version of Redis that it is compatible with too, so its own comes first.
+  // Valkey also reports the Redis version that it is compatible with, so check its own first.
   const [, valkey] = /^valkey_version:([\d.]+)/m.exec(info) ?? [];
   const [, redis] = /^redis_version:([\d.]+)/m.exec(info) ?? [];
   return product(valkey !== undefined, valkey ?? redis);

@@ -2,7 +2,7 @@ import type { Redis } from "ioredis";
 
 import type { RedisCluster } from "./cluster.js";
 
-/** The move of a key's slot from the node that has it to another. */
+/** The migration of a key's hash slot to another cluster node. */
 export class SlotMigration {
   readonly #slot: number;
   readonly #source: Redis;
@@ -19,7 +19,7 @@ export class SlotMigration {
     this.#ids = ids;
   }
 
-  /** Prepares the move of the slot of a key that is there. */
+  /** Prepares to migrate the slot of an existing key. */
   static async of({ servers }: RedisCluster, key: string): Promise<SlotMigration> {
     const admins = servers.map(({ admin }) => admin);
     const slot = Number(await admins[0]?.call("CLUSTER", "KEYSLOT", key));
@@ -34,7 +34,7 @@ export class SlotMigration {
     return new SlotMigration(slot, nodes, [source, target]);
   }
 
-  /** Declares the move, and moves the keys whose names fit. */
+  /** Starts the migration, and moves the keys for which `isMoved` returns true. */
   async begin(isMoved: (name: string) => boolean): Promise<void> {
     const [sourceId, targetId] = this.#ids;
     this.#isMoving = true;
@@ -43,7 +43,7 @@ export class SlotMigration {
     await this.#moveKeys(isMoved);
   }
 
-  /** Moves the other keys too, and gives the slot to its new node. */
+  /** Moves the remaining keys, and assigns the slot to the target node. */
   async finish(): Promise<void> {
     if (!this.#isMoving) return;
     this.#isMoving = false;
@@ -53,7 +53,7 @@ export class SlotMigration {
     }
   }
 
-  /** The names of the keys that the new node has. */
+  /** Returns the slot's keys on the target node. */
   async targetKeys(): Promise<readonly string[]> {
     return (await keysIn(this.#target, this.#slot)).sort();
   }

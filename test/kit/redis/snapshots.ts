@@ -6,7 +6,7 @@ import type { Redis } from "ioredis";
 import { scanKeys } from "./harness.js";
 import type { RedisServer } from "./start-redis.js";
 
-/** Every key with its value, as `DUMP` has it. */
+/** Returns every key of a namespace with its `DUMP` value. */
 export async function dumpKeys(
   redis: Redis,
   namespace: string,
@@ -18,7 +18,7 @@ export async function dumpKeys(
   return values;
 }
 
-/** Puts the data of before in the place of what is there, as a failover to a late replica does. */
+/** Replaces a namespace with an older dump, as a failover to a lagging replica does. */
 export async function rollBackTo(
   { redis, namespace }: { readonly redis: Redis; readonly namespace: string },
   older: ReadonlyMap<string, Buffer>,
@@ -27,7 +27,7 @@ export async function rollBackTo(
   await restoreKeys(redis, older);
 }
 
-/** Puts dumped values in the place of what is there, as RESTORE does. */
+/** Overwrites the dumped keys with RESTORE, and keeps all others. */
 export async function restoreKeys(
   redis: Redis,
   values: ReadonlyMap<string, Buffer>,

@@ -5,14 +5,14 @@ import type { Store } from "#server/store/store.js";
 
 type Method = keyof SessionStore;
 
-/** Stands between the handlers and a real store: every call may be counted, delayed or failed. */
+/** Hooks around each session store call, which can count, delay or fail it. */
 export interface Intercept {
-  /**
-   * Runs before the store, with what the store is handed; what it throws is what the handler
-   * sees, and the store is not asked.
-   */
+  /** Runs before the store call, with its command. If it throws, the store is not called. */
   before?: ((method: Method, command?: unknown) => void | Promise<void>) | undefined;
-  /** Runs after the store answered: the effect has happened, and what it throws hides that. */
+  /**
+   * Runs after the store call. If it throws, the handler sees an error although the call took
+   * effect.
+   */
   after?: ((method: Method) => void | Promise<void>) | undefined;
 }
 
@@ -58,12 +58,12 @@ function wrap(sessions: SessionStore, intercept: Intercept): SessionStore {
   return new Proxy(sessions, {
     get(target, name) {
       const method = name as Method;
-      const real = target[method].bind(target) as (...parts: unknown[]) => Promise<unknown>;
-      return async (...parts: unknown[]) => {
-        await intercept.before?.(method, parts[0]);
-        const answer = await real(...parts);
+      const real = target[method].bind(target) as (...args: unknown[]) => Promise<unknown>;
+      return async (...args: unknown[]) => {
+        await intercept.before?.(method, args[0]);
+        const result = await real(...args);
         await intercept.after?.(method);
-        return answer;
+        return result;
       };
     },
   });

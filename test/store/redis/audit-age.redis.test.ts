@@ -1,4 +1,4 @@
-// Redis only: the age of audit entries where Redis had a clock that was ahead (R6).
+// Redis only: the age of audit entries if Redis's clock was ahead (R6).
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import { expect, inject, it } from "vitest";
@@ -15,7 +15,7 @@ it("coatcheck audit --since counts by the clock of the entries, and not by the o
   const { address, api } = await deployment.startAuthority({
     redis: { url: inject("redisUrl"), namespace },
   });
-  // It outlives the hour: an expiry would be an entry of now.
+  // This session must outlive the hour, because its expiry would add a recent entry.
   await api.create({ subject: "an hour ago", policy: "remember-me" });
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
     await redis.hset(keys.head(partition), "now", Date.now() + HOUR_MS);

@@ -1,4 +1,4 @@
-// Redis only: the time of a partition across replicas, restarts and a full disk (R6, F-24).
+// Redis only: a partition's time across instances, restarts and a full disk (R6, F-24).
 
 import { beforeEach, describe, expect, it } from "vitest";
 
@@ -27,8 +27,8 @@ async function storedMs(): Promise<number> {
   return Number(stored) - START_MS;
 }
 
-describe("a replica that starts after the clock was set back", () => {
-  it("answers as expired what another one answered so", async () => {
+describe("an instance that starts after the clock was set back", () => {
+  it("reports a session as expired if another instance did", async () => {
     const session = await world.create({ policy: IDLE });
     await world.setTime(60_000);
     await world.validate({ ...session, tokenDigest: freshDigest() });
@@ -38,7 +38,7 @@ describe("a replica that starts after the clock was set back", () => {
     expect(await (await startOther()).outcome(session)).toBe("expired-idle");
   });
 
-  it("answers a token as rotated whose grace another one told was over", async () => {
+  it("reports a token as rotated if another instance reported the end of its grace period", async () => {
     const session = await world.create({ policy: { rotationGraceMs: 30_000 } });
     await world.rotate(session, "periodic");
     await world.setTime(30_000);
@@ -49,7 +49,7 @@ describe("a replica that starts after the clock was set back", () => {
     expect(await (await startOther()).outcome(session)).toBe("rotated");
   });
 
-  it("goes on from the time that a pull stored", async () => {
+  it("continues from the time that a pull stored", async () => {
     const session = await world.create({ policy: IDLE });
     await world.setTime(60_000);
     await world.head();
@@ -60,8 +60,8 @@ describe("a replica that starts after the clock was set back", () => {
   });
 });
 
-describe("two replicas", () => {
-  it("hold no deadline up for each other", async () => {
+describe("two instances", () => {
+  it("do not delay a deadline for each other", async () => {
     const session = await world.create({ policy: IDLE });
     const other = await startOther();
     await other.head();
@@ -88,7 +88,7 @@ describe("the stored time", () => {
 });
 
 describe("a Redis that cannot write to its disk", () => {
-  it("revives nothing where its clock is set back, J-18", async () => {
+  it("revives no session if its clock is set back, J-18", async () => {
     const server = await deployment.startRedis();
     const { world: there } = await openWorld(server.url);
     const session = await there.create({ policy: IDLE });

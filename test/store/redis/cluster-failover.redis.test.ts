@@ -1,4 +1,4 @@
-// Redis only: a node of a cluster is replaced, or gives a slot away, while sessions begin and end (F-20).
+// Redis only: cluster failovers and slot migrations while sessions are created and revoked (F-20).
 
 import { systemClock } from "#server/base/clock.js";
 import type { Revision } from "#server/session/revision.js";
@@ -14,9 +14,9 @@ import { World } from "../contract/world.js";
 import { startHarness } from "./fixtures.js";
 import { SessionLoad } from "./session-load.js";
 
-/** Of the first node, which has a replica. The hash tags of partitions are in the order of the slots. */
+/** A partition on the first node, which has a replica. Partitions are in slot order. */
 const REPLACED = 0;
-/** Of the last node. */
+/** A partition on the last node. */
 const OTHER = 15;
 
 describe("a cluster under load", () => {
@@ -50,7 +50,7 @@ describe("a cluster under load", () => {
     return (await harness.store.log.pull(partition, undefined, 1)).head;
   }
 
-  /** The states of all sessions whose revocation is in the log, each once. */
+  /** Returns the distinct states of the sessions whose revocation is in the log. */
   async function revokedStates({ generation }: Revision): Promise<ReadonlySet<unknown>> {
     const ids: string[] = [];
     for (let from = { partition: REPLACED, generation, sequence: 0 }; ;) {
@@ -67,7 +67,7 @@ describe("a cluster under load", () => {
     );
   }
 
-  /** Waits for a new generation, and ends the load when there was enough of it since. */
+  /** Waits for a new generation and for more load in it, and then stops the load. */
   async function finishAfter(before: Revision): Promise<void> {
     await eventually(async () => (await headOf(REPLACED)).generation > before.generation);
     await load.revokeMore();
@@ -75,7 +75,7 @@ describe("a cluster under load", () => {
     await Promise.all([load.stop(), other.stop()]);
   }
 
-  it("un-revokes nothing where a replica takes over that has all", async () => {
+  it("loses no revocation if an up-to-date replica takes over", async () => {
     const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
 
     await replica.call("CLUSTER", "FAILOVER");
@@ -89,10 +89,10 @@ describe("a cluster under load", () => {
     expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);
   });
 
-  it("un-revokes nothing where a replica is forced to take over that lacks the latest", async () => {
+  it("loses no revocation if a lagging replica is forced to take over", async () => {
     const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
 
-    // It is refused from now on, since the primary wants no password.
+    // Replication now fails to authenticate, because the primary has no password.
     await replica.config("SET", "masterauth", "wrong");
     await replica.call("CLIENT", "KILL", "TYPE", "master");
     await load.revokeMore();
@@ -106,11 +106,11 @@ describe("a cluster under load", () => {
     expect((await headOf(OTHER)).generation).toBe(elsewhere.generation);
   });
 
-  it("loses and halves nothing where a slot goes to another node", async () => {
+  it("loses nothing and applies nothing partially during a slot migration", async () => {
     const [before, elsewhere] = [await headOf(REPLACED), await headOf(OTHER)];
     const move = await SlotMigration.of(cluster, harness.keys.head(REPLACED));
 
-    // Every revocation writes there, after its event.
+    // Every revocation writes to this key after it appends its event.
     await move.begin((name) => name.endsWith(":x"));
     await other.revokeMore();
     await move.finish();

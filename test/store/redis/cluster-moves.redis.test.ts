@@ -1,4 +1,4 @@
-// Redis only: revocations and creations while a slot of a cluster is being moved.
+// Redis only: store operations during the migration of a cluster slot.
 
 import { systemClock } from "#server/base/clock.js";
 import { mintSessionId } from "#server/session/token.js";
@@ -28,7 +28,7 @@ const HEAD = createKeySpace(NAMESPACE).head(PARTITION);
 
 const cluster = await suiteDeployment().startRedis({ topology: "cluster" });
 
-describe("a slot that is being moved, J-30", () => {
+describe("a slot that is being migrated, J-30", () => {
   let store: Store;
   let world: World;
   let move: SlotMigration;
@@ -37,9 +37,10 @@ describe("a slot that is being moved, J-30", () => {
     await Promise.all(cluster.servers.map(({ admin }) => admin.flushall()));
     store = createStore(cluster.url, OPTIONS);
     await store.start();
-    // A cluster that still tells its nodes of the last move may break a connection.
+    // A connection may break while the cluster still propagates the previous migration.
     world = await eventually(() => World.join(harnessOf(store)));
-    // A key that no node has is refused by itself, and would hide what the others do.
+    // Create every key first. Redis rejects a missing key anyway, which would hide the case under
+    // test.
     await world.create({ tenantId: "globex", subject: "bob" });
     await world.revoke(await world.create({ subject: "carol", audit: AUDIT }), { audit: AUDIT });
     move = await SlotMigration.of(cluster, HEAD);
@@ -49,7 +50,7 @@ describe("a slot that is being moved, J-30", () => {
     await move.finish();
   });
 
-  /** The revocations of a session in the log. */
+  /** Counts the revocations of a session in the log. */
   async function revocationsOf({ sessionId }: SessionCredential): Promise<number> {
     const events = await world.events();
     return events.filter(
@@ -58,13 +59,13 @@ describe("a slot that is being moved, J-30", () => {
     ).length;
   }
 
-  /** The sessions that count: the one of another tenant, and those of the test. */
+  /** Counts the live sessions, including the one of another tenant. */
   async function liveCount(): Promise<number | undefined> {
     const sizes = await world.store.measure();
     return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
   }
 
-  it("answers for a session that has not moved, whatever else is asked in its turn", async () => {
+  it("validates a session that has not moved, even in a batch with sessions that have", async () => {
     const [stayed, moved] = [await world.create(), await world.create()];
     const madeUp = { ...stayed, sessionId: mintSessionId(PARTITION) };
     await move.begin((name) => name.endsWith(moved.sessionId));
@@ -75,7 +76,7 @@ describe("a slot that is being moved, J-30", () => {
 
     expect(await world.outcome(stayed)).toBe("valid");
     expect(await others).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
-    // Once with the others and once alone: it did not wait for their tries.
+    // It was sent once in the batch and once alone, so it did not wait for the others' retries.
     const own = sent.mock.calls.filter(([{ args }]) => args.join().includes(stayed.sessionId));
     expect(own).toHaveLength(2);
   });
@@ -87,30 +88,27 @@ describe("a slot that is being moved, J-30", () => {
     ["the log", (name: string) => name.endsWith(":log")],
     ["the subject's index", (name: string) => name.includes(":u:")],
     ["nothing", () => false],
-  ])(
-    "refuses a revocation for what has moved, with nothing applied: %s",
-    async (_what, isMoved) => {
-      const session = await world.create();
-      await move.begin(isMoved);
+  ])("rejects a revocation if a key has moved, and applies nothing: %s", async (_what, isMoved) => {
+    const session = await world.create();
+    await move.begin(isMoved);
 
-      const failure = await world
-        .revoke(session, { request: request(session.sessionId) })
-        .catch((error: unknown) => error);
+    const failure = await world
+      .revoke(session, { request: request(session.sessionId) })
+      .catch((error: unknown) => error);
 
-      expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
-      await move.finish();
-      expect(await eventually(async () => await world.outcome(session))).toBe("valid");
-      expect(await eventually(async () => await revocationsOf(session))).toBe(0);
-    },
-  );
+    expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
+    await move.finish();
+    expect(await eventually(async () => await world.outcome(session))).toBe("valid");
+    expect(await eventually(async () => await revocationsOf(session))).toBe(0);
+  });
 
-  // With a request id, its key is asked for first, and it is in no node yet.
+  // With a request id, the script first reads the idempotency key, which no node has yet.
   it.each([
     ["the queue", (name: string) => name.endsWith(":x")],
     ["the log", (name: string) => name.endsWith(":log")],
     ["the subject's index", (name: string) => name.includes(":u:")],
   ])(
-    "refuses a revocation without a request id too, with nothing applied: %s",
+    "also rejects a revocation without a request id, and applies nothing: %s",
     async (_what, isMoved) => {
       const session = await world.create();
       await move.begin(isMoved);
@@ -129,7 +127,7 @@ describe("a slot that is being moved, J-30", () => {
     ["its sessions", (name: string) => name.includes(":s:")],
     ["nothing", () => false],
   ])(
-    "refuses a revocation of a subject for what has moved, with nothing applied: %s",
+    "rejects a subject's revocation if a key has moved, and applies nothing: %s",
     async (_what, isMoved) => {
       const session = await world.create();
       const before = await world.events();
@@ -152,14 +150,14 @@ describe("a slot that is being moved, J-30", () => {
       "a revocation of a device",
       async () => await world.store.sessions.revokeDevice(world.deviceCommand()),
     ],
-  ])("refuses %s for sessions that have moved, and says so", async (_what, call) => {
+  ])("rejects %s if the sessions have moved, and applies nothing", async (_what, call) => {
     await world.create();
     await move.begin((name) => name.includes(":s:"));
 
     await expect(call()).rejects.toMatchObject({ name: "StoreUnavailableError", applied: "no" });
   });
 
-  it("sets no incident mode whose audit entry has to wait", async () => {
+  it("sets no incident mode if its audit entry cannot be written", async () => {
     await move.begin((name) => name.endsWith(":audit"));
 
     const setting = world.store.setIncident({
@@ -183,7 +181,7 @@ describe("a slot that is being moved, J-30", () => {
     expect(incident).toBeUndefined();
   });
 
-  it("settles no end by halves", async () => {
+  it("sweeps no session partially", async () => {
     await world.create();
     await world.revokeTenant();
     await move.begin((name) => name.includes(":u:"));
@@ -198,7 +196,7 @@ describe("a slot that is being moved, J-30", () => {
     expect(await liveCount()).toBe(1);
   });
 
-  it("reaps no session by halves", async () => {
+  it("reaps no session partially", async () => {
     const session = await world.create({ policy: { idleTimeoutMs: 1 } });
     await eventually(async () => (await world.outcome(session)) === "expired-idle");
     await move.begin((name) => name.includes(":u:"));
@@ -213,7 +211,7 @@ describe("a slot that is being moved, J-30", () => {
     expect(await liveCount()).toBe(1);
   });
 
-  it("keeps the reaper from no other partition", async () => {
+  it("does not block the reaper in other partitions", async () => {
     const reaping = createStore(cluster.url, { ...OPTIONS, reapIntervalMs: 10 });
     await move.begin(() => false);
     const next = PARTITION + 1;
@@ -243,7 +241,7 @@ describe("a slot that is being moved, J-30", () => {
     expect(await eventually(async () => await revocationsOf(session))).toBe(0);
   });
 
-  it("refuses a creation, with nothing applied and nothing begun at the other node", async () => {
+  it("rejects a creation, and writes nothing on either node", async () => {
     await world.create();
     await move.begin((name) => name.includes(":s:") || name === HEAD);
     const there = await move.targetKeys();
@@ -254,7 +252,7 @@ describe("a slot that is being moved, J-30", () => {
     expect(await move.targetKeys()).toEqual(there);
   });
 
-  it("revokes once, where the move ends while the call waits, in a new generation", async () => {
+  it("revokes once, in a new generation, if the migration ends while the call waits", async () => {
     const session = await world.create();
     const before = await world.head();
     await move.begin((name) => name.includes(":s:"));
@@ -268,7 +266,7 @@ describe("a slot that is being moved, J-30", () => {
     expect((await world.head()).generation).toBeGreaterThan(before.generation);
   });
 
-  it("answers a validation that waits for the move in a new generation", async () => {
+  it("serves a validation that waited for the migration in a new generation", async () => {
     const session = await world.create();
     const before = await world.head();
     await move.begin((name) => name.includes(":s:"));
@@ -281,13 +279,13 @@ describe("a slot that is being moved, J-30", () => {
     expect(asOf.generation).toBeGreaterThan(before.generation);
   });
 
-  it("loses and doubles nothing while calls go on, and every failure was nothing, F-20", async () => {
+  it("loses and duplicates nothing under load, and no failed call is applied, F-20", async () => {
     const sessions = [];
     for (let number = 0; number < 30; number += 1) {
       sessions.push(await world.create({ subject: world.createCommand().subject }));
     }
     const unknown: unknown[] = [];
-    /** Repeats a revocation until it is answered, as a caller does. */
+    /** Retries each revocation until it succeeds, as a caller does. */
     const revoking = sessions.map(async (session) => {
       await eventually(async () => {
         try {

@@ -22,7 +22,9 @@ import { runCli } from "../../kit/process/run-cli.js";
 
 const SECRET = "keyboard cat";
 
-/** Starts the application of before, and returns its login, which returns the cookie. */
+/**
+ * Starts the old application, and returns a function that logs a user in and returns the cookie.
+ */
 async function startOld(url: string): Promise<(user: string) => Promise<string>> {
   const client = await createClient({ url }).connect();
   const store = new RedisStore({ client });

@@ -18,7 +18,7 @@ import { ManualClock } from "../../kit/time/manual-clock.js";
 import { PARTITION } from "../contract/world.js";
 import { openWorld } from "./fixtures.js";
 
-/** The time that a call waits in tests that wait for its end: long for a busy machine. */
+/** The command timeout of the tests that wait for a timeout. It is long, for a busy machine. */
 const WAIT_MS = 1_000;
 
 async function start(options: Partial<RedisStoreOptions> = {}, server?: RedisServer) {
@@ -50,7 +50,7 @@ async function readAll({ store }: RedisHarness): Promise<void> {
   );
 }
 
-/** Counts the commands that Redis ran since it was asked to forget them. */
+/** Counts the matching commands that Redis has run since CONFIG RESETSTAT. */
 async function commandsRun(redis: Redis, name: RegExp): Promise<number> {
   const stats = await redis.info("commandstats");
   const counts = [...stats.matchAll(/cmdstat_(\w+):calls=(\d+)/g)];
@@ -69,7 +69,7 @@ async function failureOf(call: Promise<unknown>): Promise<unknown> {
 }
 
 describe("a stalled connection for calls", () => {
-  it("holds up no revocation and no pull, S-39", async () => {
+  it("delays no revocation and no pull, S-39", async () => {
     const { proxy, harness, world } = await start();
     const session = await world.create();
 
@@ -85,25 +85,25 @@ describe("a stalled connection for calls", () => {
     expect(await Promise.all([stuck, history])).toEqual([undefined, undefined]);
   });
 
-  it("owes its answers beyond the wait of their callers, and new calls fail before they are sent", async () => {
+  it("counts timed-out calls as outstanding, and fails new calls without sending them", async () => {
     const { proxy, harness, world } = await start({ commandTimeoutMs: WAIT_MS });
     const session = await world.create();
     await harness.redis.config("RESETSTAT");
 
     proxy.stall("server-to-client", CALLS);
     const late = await Promise.all([1, 2, 3].map(() => failureOf(world.validate(session))));
-    const owed = harness.store.health().outstanding;
+    const { outstanding } = harness.store.health();
     const refused = await failureOf(world.validate(session));
 
     for (const error of late) expect(error).toMatchObject({ applied: "unknown" });
-    expect(owed).toBe(3);
+    expect(outstanding).toBe(3);
     expect(refused).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
     expect(harness.store.health().outstanding).toBe(3);
     // The three share one script.
     expect(await scriptsRun(harness.redis)).toBe(1);
   });
 
-  it("serves again with the first answer, and no call has to find that out", async () => {
+  it("recovers with the first reply, without needing a new call", async () => {
     const { proxy, harness, world } = await start({ commandTimeoutMs: WAIT_MS });
     const session = await world.create();
     proxy.stall("server-to-client", CALLS);
@@ -115,7 +115,7 @@ describe("a stalled connection for calls", () => {
     expect(await world.outcome(session)).toBe("valid");
   });
 
-  it("is told as not served, in each partition, though every pull succeeds (S-47)", async () => {
+  it("is reported as unavailable in every partition, although pulls succeed (S-47)", async () => {
     const clock = new ManualClock();
     const { proxy, harness, world } = await start({ commandTimeoutMs: WAIT_MS, clock });
     const session = await world.create();
@@ -138,7 +138,7 @@ describe("a stalled connection for calls", () => {
     });
   });
 
-  it("makes a replica not ready, and Syncs go on", async () => {
+  it("makes the instance not ready, while Syncs continue", async () => {
     const proxy = await deployment.startProxy(await deployment.startRedis());
     const authority = deployment.use(
       await createAuthority({
@@ -163,7 +163,7 @@ describe("a stalled connection for calls", () => {
 
 describe("a partition", () => {
   it.each([CALLS, REVOCATIONS])(
-    "is closed on both connections when that of %s breaks, and pulls open it on both",
+    "closes on both connections when %s breaks, and pulls reopen it on both",
     async (connection) => {
       const { proxy, harness } = await start();
       await readAll(harness);
@@ -181,7 +181,7 @@ describe("a partition", () => {
     },
   );
 
-  it("is opened by no pull during which it was closed on the other connection", async () => {
+  it("is not opened by a pull during which the other connection closed it", async () => {
     const scripts: string[] = [];
     const { proxy, harness, world } = await start({ meter: (name) => scripts.push(name) });
     const session = await world.create();
@@ -195,19 +195,19 @@ describe("a partition", () => {
 
     const revoking = world.revoke(session);
     await eventually(async () => (await scriptsRun(harness.redis)) > 0);
-    const { disconnects: breaks } = harness.store.health();
+    const { disconnects } = harness.store.health();
     proxy.resetAll(CALLS);
-    await eventually(() => harness.store.health().disconnects > breaks);
+    await eventually(() => harness.store.health().disconnects > disconnects);
     proxy.heal();
 
     expect((await revoking).kind).toBe("revoked");
-    // One pull during which it was closed, another one after that, and one on the calls connection
-    // where that was back in time.
+    // The pull during which it closed, the next pull, and one on the calls connection if that
+    // reconnected in time.
     expect(scripts.length).toBeGreaterThan(2);
     expect(scripts.at(-1)).toBe("revoke_session");
   });
 
-  it("is not answered for by a replaced primary, where a revocation went to its successor", async () => {
+  it("is not served by a replaced primary after a revocation went to its successor", async () => {
     const { proxy, world, primary, successor, promote, session } = await startReplicated();
     expect(await world.outcome(session)).toBe("valid");
     await promote();
@@ -216,21 +216,21 @@ describe("a partition", () => {
     proxy.resetAll(REVOCATIONS);
     const revoked = await eventually(async () => await world.revoke(session));
     proxy.targetPort = primary.port;
-    const asked = await failureOf(world.validate(session));
+    const rejection = await failureOf(world.validate(session));
     await world.head();
-    // However often one connection is refused, the other does not have to reopen anything.
+    // Repeated rejections on one connection do not make the other one reopen the partition.
     await successor.admin.config("RESETSTAT");
     await failureOf(world.validate(session));
     await world.revokeSubject();
     const scripts = await scriptsRun(successor.admin);
 
     expect(revoked.kind).toBe("revoked");
-    expect(asked).toBeInstanceOf(StoreUnavailableError);
+    expect(rejection).toBeInstanceOf(StoreUnavailableError);
     expect(scripts).toBe(1);
     expect((await world.head()).sequence).toBe(2);
   });
 
-  it("is served again once the connection that stayed at a replaced primary was dialled anew", async () => {
+  it("is served again once the connection to a replaced primary has reconnected", async () => {
     const { proxy, world, successor, promote, session } = await startReplicated();
     await promote();
 
@@ -239,7 +239,7 @@ describe("a partition", () => {
     await eventually(async () => await world.revoke(session));
 
     await eventually(async () => {
-      // As an authority does all the time.
+      // An authority pulls continuously.
       await world.head();
       return (await world.outcome(session)) === "revoked";
     });
@@ -255,15 +255,16 @@ describe("a partition", () => {
     await successor.admin.config("RESETSTAT");
 
     proxy.targetPort = successor.port;
-    const { disconnects: breaks } = harness.store.health();
+    const { disconnects } = harness.store.health();
     proxy.resetAll(CALLS);
-    await eventually(() => harness.store.health().disconnects > breaks, { intervalMs: 1 });
+    await eventually(() => harness.store.health().disconnects > disconnects, { intervalMs: 1 });
     await eventually(() => harness.store.health().isConnected, { intervalMs: 1 });
     const revoked = await eventually(async () => await world.revoke(session));
     const appended = await commandsRun(successor.admin, /^xadd$/);
 
     expect(revoked.kind).toBe("revoked");
-    // Not only once this replica repeats what the successor lacks: others answer from there.
+    // The successor has the event without a replay, which matters because other instances read from
+    // it.
     expect(appended).toBe(1);
     expect(await eventually(async () => await world.outcome(session))).toBe("revoked");
   });
@@ -279,7 +280,7 @@ describe("a partition", () => {
     await expect(world.revoke(session)).rejects.toBeInstanceOf(StoreUnavailableError);
   });
 
-  it("is told apart also where its answer to a pull was overtaken by its successor's", async () => {
+  it("detects a replaced primary whose reply to a pull arrives after its successor's", async () => {
     const { proxy, harness, world, primary, successor, promote, session } = await startReplicated({
       commandTimeoutMs: WAIT_MS,
     });
@@ -287,10 +288,10 @@ describe("a partition", () => {
     await promote();
 
     proxy.targetPort = successor.port;
-    const { disconnects: breaks } = harness.store.health();
+    const { disconnects } = harness.store.health();
     await harness.redis.config("RESETSTAT");
     proxy.resetAll(REVOCATIONS);
-    await eventually(() => harness.store.health().disconnects > breaks);
+    await eventually(() => harness.store.health().disconnects > disconnects);
     proxy.stall("server-to-client", CALLS);
     const overtaken = failureOf(world.validate(session));
     await eventually(async () => (await scriptsRun(harness.redis)) > 0);
@@ -306,8 +307,8 @@ describe("a partition", () => {
   });
 });
 
-describe("what is asked about many sessions", () => {
-  it("is cut into scripts of 32, and answered in order (S-42)", async () => {
+describe("a request about many sessions", () => {
+  it("is split into scripts of 32, and returns its results in order (S-42)", async () => {
     const { harness, world } = await start();
     const sessions = [];
     for (let index = 0; index < 70; index += 1) {
@@ -316,19 +317,19 @@ describe("what is asked about many sessions", () => {
     const [first] = sessions;
     if (first !== undefined) await world.revoke(first);
     const commands = sessions.map((session) => world.validateCommand(session));
-    const uses = sessions.map((session) => ({ ...session, idleForMs: 0, tenantId: undefined }));
+    const touches = sessions.map((session) => ({ ...session, idleForMs: 0, tenantId: undefined }));
     const { sessions: store } = harness.store;
     const query = { tenantId: "acme", subject: "alice", after: undefined };
 
     const expected = sessions.map((session) => (session === first ? "revoked" : "valid"));
     const counts: number[] = [];
-    for (const ask of [
+    for (const request of [
       async () => {
         const replies = await world.validateTogether(commands);
         expect(replies.map(({ outcome }) => outcome)).toEqual(expected);
       },
       async () => {
-        expect(await store.touch(PARTITION, uses)).toEqual(expected);
+        expect(await store.touch(PARTITION, touches)).toEqual(expected);
       },
       async () => {
         const page = await store.list({ ...query, limit: 69 });
@@ -340,7 +341,7 @@ describe("what is asked about many sessions", () => {
       },
     ]) {
       await harness.redis.config("RESETSTAT");
-      await ask();
+      await request();
       counts.push(await scriptsRun(harness.redis));
     }
 

@@ -1,4 +1,4 @@
-// Redis only: where it is, what is said when it is not, and the reaper's timer.
+// Redis only: URL parsing, the translation of Redis errors, and the reaper's timer.
 
 import { inspect } from "node:util";
 
@@ -33,7 +33,7 @@ describe("a Redis URL", () => {
       },
     ],
     ["rediss+cluster://a:1,b:2", { kind: "cluster", tls: true }],
-  ])("%s is understood", (url, expected) => {
+  ])("%s is parsed", (url, expected) => {
     expect(parseRedisUrl(url)).toMatchObject(expected);
   });
 
@@ -67,7 +67,7 @@ describe("a Redis URL", () => {
   });
 });
 
-/** As the library makes it. */
+/** Creates an error as ioredis does. */
 function replyError(message: string): Error {
   return Object.assign(new Error(message), { name: "ReplyError" });
 }
@@ -107,7 +107,7 @@ describe("a failure of Redis", () => {
     ["ReplyError: ERR Script attempted to access a non local key in a cluster node", "no"],
     ["Error: Command timed out", "unknown"],
     ["Error: Connection is closed.", "unknown"],
-  ])("of a cluster, whose driver follows nothing: %s, applied: %s", (message, applied) => {
+  ])("of a cluster, whose driver follows no redirection: %s, applied: %s", (message, applied) => {
     const error = new Error(`Too many Cluster redirections. Last error: ${message}`);
 
     expect(toStoreError("try", error)).toMatchObject({ applied });
@@ -119,7 +119,7 @@ describe("a failure of Redis", () => {
     );
   });
 
-  it("has nothing of the command in what goes on", () => {
+  it("is translated without the command's arguments", () => {
     const error = Object.assign(replyError("ERR of canary"), {
       command: { name: "evalsha", args: ["canary"] },
     });
@@ -134,7 +134,7 @@ describe("a store that was closed", () => {
   it("fails every call, and leaves no timer", async () => {
     const clock = new ManualClock();
     const harness = await startHarness(undefined, { clock, reapIntervalMs: 1_000 });
-    // The reaper's and the settler's.
+    // These are the timers of the reaper and the sweeper.
     expect(clock.timerCount).toBe(2);
 
     await harness.store.close();
@@ -147,7 +147,7 @@ describe("a store that was closed", () => {
 });
 
 describe("the reaper's timer", () => {
-  it("deletes what is over, round after round", async () => {
+  it("deletes ended sessions, round after round", async () => {
     const clock = new ManualClock();
     const { harness, world } = await openWorld(undefined, { clock, reapIntervalMs: 1_000 });
     const session = await world.create({ policy: { retentionMs: 1_000 } });

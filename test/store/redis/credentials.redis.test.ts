@@ -1,4 +1,4 @@
-// Redis only: the password comes from a file and is exchanged while calls go on (S-49).
+// Redis only: the password comes from a file, and is rotated under load (S-49).
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -25,7 +25,7 @@ describe("a password in a file", () => {
     folder = deployment.folder();
   });
 
-  /** A Redis with a user `rt` whose password is "first", and a store that reads it from the file. */
+  /** Starts a Redis with the user `rt`, and a store that reads that user's password from a file. */
   async function start(
     kind: "redis" | "redis+cluster",
     [password, text] = ["first", "first\n"],
@@ -49,7 +49,7 @@ describe("a password in a file", () => {
     writeFileSync(join(folder, "password"), text);
   }
 
-  /** Reads of every partition, so of every node; rejects where Redis does not answer. */
+  /** Reads every partition, and so every node. Rejects if Redis does not respond. */
   async function readAll(): Promise<true> {
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       await store.log.pull(partition, undefined, 1);
@@ -57,7 +57,7 @@ describe("a password in a file", () => {
     return true;
   }
 
-  /** Calls without a pause; `stopAfter` waits for some more, and for an error if there was one. */
+  /** Calls continuously. `stopAfter` waits for some more calls, and rejects if any call failed. */
   function startLoad(): { stopAfter: (calls: number) => Promise<void> } {
     let left = Infinity;
     const run = (async () => {
@@ -72,7 +72,7 @@ describe("a password in a file", () => {
   }
 
   it.each(["redis", "redis+cluster"] as const)(
-    "is exchanged under load without an error, and used from the next connection on (%s)",
+    "is rotated under load without an error, and used from the next connection on (%s)",
     async (kind) => {
       await start(kind);
       await eventually(readAll);
@@ -95,21 +95,24 @@ describe("a password in a file", () => {
     ["redis+cluster", "first", " first\n"],
     ["redis", " first ", " first \n"],
     ["redis", "\ufefffirst", "\ufefffirst"],
-  ] as const)("logs in to %s with the password %j from the file %j", async (kind, ...login) => {
-    await start(kind, [...login]);
-    const files = { passwordPath: join(folder, "password"), caPath: undefined };
+  ] as const)(
+    "logs in to %s with the password %j from the file %j",
+    async (kind, password, text) => {
+      await start(kind, [password, text]);
+      const files = { passwordPath: join(folder, "password"), caPath: undefined };
 
-    await eventually(readAll);
-    const findings = await inspectRedis({
-      url: `${kind}://rt:@127.0.0.1:${server.port}`,
-      namespace: "cc:",
-      clock: systemClock,
-      credentials: redisCredentials(files, silentLog),
-    });
-    expect(findings).not.toEqual([]);
-  });
+      await eventually(readAll);
+      const findings = await inspectRedis({
+        url: `${kind}://rt:@127.0.0.1:${server.port}`,
+        namespace: "cc:",
+        clock: systemClock,
+        credentials: redisCredentials(files, silentLog),
+      });
+      expect(findings).not.toEqual([]);
+    },
+  );
 
-  it("goes on with the last one while the file cannot be read", async () => {
+  it("keeps its last value while the file is unreadable", async () => {
     await start("redis");
     await eventually(readAll);
 
@@ -119,7 +122,7 @@ describe("a password in a file", () => {
     await eventually(readAll);
   });
 
-  it("is read anew until it fits, where it was exchanged too late", async () => {
+  it("is reread until it is accepted, if the file was updated too late", async () => {
     await start("redis");
     await eventually(readAll);
 

@@ -1,4 +1,4 @@
-// Redis only: a primary that was replaced, and goes on serving who still reaches it (F-19).
+// Redis only: a replaced primary keeps serving the clients that still reach it (F-19).
 
 import { join } from "node:path";
 
@@ -24,48 +24,45 @@ async function startStore(
   return await joinWorld(url, { clock: systemClock, ...options });
 }
 
-/** Waits until a follower has all that was written until now. */
+/** Waits until a Redis replica has every write so far. */
 async function untilReplicated({ redis }: RedisHarness): Promise<void> {
   await redis.set("marker", randomBase62(5));
   await redis.wait(1, 0);
 }
 
-describe("a revocation that a replaced primary takes", () => {
+describe("a revocation that a replaced primary accepts", () => {
   it.each([
     ["found", false],
     ["found and written to", true],
-  ])(
-    "is said again where its answer comes after the successor was %s",
-    async (_name, isWritten) => {
-      const primary = await deployment.startRedis();
-      const successor = await deployment.startRedis({ replicaOf: primary });
-      const proxy = await deployment.startProxy(primary);
-      const { harness, world } = await startStore(proxy.redisUrl);
-      const [session, other] = [await world.create(), await world.create()];
-      await untilReplicated(harness);
-      await successor.admin.replicaof("NO", "ONE");
+  ])("is replayed if its reply arrives after the successor was %s", async (_name, isWritten) => {
+    const primary = await deployment.startRedis();
+    const successor = await deployment.startRedis({ replicaOf: primary });
+    const proxy = await deployment.startProxy(primary);
+    const { harness, world } = await startStore(proxy.redisUrl);
+    const [session, other] = [await world.create(), await world.create()];
+    await untilReplicated(harness);
+    await successor.admin.replicaof("NO", "ONE");
 
-      proxy.stall("server-to-client", REVOCATIONS);
-      const revoking = world.revoke(session);
-      await eventually(
-        async () =>
-          (await primary.admin.hget(harness.keys.head(session.revision.partition), "seq")) === "1",
-      );
-      proxy.targetPort = successor.port;
-      proxy.resetAll(CALLS);
-      // Nobody knows of the revocation yet.
-      await eventually(async () => (await world.outcome(session)) === "valid");
-      if (isWritten) await world.rotate(other, "login");
-      proxy.heal();
+    proxy.stall("server-to-client", REVOCATIONS);
+    const revoking = world.revoke(session);
+    await eventually(
+      async () =>
+        (await primary.admin.hget(harness.keys.head(session.revision.partition), "seq")) === "1",
+    );
+    proxy.targetPort = successor.port;
+    proxy.resetAll(CALLS);
+    // The store does not know of the revocation yet.
+    await eventually(async () => (await world.outcome(session)) === "valid");
+    if (isWritten) await world.rotate(other, "login");
+    proxy.heal();
 
-      expect((await revoking).kind).toBe("revoked");
-      expect(await eventually(async () => await world.outcome(session))).toBe("revoked");
-    },
-  );
+    expect((await revoking).kind).toBe("revoked");
+    expect(await eventually(async () => await world.outcome(session))).toBe("revoked");
+  });
 });
 
 describe("a revocation that is read from a replaced primary", () => {
-  it("is said again where it is read after the successor was found", async () => {
+  it("is replayed if it is read after the successor was found", async () => {
     const primary = await deployment.startRedis();
     const successor = await deployment.startRedis({ replicaOf: primary });
     const proxy = await deployment.startProxy(primary);
@@ -82,7 +79,7 @@ describe("a revocation that is read from a replaced primary", () => {
     await eventually(() => harness.store.health().outstanding > 0);
     proxy.targetPort = successor.port;
     proxy.resetAll(CALLS);
-    // Nobody here knows of the revocation yet.
+    // This instance does not know of the revocation yet.
     await eventually(async () => (await world.outcome(session)) === "valid");
     proxy.heal();
 
@@ -92,7 +89,7 @@ describe("a revocation that is read from a replaced primary", () => {
 });
 
 describe("a primary that was cut off from its successor", () => {
-  it("ends to answer by itself, for good, and what it took meanwhile is said again", async () => {
+  it("stops serving permanently, and the revocations that it accepted are replayed", async () => {
     const primary = await deployment.startRedis({ config: REQUIRES_REPLICA });
     const link = await deployment.startProxy(primary);
     const successor = await deployment.startRedis({ replicaOf: primary, via: link });
@@ -107,7 +104,7 @@ describe("a primary that was cut off from its successor", () => {
     await first.world.revoke(other);
     const second = await startStore(successor.url, { namespace: first.harness.namespace });
     await second.world.revoke(session);
-    // Nobody tells it: it misses its replica.
+    // The old primary stops by itself, because its replica is missing.
     const refusal = await eventually(async () => {
       return await first.world.outcome(session).then(() => undefined, String);
     });
@@ -126,12 +123,12 @@ describe("a primary that was cut off from its successor", () => {
   });
 });
 
-describe("a primary that was cut off, and that Redis does not end to have answer", () => {
+describe("a primary that was cut off, and that Redis itself does not stop", () => {
   it.each([
     "its disk is full",
-    "it stood still",
+    "it was frozen",
     ...(WallClock.canStep ? ["its wall clock is set back"] : []),
-  ])("is not answered for longer than promised where %s", async (trouble) => {
+  ])("is not used for longer than the promised window if %s", async (trouble) => {
     const clock = new WallClock(join(deployment.folder(), "clock"));
     const primary = await deployment.startRedis({ config: REQUIRES_REPLICA, env: clock.env });
     const link = await deployment.startProxy(primary);
@@ -143,7 +140,7 @@ describe("a primary that was cut off, and that Redis does not end to have answer
     expect(await first.world.outcome(session)).toBe("valid");
 
     link.blackhole();
-    if (trouble === "it stood still") primary.pause();
+    if (trouble === "it was frozen") primary.pause();
     if (trouble === "its wall clock is set back") clock.step(-3_600);
     await successor.admin.replicaof("NO", "ONE");
     const second = await startStore(successor.url, { namespace: first.harness.namespace });
@@ -152,18 +149,18 @@ describe("a primary that was cut off, and that Redis does not end to have answer
     await eventually(() => performance.now() > endsAtMs);
     primary.resume();
 
-    const answers: string[] = [];
+    const outcomes: string[] = [];
     await eventually(async () => {
-      answers.push(await first.world.outcome(session).catch(String));
-      return answers.at(-1)?.includes("NOREPLICAS");
+      outcomes.push(await first.world.outcome(session).catch(String));
+      return outcomes.at(-1)?.includes("NOREPLICAS");
     });
-    expect(answers).not.toContain("valid");
+    expect(outcomes).not.toContain("valid");
     await expect(first.world.head()).rejects.toThrow(/NOREPLICAS|MISCONF/);
   });
 });
 
 describe("a primary that is replaced behind an open connection", () => {
-  it("takes no revocation with it", async () => {
+  it("loses no revocation", async () => {
     const primary = await deployment.startRedis();
     const successor = await deployment.startRedis({ replicaOf: primary });
     const proxy = await deployment.startProxy(primary, { transform: seamlessRedirect() });
@@ -188,7 +185,7 @@ describe("a primary that is replaced behind an open connection", () => {
     expect(proxy.acceptedCount).toBe(acceptedCount);
   });
 
-  it("is told from its successor under load, whichever line comes there first", async () => {
+  it("is distinguished from its successor under load, whichever connection arrives there first", async () => {
     const primary = await deployment.startRedis();
     const successor = await deployment.startRedis({ replicaOf: primary });
     const proxy = await deployment.startProxy(primary, { transform: seamlessRedirect() });

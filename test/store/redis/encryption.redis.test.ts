@@ -1,4 +1,4 @@
-// Encrypted attributes in a real Redis: a change of the key (S-58).
+// Encrypted attributes and key rotation on a real Redis (S-58).
 
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import fc from "fast-check";
@@ -54,7 +54,7 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
   return { api, address, reconfigure, namespace, redis, stored };
 }
 
-/** Makes the records of a seed, and returns a function that reads all their state. */
+/** Creates the records of a seed, and returns a function that reads all their state. */
 async function fill(api: SessionApi, seed: number) {
   const made: { sessionId: string; token: string }[] = [];
   for (const { first, updates, isRevoked } of fc.sample(record, { seed, numRuns: RECORDS / 2 })) {
@@ -86,7 +86,7 @@ async function fill(api: SessionApi, seed: number) {
 }
 
 describe("an encrypted record", () => {
-  it("has no attribute in plain, and a version that earlier scripts cannot read", async () => {
+  it("has no plaintext attribute, and a version that older scripts cannot read", async () => {
     const { api, stored } = await start({ ids: ["a"], write: "a" });
 
     await api.create({ attributes: new Map([[CANARY, CANARY]]) });

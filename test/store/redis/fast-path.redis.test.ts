@@ -7,8 +7,8 @@ import { describe, expect, it } from "vitest";
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
 /*
- * Compares the fast path of validate_session with the other one. Options, even empty ones, stop
- * the fast path, so the script of production runs twice on equal data: without and with them.
+ * Compares the fast path of validate_session with the general path. Options, even empty ones,
+ * disable the fast path, so the production script runs twice on equal data: without and with them.
  */
 
 /** The partition's time. It is ahead of every clock, so both runs have the same. */
@@ -19,7 +19,7 @@ const TOKEN = "a".repeat(64);
 const TENANT = "t".repeat(22);
 const ANOTHER = "u".repeat(22);
 
-/** Draws the usual value, and now and then another: a record with many faults shows only its first. */
+/** Draws mostly the usual value, because a record with several faults shows only the first. */
 function mostly<Value>(usual: Value, ...others: Value[]): fc.Arbitrary<Value> {
   return fc.oneof(
     { weight: 9, arbitrary: fc.constant(usual) },
@@ -65,7 +65,7 @@ const cases = fc.record({
     [`before:t:${TENANT}`]: cutoffs(CREATED, CREATED + 1),
     "before:c:web": cutoffs(CREATED, CREATED + 1),
   }),
-  // The time in the head, and the floor that the replica knows.
+  // The time in the head, and the lower bound that the instance knows.
   times: fc.constantFrom<[number, number]>([NOW, NOW - 50], [NOW - 50, NOW]),
   sessions: fc.tuple(sessions, sessions),
   requests: fc.array(
@@ -137,7 +137,7 @@ async function run(
 }
 
 describe("the fast path of a validation", () => {
-  it("answers and writes what the other path does, on random records", async () => {
+  it("returns and writes the same as the general path, on random records", async () => {
     let taken = 0;
     for (const drawn of fc.sample(cases, { numRuns: 3_000, unbiased: true })) {
       const [fast, slow, { reply }] = await Promise.all([
@@ -153,7 +153,7 @@ describe("the fast path of a validation", () => {
     expect(taken).toBeGreaterThan(500);
   }, 300_000);
 
-  it("stops at the cutoff of a later question's subject, where the client is the same, I1", async () => {
+  it("stops at the cutoff of a later request's subject, even with the same client, I1", async () => {
     const head = { gen: GEN, seq: 10, "cut:s:bob": `${GEN}-7 - 1 admin admin - why` };
     const requests = [0, 1].map((session) => ({
       session,
@@ -180,7 +180,7 @@ describe("the fast path of a validation", () => {
     expect([...taken]).toEqual(["alice"]);
   });
 
-  it("goes by the clock of Redis where no later time is known", async () => {
+  it("uses Redis's clock if no later time is known", async () => {
     const before = Number((await redis.time())[0]) * 1_000;
     const drawn = fc.sample(cases, { numRuns: 50 });
 

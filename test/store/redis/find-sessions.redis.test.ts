@@ -1,4 +1,4 @@
-// Redis only: a search whose place was in the memory of another process, and the length of a script.
+// Redis only: search cursors across a failover, and the work of one search step.
 
 import { beforeEach, expect, it } from "vitest";
 
@@ -13,7 +13,7 @@ beforeEach(async () => {
   ({ harness, world } = await openWorld());
 });
 
-it("begins anew where another Redis took over that no replica has pulled from yet", async () => {
+it("restarts after a failover that no instance has pulled from yet", async () => {
   const sessions = await Promise.all(
     Array.from({ length: 200 }, () => world.create({ policy: { maxSessionsPerSubject: 0 } })),
   );
@@ -21,7 +21,7 @@ it("begins anew where another Redis took over that no replica has pulled from ye
   const query = { partition: PARTITION, filter: { ...filter, dataContains: [] }, limit: 50 };
   let { next: after } = await world.store.sessions.find({ ...query, after: undefined });
 
-  // As a promotion leaves it: the data is the same, and its run is not the one that wrote it.
+  // After a promotion, the data is the same but has another server's replication id.
   await harness.redis.hset(harness.keys.head(PARTITION), "rid", "0".repeat(40));
   const found = new Set<string>();
   while (after !== undefined) {
@@ -33,7 +33,7 @@ it("begins anew where another Redis took over that no replica has pulled from ye
   expect([...found].sort()).toEqual(sessions.map(({ sessionId }) => sessionId).sort());
 });
 
-it("reads a few sessions in one step, also where none matches", async () => {
+it("reads only a few sessions in one step, even if none matches", async () => {
   for (let made = 0; made < 300; made += 1) await world.create({ subject: "" });
   const filter = { tenantId: undefined, state: undefined, createdBeforeMs: 1, dataContains: [] };
 

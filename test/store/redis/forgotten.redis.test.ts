@@ -12,8 +12,8 @@ import { freshNamespace } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 
 /*
- * Redis forgets a session without an event where its clock goes ahead, or somebody deletes the key.
- * Caches hold it by their own clocks, and a logout has to reach them all the same (R1).
+ * Redis drops a session without an event if its clock jumps ahead or the key is deleted. Caches
+ * retain the session by their own clocks, and a logout must still reach them (R1).
  */
 
 const url = inject("redisUrl");
@@ -30,7 +30,7 @@ beforeEach(async () => {
     redis: { url, namespace, commandTimeoutMs: 10_000 },
   });
   api = authority.api;
-  // The report of a use would find the session gone, and hide a missing event.
+  // A touch would find that the session is gone, and hide a missing event.
   holder = deployment.sdk(authority, { touchFlushMs: 60_000 });
 });
 
@@ -55,7 +55,7 @@ describe("a session that Redis has forgotten", () => {
     expect(holder.peek(token)).toBeUndefined();
   });
 
-  it("leaves the caches where an operator names it in a list, and no tenant", async () => {
+  it("leaves the caches after a batch revocation without a tenant", async () => {
     const { sessionId, token } = await forgotten();
 
     const answer = await api.batchRevoke({ sessionIds: [sessionId], ...EVERYWHERE });
@@ -64,12 +64,12 @@ describe("a session that Redis has forgotten", () => {
     expect(holder.peek(token)).toBeUndefined();
   });
 
-  it("leaves the caches where it is named by its id from before a recovery", async () => {
+  it("leaves the caches if it is revoked by its id from before a recovery", async () => {
     const { sessionId, token } = await forgotten();
     const former = (await api.create()).session?.sessionId ?? "";
     const target = { $case: "sessionId", value: former } as const;
     await api.revoke({ target });
-    // As a recovery leaves it.
+    // A recovery writes this field.
     const redis = new Redis(url);
     await redis.hset(
       createKeySpace(namespace).session(partitionOf(former), former),
@@ -98,7 +98,7 @@ describe("a session that Redis has forgotten", () => {
 });
 
 describe("revocations of sessions without a record", () => {
-  it("have a rate, which keeps no session that is there from ending (S-39)", async () => {
+  it("are rate-limited, without blocking the revocation of an existing session (S-39)", async () => {
     const { session, token } = await api.create();
     const sessionId = session?.sessionId ?? "";
     const target = { $case: "sessionId", value: mintSessionId(partitionOf(sessionId)) } as const;

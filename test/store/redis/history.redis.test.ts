@@ -1,4 +1,4 @@
-// Redis only: older data that takes the place of newer, and a primary that was replaced (F-23, J-07).
+// Redis only: restores of older data, and replaced primaries (F-23, J-07).
 
 import type { Revision } from "#server/session/revision.js";
 import { describe, expect, it } from "vitest";
@@ -16,7 +16,7 @@ async function revokeTimes(world: World, count: number): Promise<Revision> {
   return await world.head();
 }
 
-describe("older data restored into the same run of Redis, F-23", () => {
+describe("older data restored into the same Redis process, F-23", () => {
   it("opens a generation with a fork where the older data ends", async () => {
     const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const third = await revokeTimes(world, 3);
@@ -40,7 +40,7 @@ describe("older data restored into the same run of Redis, F-23", () => {
     ]);
   });
 
-  it("is noticed by whatever comes first, which is answered in the new generation", async () => {
+  it("is detected by the first call, which is served in the new generation", async () => {
     const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -82,7 +82,7 @@ describe("older data restored into the same run of Redis, F-23", () => {
 });
 
 describe("a Redis that was promoted under an open connection", () => {
-  it("takes what comes next in a new generation, also before any pull", async () => {
+  it("applies the next call in a new generation, even before a pull", async () => {
     const { harness, world } = await joinWorld(
       (await deployment.startRedis({ config: DEBUG })).url,
     );
@@ -100,10 +100,10 @@ describe("a Redis that was promoted under an open connection", () => {
 
 describe("a primary that was replaced and does not know it, J-07", () => {
   it.each([
-    ["by this replica", false],
+    ["by this instance", false],
     ["by another one", true],
   ])(
-    "is not written to, and answers nothing, once the newer one was found %s",
+    "receives no write and serves nothing once its successor was found %s",
     async (_name, isUsed) => {
       const old = await deployment.startRedis();
       const promoted = await deployment.startRedis({ replicaOf: old, config: DEBUG });
@@ -111,7 +111,7 @@ describe("a primary that was replaced and does not know it, J-07", () => {
       const { harness, world } = await joinWorld(endpoint.redisUrl);
       const session = await world.create();
       await world.revoke(await world.create());
-      // Long ago: the test's clock runs ahead of Redis.
+      // Backdate the generation, because the test's clock is ahead of Redis's.
       await harness.redis.hset(harness.keys.head(PARTITION), "opened", Date.now() - 7_200_000);
       const newer = promoted.admin;
       await eventually(async () => (await newer.dbsize()) === (await harness.redis.dbsize()));
@@ -120,7 +120,7 @@ describe("a primary that was replaced and does not know it, J-07", () => {
         return (await newer.hget(head, "seq")) === "1";
       });
       await newer.replicaof("NO", "ONE");
-      // As one that was restarted since: nothing but its log says whom it replaced.
+      // After a restart, only the log shows which primary this one replaced.
       await newer.call("DEBUG", "CHANGE-REPL-ID");
       const otherEndpoint = await deployment.startProxy(promoted);
       const other = isUsed
@@ -164,25 +164,25 @@ describe("a primary that was replaced and does not know it, J-07", () => {
     },
   );
 
-  it("is told from data that another replica opened under a slow clock", async () => {
+  it("is distinguished from data that another instance opened under a slow clock", async () => {
     const server = await deployment.startRedis({ config: DEBUG });
     const { harness, world } = await joinWorld(server.url);
     const head = harness.keys.head(PARTITION);
     await revokeTimes(world, 5);
     const older = await dumpKeys(harness.redis, harness.namespace);
-    // As another run of Redis would have it, with a generation that is in the future.
+    // This simulates another Redis process, whose generation is in the future.
     await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
     const future = Date.now() * 1_000 + 600_000_000;
     await harness.redis.hset(head, "gen", future);
     const seen = await world.head();
     expect(seen.generation).toBeGreaterThan(future);
-    // The line of calls opens the partition by itself, and would find what comes next.
+    // The calls connection opens the partition separately, and must finish before the next step.
     await eventually(async () => {
       await world.head();
       return harness.store.health().openPartitions === 1;
     });
 
-    // All of it is lost, and a replica that knows nothing opens what was restored.
+    // Everything is lost, and an unaware instance opens the restored data.
     await harness.redis.call("DEBUG", "CHANGE-REPL-ID");
     await restoreKeys(harness.redis, older);
     await world.elapse(20_000);

@@ -1,4 +1,4 @@
-// Redis only: a caller's text goes through the scripts as data, and comes back as it was (S-34).
+// Redis only: the scripts treat a caller's strings as data, and return them unchanged (S-34).
 
 import { subjectPartition } from "#server/session/partition.js";
 import { mintSessionId } from "#server/session/token.js";
@@ -94,7 +94,7 @@ describe("hostile text", () => {
     ]);
     expect(denied[0]).toMatchObject({ eventId: text, reasonAdmin: text, caller: text, tenantId });
     expect(events.at(-1)).toMatchObject({ eventId: text, tenantId, target: { subject: text } });
-    // Nobody's text is in a key: what is new is named by digests and ids.
+    // No key contains a caller's string: new keys are named by digests and ids.
     const added = (await scanKeys(harness.redis, harness.namespace)).filter(
       (key) => !keysBefore.includes(key),
     );

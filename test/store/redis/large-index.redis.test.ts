@@ -1,4 +1,4 @@
-// Redis only: the commands that a script runs where a subject has very many sessions.
+// Redis only: the number of commands per script if a subject has very many sessions.
 
 import { keyDigest, subjectPartition } from "#server/session/partition.js";
 import { LIMIT_ACTIONS } from "#server/session/policy.js";
@@ -21,12 +21,12 @@ let harness: RedisHarness;
 let world: World;
 
 beforeEach(async () => {
-  // Of its own: other tests' commands would be counted too.
+  // A private Redis, because the commands of other tests would be counted too.
   server = await deployment.startRedis();
   ({ harness, world } = await openWorld(server.url));
 });
 
-/** A subject of the tenant whose sessions are in the partition of the tests. */
+/** Returns a subject whose sessions are in the test partition. */
 function subjectNumber(number: number): string {
   const names = Array.from({ length: 400 }, (_, index) => `subject-${index}`);
   const here = names.filter((name) => subjectPartition(TENANT, name) === PARTITION);
@@ -34,8 +34,8 @@ function subjectNumber(number: number): string {
 }
 
 /**
- * Creates sessions of a subject in the partition of the tests, a hundred in each millisecond from
- * an instant on that no earlier call has reached.
+ * Creates a hundred sessions per millisecond from `fromMs` on, which no earlier call may have
+ * reached.
  */
 async function createMany(subject: string, count: number, fromMs = 0): Promise<void> {
   for (let created = 0; created < count; created += 100) {
@@ -56,7 +56,7 @@ async function mostCommands(work: () => Promise<unknown>): Promise<number> {
     else if (source === "lua") counts.push((counts.pop() ?? 0) + 1);
   });
   await work();
-  // Whatever was sent before it has been told of once this has.
+  // MONITOR reports in order, so all earlier commands have arrived when this marker does.
   const mark = new Promise<void>((resolve) => {
     monitor.on("monitor", (_at: string, args: readonly string[]) => {
       if (args[0] === "echo") resolve();
@@ -109,11 +109,11 @@ describe("the revocation of a tenant", () => {
   });
 });
 
-/** The commands of a script that reads sixty sessions, ends or clears away ten, and creates one. */
+/** The commands of a script that reads sixty sessions, revokes or deletes ten, and creates one. */
 const COMMANDS_MAX = 60 * 2 + 10 * 20 + 50;
 
 describe("at the largest limit", () => {
-  it.each(LIMIT_ACTIONS)("no script of a creation is long under %s", async (limitAction) => {
+  it.each(LIMIT_ACTIONS)("every script of a creation is short under %s", async (limitAction) => {
     await createMany(SUBJECT, 500);
     const policy = { maxSessionsPerSubject: 500, limitAction };
 
@@ -122,7 +122,7 @@ describe("at the largest limit", () => {
     expect(most).toBeLessThan(COMMANDS_MAX);
   });
 
-  it("no script of a creation is long where a device has a limit", async () => {
+  it("every script of a creation is short with a limit per device", async () => {
     await createMany(SUBJECT, 500);
     const policy = { maxSessionsPerSubject: 500, maxSessionsPerDevice: 1 };
 
@@ -131,7 +131,7 @@ describe("at the largest limit", () => {
     expect(most).toBeLessThan(COMMANDS_MAX);
   });
 
-  it("no script of a creation is long that clears away what is dead", async () => {
+  it("every script of a creation is short if it deletes revoked sessions", async () => {
     await createMany(SUBJECT, 600);
     await world.revokeSubject();
     const policy = { maxSessionsPerSubject: 500 };
@@ -141,7 +141,7 @@ describe("at the largest limit", () => {
     expect(most).toBeLessThan(COMMANDS_MAX);
   });
 
-  it("no script is long that revokes them by their device, or at once", async () => {
+  it("every script is short in a revocation by device or by subject", async () => {
     await createMany(SUBJECT, 500);
 
     const ofDevice = await mostCommands(
@@ -154,7 +154,7 @@ describe("at the largest limit", () => {
 });
 
 describe("a creation whose process dies between its steps", () => {
-  it("has ended the oldest alone, and the next one ends the rest", async () => {
+  it("has evicted only the oldest sessions, and the next creation evicts the rest", async () => {
     await createMany(SUBJECT, 400);
     const before = await idsOfIndex();
 
@@ -178,14 +178,15 @@ describe("a creation whose process dies between its steps", () => {
     return await harness.redis.zrange(index, "0", "-1");
   }
 
-  /** Runs one step of a creation that nobody goes on with. */
+  /** Runs one step of a creation that is then abandoned. */
   async function takeStep(progress: unknown): Promise<readonly string[]> {
     const command = world.createCommand({ policy: { maxSessionsPerSubject: 3 } });
     const { sessionId } = command;
     const { keys } = harness;
     const args = ["10000", "", JSON.stringify(encodeCreate(command, 0, progress)), "facts"];
     const { generation, sequence } = await world.head();
-    // The last three are what the replica was told before; the reply stands after as many.
+    // The last three arguments are the instance's last seen state. The reply follows three such
+    // values.
     const envelope = await harness.redis.eval(
       loadScript("create_session"),
       2,

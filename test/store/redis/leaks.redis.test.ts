@@ -1,4 +1,4 @@
-// Redis only: it is the store that writes files, and that others can watch.
+// Redis only, because this store writes files and can be monitored.
 
 import { describe, expect, it } from "vitest";
 
@@ -9,7 +9,7 @@ const REQUESTS = 3_000;
 const PLANTED_REQUESTS = 200;
 
 describe("a token, a secret or a digest", () => {
-  it("is in no log, metric, error, answer, file, slow log or watched command (S-04, S-46, B-17)", async () => {
+  it("is in no log, metric, error, response, file, slow log or monitored command (S-04, S-46, B-17)", async () => {
     const { places, requests, failures, secrets } = await leakScan({ requests: REQUESTS });
 
     const found = places
@@ -17,11 +17,11 @@ describe("a token, a secret or a digest", () => {
       .filter(({ secrets: leaked, digests = [] }) => leaked.length + digests.length > 0);
     expect(found).toEqual([]);
     expect(requests).toBeGreaterThanOrEqual(REQUESTS);
-    // Right and wrong requests, and as many secrets as that makes.
+    // The requests were a mix of valid and invalid ones, and produced enough secrets.
     expect(failures / requests).toBeGreaterThan(0.2);
     expect(failures / requests).toBeLessThan(0.6);
     expect(secrets).toBeGreaterThan(REQUESTS / 10);
-    // Every place had something in it, and digests, which belong there, are found where they are.
+    // Every location had content, and the scan found digests in the locations that store them.
     expect(places.filter(({ bytes }) => bytes === 0)).toEqual([]);
     const controls = places.filter(({ name }) => name.startsWith("control"));
     expect(controls.map(({ name }) => name)).toEqual(
@@ -30,13 +30,13 @@ describe("a token, a secret or a digest", () => {
     expect(controls.filter(({ digests = [] }) => digests.length === 0)).toEqual([]);
   });
 
-  it("is found in each of these places where it is put there, or the hunt proves nothing", async () => {
+  it("is found in each location where it is planted, which proves that the scan works", async () => {
     const { places } = await leakScan({ requests: PLANTED_REQUESTS, isPlanted: true });
 
     const found = places.filter(({ secrets }) =>
       secrets.some((each) => each.startsWith("a secret at")),
     );
-    // Of the append-only file the number in its name may differ.
+    // The number in the name of the append-only file varies.
     const names = found.map(({ name }) => name.replace(/^.*[/]appendonly[.].*[.]incr/, "incr"));
     expect(names.sort()).toEqual(
       [

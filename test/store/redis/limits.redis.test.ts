@@ -1,4 +1,4 @@
-// Redis only: memory and disk that are full.
+// Redis only: full memory and a full disk.
 
 import { StoreFullError } from "#server/store/store-error.js";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -23,7 +23,7 @@ beforeEach(async () => {
 });
 
 describe("a Redis at its memory limit", () => {
-  it("takes no new session, no new facts and no rotation, and does everything else, J-21, S-36", async () => {
+  it("rejects creations, updates and rotations, and serves everything else, J-21, S-36", async () => {
     await start();
     const session = await world.create();
     const other = await world.create();
@@ -49,15 +49,15 @@ describe("a Redis at its memory limit", () => {
 });
 
 describe("a Redis that fills up", () => {
-  /** Sets the memory limit so that a share of it is used. */
+  /** Sets the memory limit so that this fraction of it is in use. */
   async function use(share: number): Promise<void> {
-    // The buffers of a connection come and go: beside this much they are no share of anything.
+    // The ballast makes the varying size of connection buffers negligible.
     await harness.redis.setrange("ballast", 64 * 2 ** 20, "end");
     const used = /used_memory:(\d+)/.exec(await harness.redis.info("memory"))?.[1];
     await harness.redis.config("SET", "maxmemory", String(Math.round(Number(used) / share)));
   }
 
-  it("takes new sessions until 85 % of its memory are used, S-36", async () => {
+  it("accepts new sessions until 85 % of its memory is used, S-36", async () => {
     await start();
     await world.create();
 
@@ -67,7 +67,7 @@ describe("a Redis that fills up", () => {
     await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
   });
 
-  it("rotates until 95 %, then adds nothing for a rotation, and ends what is reused, S-36", async () => {
+  it("rotates until 95 %, then stores nothing for a rotation, and still revokes on token reuse, S-36", async () => {
     await start();
     const first = await world.create();
     await use(0.9);
@@ -89,7 +89,7 @@ describe("a Redis that fills up", () => {
     expect(await world.outcome(second)).toBe("revoked");
   });
 
-  it("remembers no revocation of nobody's sessions where nobody can log in, S-36", async () => {
+  it("stores no idempotency record for an empty revocation once logins are rejected, S-36", async () => {
     await start();
     await world.revokeSubject();
     await use(0.8);
@@ -110,7 +110,7 @@ describe("a Redis that fills up", () => {
 });
 
 describe("a Redis that cannot write to its disk", () => {
-  it("validates, one by one and in batches, and records no use, J-18", async () => {
+  it("validates singly and in batches, and records no activity, J-18", async () => {
     await start();
     const session = await world.create();
     const revoked = await world.create();
@@ -129,7 +129,7 @@ describe("a Redis that cannot write to its disk", () => {
     expect(batch.map(({ outcome }) => outcome)).toEqual(["valid", "revoked"]);
   });
 
-  it("refuses what writes, and says that nothing was applied", async () => {
+  it("rejects writes, and reports that nothing was applied", async () => {
     await start();
     const session = await world.create();
     await server.failSaving();
@@ -144,7 +144,7 @@ describe("a Redis that cannot write to its disk", () => {
     expect(await world.outcome(session)).toBe("valid");
   });
 
-  it("validates while as many replicas follow as it demands, and no longer, J-09", async () => {
+  it("validates only while it has the required number of replicas, J-09", async () => {
     const replica = await deployment.startRedis({ replicaOf: server });
     await deployment.startRedis({ replicaOf: server });
     const { admin } = server;
@@ -153,7 +153,7 @@ describe("a Redis that cannot write to its disk", () => {
     await start();
     const session = await eventually(async () => await world.create());
     await server.failSaving();
-    // No proof that they follow lasts as long.
+    // Wait until the first replication proof has expired.
     const laterMs = performance.now() + 4_000;
     await eventually(() => performance.now() > laterMs);
     expect(await eventually(async () => await world.outcome(session))).toBe("valid");

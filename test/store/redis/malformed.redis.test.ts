@@ -1,4 +1,4 @@
-// Redis only: what is no token costs the store nothing (S-03, B-09).
+// Redis only: a malformed token causes no store work (S-03, B-09).
 
 import {
   RevokeSessionRequest,
@@ -23,10 +23,10 @@ const TOKENS = 10_000;
 const AT_ONCE = 200;
 const random = seededRandom(SEED);
 
-/** A unary method as bytes, so that a token may be bytes that no string is. */
+/** A unary method with a raw request, so that a token can be invalid UTF-8. */
 interface Method {
   readonly path: string;
-  /** A request whose token field is cut out and written by hand. */
+  /** The encoded request without its token field. */
   readonly rest: Uint8Array;
   /** The tag of the token's field: its number and the wire type of bytes. */
   readonly tag: number;
@@ -75,7 +75,7 @@ describe("10,000 random byte strings for a token", () => {
     ({ api } = await suite.startAuthority({
       // The manual clock keeps the store from checking Redis again after a minute.
       redis: { url, clock: new ManualClock(), reapIntervalMs: 0, pubSub: false },
-      // The tail would ask Redis ten times a second and hide what the calls cost.
+      // The log tail would poll Redis ten times a second, and hide the cost of the calls.
       watch: { pullIntervalMs: 600_000 },
     }));
   });
@@ -98,7 +98,7 @@ describe("10,000 random byte strings for a token", () => {
     expect(await dataOf(observer)).toEqual(head);
     const valid = await api.validate(token);
     expect(valid.session?.sessionId).toBe(session?.sessionId);
-    // The yardstick works: a token that is one is a command.
+    // As a control, a well-formed token does run a command.
     expect(await commandsRun(observer)).not.toEqual(before);
   });
 
@@ -119,7 +119,7 @@ describe("10,000 random byte strings for a token", () => {
   }
 });
 
-/** Counts the runs of each script and data command, without those of the counting. */
+/** Returns the call counts of scripts and data commands, without the test's own commands. */
 async function commandsRun(redis: Redis): Promise<readonly string[]> {
   const stats = await redis.info("commandstats");
   return stats
@@ -130,14 +130,14 @@ async function commandsRun(redis: Redis): Promise<readonly string[]> {
     .sort();
 }
 
-/** Everything that is stored. */
+/** Dumps every key. */
 async function dataOf(redis: Redis): Promise<readonly string[]> {
   const keys = (await redis.keys("*")).sort();
   const dumps = await Promise.all(keys.map(async (key) => await redis.dumpBuffer(key)));
   return keys.map((key, index) => `${key} ${String(dumps[index]?.toString("base64"))}`);
 }
 
-/** Random bytes of any length, or a good token with something wrong. */
+/** Returns random bytes of any length, or a corrupted copy of a valid token. */
 function randomToken(token: string): Buffer {
   const [kind = 0, length = 0, at = 0, value = 0] = drawBytes(random, 4);
   const good = Buffer.from(token);
@@ -161,7 +161,7 @@ function tagOf(writer: { finish(): Uint8Array }): number {
   return writer.finish()[0] ?? 0;
 }
 
-/** A length of at most 16,383 as protobuf writes it. */
+/** Encodes a length of at most 16,383 as a Protobuf varint. */
 function varint(length: number): Buffer {
   return length < 128 ? Buffer.of(length) : Buffer.of((length & 0x7f) | 0x80, length >> 7);
 }

@@ -6,8 +6,8 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { metricValue, parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-describe("the metrics of a replica on Redis", () => {
-  it("show its scripts, its connection, and a Redis that goes away and comes back", async () => {
+describe("the metrics of an instance on Redis", () => {
+  it("show its scripts, its connection, and a Redis outage and recovery", async () => {
     const redis = await deployment.startRedis();
     const authority = await deployment.startAuthority({
       metricsListen: { host: "127.0.0.1", port: 0 },
@@ -27,7 +27,7 @@ describe("the metrics of a replica on Redis", () => {
     expect(metricValue(healthy, "coatcheck_store_open_partitions")).toBe(16);
     expect(activeSessions(healthy)).toBe(1);
     const breaks = metricValue(healthy, "coatcheck_store_breaks_total") ?? 0;
-    // It keeps nothing on disk.
+    // This Redis has no persistence.
     expect(metricValue(healthy, "coatcheck_store_unfit_checks")).toBe(1);
 
     await redis.kill();
@@ -44,7 +44,7 @@ describe("the metrics of a replica on Redis", () => {
   });
 });
 
-/** Undefined where no partition told. */
+/** Returns undefined if no partition reported a count. */
 function activeSessions(text: string): number | undefined {
   const series = parseSeries(text).filter(({ name }) => name === "coatcheck_sessions_active");
   return series.length === 0 ? undefined : series.reduce((sum, { value }) => sum + value, 0);

@@ -1,6 +1,6 @@
 import { useRedisStore } from "./use-store.js";
 
-// These tests put the time of their store ahead, so they share it with no others.
+// These tests advance their store's time, so each authority needs its own namespace.
 useRedisStore();
 
 await import("../../api/rpc/migration.test.js");

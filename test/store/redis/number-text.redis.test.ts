@@ -1,4 +1,4 @@
-// Redis only: Lua has no whole numbers, and writes large ones with an exponent.
+// Redis only: Lua has no integers, and formats large numbers with an exponent.
 
 import { spliceLibraries } from "#server/store/redis/scripts/script-loader.js";
 import { Redis } from "ioredis";

@@ -2,7 +2,7 @@
 
 import { useRedisStore } from "./use-store.js";
 
-// Each authority has data of its own: an audit trail is of a whole deployment.
+// Each authority needs its own namespace, because an audit trail covers a whole deployment.
 useRedisStore();
 
 await import("../../api/rpc/admin.test.js");

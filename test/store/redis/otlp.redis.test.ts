@@ -1,5 +1,4 @@
-// Redis only: traces from a service through a real authority down to its scripts, and metrics, as a
-// receiver of OTLP that others wrote gets them.
+// Redis only: the traces and metrics of a real authority, as a third-party OTLP receiver gets them.
 
 import { once } from "node:events";
 import { createServer } from "node:net";
@@ -20,13 +19,13 @@ const PATIENT = { deadlineMs: 30_000 };
 async function start(env: Readonly<Record<string, string>>): Promise<AuthorityProcess> {
   return await deployment.startAuthorityProcess({
     redisUrl: inject("redisUrl"),
-    // A validation waits for half of it at most.
+    // A validation waits for at most half of the staleness bound.
     env: { COATCHECK_MAX_STALENESS: "30000", ...env },
   });
 }
 
 describe("an authority with a collector", () => {
-  it("continues a service's trace down to the script, and tells no argument (S-59)", async () => {
+  it("continues a service's trace down to the script, and records no argument (S-59)", async () => {
     const receiver = await startOtlpReceiver();
     onTestFinished(() => receiver[Symbol.asyncDispose]());
     const { address } = await start({
@@ -108,13 +107,13 @@ describe("an authority with a collector", () => {
       const point = (sum ?? gauge ?? histogram)?.dataPoints?.[0];
       const startMs = Number(point?.["startTimeUnixNano"]) / 1e6;
       expect(startMs, name).toBeGreaterThanOrEqual(beforeMs);
-      // The receiver leaves this one in its two halves.
+      // The receiver returns this 64-bit value as two 32-bit halves.
       const { high, low } = point?.["timeUnixNano"] as { high: number; low: number };
       expect((high * 2 ** 32 + (low >>> 0)) / 1e6, name).toBeGreaterThan(startMs);
     }
   });
 
-  it("serves and stops while one collector is gone and another never answers (S-60)", async () => {
+  it("serves and stops while one collector is down and another never responds (S-60)", async () => {
     const silent = createServer((socket) => socket.resume().on("error", () => undefined));
     await once(silent.listen(0, "127.0.0.1"), "listening");
     onTestFinished(() => void silent.close());

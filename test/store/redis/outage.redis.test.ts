@@ -1,4 +1,4 @@
-// Redis only: what the store does while Redis is away, and what it believes afterwards.
+// Redis only: the store's behaviour during and after a Redis outage.
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import type { Revision } from "#server/session/revision.js";
@@ -19,7 +19,7 @@ async function pullOf(world: World, from: Revision): Promise<string> {
 }
 
 describe("a Redis that was killed and started again", () => {
-  it("fails calls while it is away and serves again by itself, J-05", async () => {
+  it("fails calls while it is down, and recovers by itself, J-05", async () => {
     const server = await deployment.startRedis({ config: PERSISTENT });
     const { world } = await openWorld(server.url);
     const session = await world.create();
@@ -43,7 +43,7 @@ describe("a Redis that was killed and started again", () => {
     expect(await eventually(async () => await world.outcome(session))).toBe("valid");
   });
 
-  it("knows that nothing was applied where no partition was open yet (R5)", async () => {
+  it("reports that nothing was applied if the partition was not open yet (R5)", async () => {
     const server = await deployment.startRedis({ config: PERSISTENT });
     const { harness, world } = await openWorld(server.url, { commandTimeoutMs: 100 });
     const elsewhere = mintSessionId((PARTITION + 1) % PARTITION_COUNT);
@@ -59,7 +59,7 @@ describe("a Redis that was killed and started again", () => {
     expect(open).toMatchObject({ name: "StoreUnavailableError", applied: "unknown" });
   });
 
-  it("goes on in a new generation, from which old positions are judged, F-18", async () => {
+  it("continues in a new generation, against which old positions are checked, F-18", async () => {
     const server = await deployment.startRedis({ config: PERSISTENT });
     const { world } = await openWorld(server.url);
     await world.revokeSubject();
@@ -77,7 +77,7 @@ describe("a Redis that was killed and started again", () => {
     expect(await pullOf(world, { ...after, sequence: 1 })).toBe("behind");
   });
 
-  it("answers no validation as of the old generation", async () => {
+  it("returns no validation result as of the old generation", async () => {
     const server = await deployment.startRedis({ config: PERSISTENT });
     const { world } = await openWorld(server.url);
     const session = await world.create();
@@ -90,7 +90,7 @@ describe("a Redis that was killed and started again", () => {
     expect(reply.asOf.generation).toBeGreaterThan(before.generation);
   });
 
-  it("that came back empty has never an accepted old position, F-23", async () => {
+  it("that came back empty accepts no old position, F-23", async () => {
     const server = await deployment.startRedis();
     const { world, harness } = await openWorld(server.url);
     const name = await harness.store.deploymentId();
@@ -108,8 +108,8 @@ describe("a Redis that was killed and started again", () => {
   });
 });
 
-describe("a store that starts while Redis is away", () => {
-  it("fails calls and serves once Redis is there", async () => {
+describe("a store that starts while Redis is unreachable", () => {
+  it("fails calls, and serves once Redis has started", async () => {
     const server = await deployment.startRedis();
     await server.kill();
 
@@ -134,7 +134,7 @@ describe("a connection that breaks", () => {
     return { proxy, direct: server.admin, ...(await openWorld(proxy.redisUrl, options)) };
   }
 
-  it("in the middle of a mutation leaves it unknown, and a repeat settles it, J-13", async () => {
+  it("during a mutation leaves its outcome unknown, and an idempotent retry resolves it, J-13", async () => {
     const { proxy, world, harness, direct } = await startProxied();
     const log = harness.keys.head(PARTITION).replace(/head$/, "log");
     const session = await world.create();
@@ -153,7 +153,7 @@ describe("a connection that breaks", () => {
     expect((await world.events()).filter(({ kind }) => kind === "revoked")).toHaveLength(1);
   });
 
-  it("by answering nothing fails calls in time and is replaced", async () => {
+  it("silently fails calls in time, and is replaced", async () => {
     const { proxy, world } = await startProxied({ commandTimeoutMs: 500 });
     const session = await world.create();
 
@@ -170,7 +170,7 @@ describe("a connection that breaks", () => {
     expect(await eventually(async () => await world.outcome(session))).toBe("valid");
   });
 
-  it("and comes back at once answers nothing before a pull has succeeded on it", async () => {
+  it("and reconnects at once serves nothing before a pull has succeeded on it", async () => {
     const { proxy, world, harness } = await startProxied();
     const session = await world.create();
     const before = await world.head();
@@ -184,8 +184,8 @@ describe("a connection that breaks", () => {
   });
 });
 
-describe("a replica", () => {
-  it("is refused, for validations too, J-07", async () => {
+describe("a Redis replica", () => {
+  it("is rejected, also for validations, J-07", async () => {
     const primary = await deployment.startRedis();
     const replica = await deployment.startRedis();
     const { world } = await openWorld(primary.url);
@@ -202,7 +202,7 @@ describe("a replica", () => {
     ).rejects.toMatchObject({ name: "StoreUnavailableError", applied: "no" });
   });
 
-  it("that an open connection was demoted to is refused", async () => {
+  it("is rejected if it was demoted under an open connection", async () => {
     const primary = await deployment.startRedis();
     const other = await deployment.startRedis();
     const { world, harness } = await openWorld(primary.url);

@@ -1,4 +1,4 @@
-// Redis only: two replicas with connections of their own, racing on one subject.
+// Redis only: two instances with their own connections race on one subject.
 
 import { beforeEach, describe, expect, it } from "vitest";
 
@@ -7,7 +7,7 @@ import { eventually } from "../../kit/time/eventually.js";
 import { PARTITION, SUBJECT, type World } from "../contract/world.js";
 import { openWorld } from "./fixtures.js";
 
-describe("two replicas on one Redis", () => {
+describe("two instances on one Redis", () => {
   let here: World;
   let there: World;
 
@@ -35,7 +35,7 @@ describe("two replicas on one Redis", () => {
     expect(results.flatMap(({ evicted }) => evicted)).toHaveLength(61);
   });
 
-  it("hand 64 PERIODIC rotations with one token one successor, S-06", async () => {
+  it("give 64 PERIODIC rotations of one token the same successor, S-06", async () => {
     const session = await here.create();
 
     const results = await Promise.all(
@@ -63,7 +63,7 @@ describe("two replicas on one Redis", () => {
     expect(await there.outcome(session)).toBe("rotated");
   });
 
-  it("make a revocation final that races 1,000 uses, updates and rotations, S-08, INC-01", async () => {
+  it("make a revocation final that races 1,000 touches, updates and rotations, S-08, INC-01", async () => {
     const session = await here.create();
     const others = Array.from({ length: 1_000 }, async (_, number) => {
       const world = number % 2 === 0 ? here : there;
@@ -106,10 +106,11 @@ describe("two replicas on one Redis", () => {
     }
   });
 
-  it("tell each other of news through Pub/Sub", async () => {
+  it("notify each other of new events through Pub/Sub", async () => {
     const notifications: number[] = [];
     there.store.log.onNotification((partition) => notifications.push(partition));
-    // The subscriber connects beside; what it misses before is found by the timer.
+    // The subscriber connects in the background. The timer finds the events that it misses until
+    // then.
     await eventually(async () => {
       await here.revokeSubject({ subject: SUBJECT });
       return notifications.includes(PARTITION);

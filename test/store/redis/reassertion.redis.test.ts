@@ -1,4 +1,4 @@
-// Redis only: what a failover loses of the log is said again (D2).
+// Redis only: the store replays the log events that a failover loses (D2).
 
 import type { RevokeScopeResult } from "#server/store/commands/revoke-sessions.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
@@ -22,34 +22,34 @@ import {
 } from "../contract/world.js";
 import { joinWorld } from "./fixtures.js";
 
-/** The data of a deployment. */
+/** The location of a deployment's data. */
 interface Data {
   readonly url: string;
   readonly namespace: string;
 }
 
-/** A primary with one Redis that follows it, behind a name that leads to the primary. */
+/** A primary and one Redis replica, behind an endpoint that points to the primary. */
 interface Pair extends Data {
-  /** Cuts the Redis that follows off: what is written from now on is lost by `promote`. */
+  /** Detaches the replica, so that `promote` loses all later writes. */
   readonly cutOff: () => Promise<void>;
-  /** Ends the primary and has the name lead to the other one. */
+  /** Kills the primary, and points the endpoint to the replica. */
   readonly promote: () => Promise<void>;
 }
 
 async function startPair(): Promise<Pair> {
   const primary = await deployment.startRedis();
-  const follower = await deployment.startRedis({ replicaOf: primary });
+  const replica = await deployment.startRedis({ replicaOf: primary });
   const endpoint = await deployment.startProxy(primary);
   return {
     url: endpoint.redisUrl,
     namespace: freshNamespace(),
     cutOff: async () => {
       await primary.admin.wait(1, 0);
-      await follower.admin.replicaof("NO", "ONE");
+      await replica.admin.replicaof("NO", "ONE");
     },
     promote: async () => {
       await primary.kill();
-      endpoint.redirect(follower.port);
+      endpoint.redirect(replica.port);
     },
   };
 }
@@ -59,8 +59,8 @@ async function startInstance(data: Data, options: HarnessOptions = {}) {
 }
 
 /** The first response from the promoted Redis. The store's two connections reconnect separately. */
-async function firstAnswer<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
-  return await eventually(async () => await ask().catch(() => undefined), { intervalMs: 5 });
+async function firstResult<Result>(call: () => Promise<Result>): Promise<Result> {
+  return await eventually(async () => await call().catch(() => undefined), { intervalMs: 5 });
 }
 
 async function startAlone(options: Partial<RedisStoreOptions> = {}) {
@@ -88,23 +88,23 @@ async function revokeOthers(world: World, exceptSessionId: string): Promise<Revo
 }
 
 describe("a revocation that a promoted Redis lacks", () => {
-  it("is said again before anything is answered", async () => {
+  it("is replayed before the first response", async () => {
     const pair = await startPair();
     const { harness, world } = await startInstance(pair);
     const session = await world.create();
-    const spared = await world.create();
+    const other = await world.create();
     await pair.cutOff();
     await world.revoke(session);
 
     await pair.promote();
 
-    expect(await firstAnswer(() => world.outcome(session))).toBe("revoked");
-    expect(await world.outcome(spared)).toBe("valid");
+    expect(await firstResult(() => world.outcome(session))).toBe("revoked");
+    expect(await world.outcome(other)).toBe("valid");
     expect(harness.store.health()).toMatchObject({ eventsLost: 1, eventsReplayed: 1 });
-    expect((await firstAnswer(() => world.head())).sequence).toBe(1);
+    expect((await firstResult(() => world.head())).sequence).toBe(1);
   });
 
-  it("is said again by a replica that began after it, which has read it", async () => {
+  it("is replayed by an instance that started later and read it", async () => {
     const pair = await startPair();
     const first = await startInstance(pair);
     const session = await first.world.create();
@@ -116,10 +116,10 @@ describe("a revocation that a promoted Redis lacks", () => {
 
     await pair.promote();
 
-    expect(await firstAnswer(() => second.world.outcome(session))).toBe("revoked");
+    expect(await firstResult(() => second.world.outcome(session))).toBe("revoked");
   });
 
-  it("is said again by a replica that has read it alone", async () => {
+  it("is replayed by an instance that only read it", async () => {
     const { harness, world, data } = await startAlone();
     const reader = await startInstance(data);
     const session = await world.create();
@@ -134,13 +134,13 @@ describe("a revocation that a promoted Redis lacks", () => {
   });
 
   it.each([
-    ["a session", async (world: World, ticket: SessionCredential) => await world.revoke(ticket)],
+    ["a session", async (world: World, session: SessionCredential) => await world.revoke(session)],
     [
       "a subject",
       async (world: World) =>
         await world.revokeSubject({ request: { key: "a-request", argumentsDigest: "" } }),
     ],
-  ])("of %s is said again by a replica that only confirmed it", async (_name, revoke) => {
+  ])("of %s is replayed by an instance that only confirmed it", async (_name, revoke) => {
     const { harness, world, data } = await startAlone();
     const other = await startInstance(data);
     const session = await world.create();
@@ -154,14 +154,14 @@ describe("a revocation that a promoted Redis lacks", () => {
     expect(await other.world.outcome(session)).toBe("revoked");
   });
 
-  it("is not answered for on the line of calls while that of revocations says it again", async () => {
+  it("blocks the calls connection while the revocations connection replays it", async () => {
     const { harness, world } = await startAlone();
     const sessions = [];
     for (let index = 0; index < 200; index += 1) {
       sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
     }
     const older = await dumpKeys(harness.redis, harness.namespace);
-    // The first is looked for last.
+    // The replay checks the first session last.
     for (const session of sessions) await world.revoke(session);
     const { generation } = await world.head();
     await rollBackTo(harness, older);
@@ -176,7 +176,7 @@ describe("a revocation that a promoted Redis lacks", () => {
     await opening;
   });
 
-  it("is said again where its answer came too late for its caller", async () => {
+  it("is replayed if its reply arrived after its caller's timeout", async () => {
     const { url, port } = await deployment.startRedis();
     const proxy = await deployment.startProxy({ port });
     const data = { url: proxy.redisUrl, namespace: freshNamespace() };
@@ -196,7 +196,7 @@ describe("a revocation that a promoted Redis lacks", () => {
     expect(await world.outcome(session)).toBe("revoked");
   });
 
-  it("is not said again where nothing was lost", async () => {
+  it("is not replayed if nothing was lost", async () => {
     const pair = await startPair();
     const { harness, world } = await startInstance(pair);
     const session = await world.create();
@@ -206,14 +206,14 @@ describe("a revocation that a promoted Redis lacks", () => {
 
     await pair.promote();
 
-    expect(await firstAnswer(() => world.outcome(login))).toBe("valid");
+    expect(await firstResult(() => world.outcome(login))).toBe("valid");
     expect(harness.store.health()).toMatchObject({ eventsLost: 0, eventsReplayed: 0 });
-    expect((await firstAnswer(() => world.head())).sequence).toBe(0);
+    expect((await firstResult(() => world.head())).sequence).toBe(0);
   });
 });
 
-describe("what a history lost", () => {
-  it("keeps its id, its reason and its place in the audit trail", async () => {
+describe("an event that a generation lost", () => {
+  it("keeps its id, its reason and its audit entry", async () => {
     const { harness, world } = await startAlone();
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -241,7 +241,7 @@ describe("what a history lost", () => {
     expect(trail.entries).toMatchObject([{ eventId: "a-revocation", method: "reassertion" }]);
   });
 
-  it("is found by a call as well as by a pull, and the call is answered", async () => {
+  it("is detected by a call as well as by a pull, and the call succeeds", async () => {
     const { harness, world } = await startAlone();
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -265,8 +265,8 @@ describe("what a history lost", () => {
       "sessions created before",
       { kind: "tenant", tenantId: TENANT, clientId: "", createdBeforeMs: Date.now() + 60_000 },
     ],
-    ["everybody", { kind: "all" }],
-  ] as const)("ends the sessions of %s again, and no login since", async (_name, scope) => {
+    ["every tenant", { kind: "all" }],
+  ] as const)("revokes the sessions of %s again, but no later login", async (_name, scope) => {
     const { harness, world } = await startAlone();
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -285,7 +285,7 @@ describe("what a history lost", () => {
     );
   });
 
-  it("ends no login at a replica that was the first to open the new history", async () => {
+  it("revokes no login at the instance that opened the new generation", async () => {
     const { harness, world, data } = await startAlone();
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -299,7 +299,7 @@ describe("what a history lost", () => {
     expect(await world.outcome(login)).toBe("valid");
   });
 
-  it("spares the session that was spared before", async () => {
+  it("exempts the session that it exempted before", async () => {
     const { harness, world } = await startAlone();
     const [kept, ended] = [await world.create(), await world.create()];
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -315,7 +315,7 @@ describe("what a history lost", () => {
     ["the subject", async (world: World, except: string) => await revokeOthers(world, except)],
     ["the tenant", async (world: World) => await world.revokeTenant()],
   ])(
-    "ends a session with %s that was spared since by somebody who did not know of it",
+    "revokes with %s a session that an unaware instance has exempted since",
     async (_name, revoke) => {
       const { harness, world, data } = await startAlone();
       const [owner, thief] = [await world.create(), await world.create()];
@@ -340,14 +340,14 @@ describe("what a history lost", () => {
     ],
     ["its subject", async (world: World) => await world.revokeSubject(), "revoked"],
     ["its tenant", async (world: World) => await world.revokeTenant(), "revoked"],
-    // That one is gone with the history, so one session is left all the same.
+    // The first recovery is lost with its generation, so only one session remains.
     [
-      "nobody, but recovered it before",
+      "nothing, but recovered the session,",
       async (world: World, session: Recoverable) => await recover(world, session),
       "valid",
     ],
   ])(
-    "which revoked %s, leaves what somebody who did not know recovered since %s",
+    "that revoked %s leaves a session that an unaware instance has recovered since %s",
     async (_name, change, outcome) => {
       const { harness, world, data } = await startAlone();
       await world.setTime(0);
@@ -360,13 +360,13 @@ describe("what a history lost", () => {
       await rollBackTo(harness, older);
       const other = await startInstance(data, { rememberForMs: 0 });
       await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
-      const heir = await recover(other.world, session);
+      const recovered = await recover(other.world, session);
 
-      expect(await world.outcome(heir)).toBe(outcome);
+      expect(await world.outcome(recovered)).toBe(outcome);
     },
   );
 
-  it("ends a session whose token was replaced at a login: the old one would live again", async () => {
+  it("revokes a session whose login rotation was lost, because the old token would be valid again", async () => {
     const { harness, world } = await startAlone();
     const [anonymous, periodic] = [await world.create(), await world.create()];
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -380,12 +380,12 @@ describe("what a history lost", () => {
       end: { reason: "security-policy", initiatingEntity: "system" },
     });
     expect(await world.outcome(periodic)).toBe("valid");
-    // Whoever leaves out what it has seen by its id has seen the login.
+    // A consumer that deduplicates by event id has already seen the login's id.
     const [event] = await world.events({ ...(await world.head()), sequence: 0 });
     expect(event).toMatchObject({ kind: "revoked", eventId: "a-login.1" });
   });
 
-  it("is said again once, however many replicas remember it", async () => {
+  it("is replayed once, however many instances remember it", async () => {
     const { harness, world, data } = await startAlone();
     const others = [await startInstance(data), await startInstance(data)];
     const sessions = [await world.create(), await world.create(), await world.create()];
@@ -401,7 +401,7 @@ describe("what a history lost", () => {
     expect((await world.head()).sequence).toBe(3);
   });
 
-  it("is said again however much it is, and again where that is lost too", async () => {
+  it("is replayed in any quantity, and again if the replay is lost too", async () => {
     const { harness, world } = await startAlone();
     const sessions = [];
     for (let index = 0; index < 25; index += 1) {
@@ -420,7 +420,7 @@ describe("what a history lost", () => {
     }
   });
 
-  it("is said again where the next Redis has what the last one lacked, and lacks what that one had", async () => {
+  it("is replayed if two successive primaries each lack an event of the other", async () => {
     const { harness, world, data } = await startAlone();
     const [first, second] = [await world.create(), await world.create()];
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -440,7 +440,7 @@ describe("what a history lost", () => {
     expect(await world.outcome(first)).toBe("revoked");
   });
 
-  it("counts once where both lines to Redis find that it is gone", async () => {
+  it("counts once if both connections detect the loss", async () => {
     const { harness, world } = await startAlone();
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -455,7 +455,7 @@ describe("what a history lost", () => {
       ]);
     }
 
-    // Another primary that has it all.
+    // This simulates a failover that loses nothing.
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     await world.head();
 
@@ -465,13 +465,13 @@ describe("what a history lost", () => {
     });
   });
 
-  it("lets no other replica's generation be answered for before", async () => {
+  it("is replayed before serving a generation that another instance opened", async () => {
     const { harness, world, data } = await startAlone();
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
     await world.revoke(session);
     await rollBackTo(harness, older);
-    // One that knows nothing opens the generation, and answers.
+    // An unaware instance opens the generation and serves it.
     const other = await startInstance(data, { rememberForMs: 0 });
     await harness.redis.hset(harness.keys.head(PARTITION), "rid", "another");
     await other.world.head();

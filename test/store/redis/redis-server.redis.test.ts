@@ -1,4 +1,4 @@
-// Redis only: this tests the process that the other tests break.
+// Tests the Redis processes into which the other tests inject faults.
 
 import { Redis } from "ioredis";
 import { describe, expect, inject, it } from "vitest";
@@ -18,7 +18,7 @@ describe("RedisServer", () => {
     expect(await redis.get("key")).toBe("value");
   });
 
-  it("keeps connections open and answers nothing while it is paused", async () => {
+  it("keeps connections open and does not respond while it is paused", async () => {
     const server = await deployment.startRedis({ config: { requirepass: "secret" } });
     const redis = new Redis(server.url, { commandTimeout: 100 });
     deployment.defer(redis.disconnect.bind(redis));
@@ -33,7 +33,7 @@ describe("RedisServer", () => {
 });
 
 describe("the Redis of this run", () => {
-  it("answers", async () => {
+  it("responds", async () => {
     const redis = new Redis(inject("redisUrl"));
 
     expect(await redis.ping()).toBe("PONG");

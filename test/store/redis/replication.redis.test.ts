@@ -1,4 +1,4 @@
-// Redis only: how far a revocation has gone among the replicas of Redis (D2).
+// Redis only: the replication of a revocation to the Redis replicas (D2).
 
 import type { Redis } from "ioredis";
 import { describe, expect, it } from "vitest";
@@ -8,7 +8,7 @@ import { eventually } from "../../kit/time/eventually.js";
 import { mustBe } from "../contract/world.js";
 import { joinWorld } from "./fixtures.js";
 
-/** Long enough for whatever is expected to happen, on a busy machine too. */
+/** A time limit that even a busy machine meets. */
 const LONG_MS = 20_000;
 
 describe("a revocation", () => {
@@ -31,7 +31,7 @@ describe("a revocation", () => {
     expect(await harness.store.replicate([revision], LONG_MS)).toBe("replicated");
   });
 
-  it("is waited for after a write on the same line: newer servers answer for that alone", async () => {
+  it("is awaited after a write on the same connection, because newer servers confirm only that", async () => {
     const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const monitor = await harness.redis.monitor();
     deployment.defer(monitor.disconnect.bind(monitor));
@@ -71,7 +71,7 @@ describe("a revocation", () => {
     expect(await waiting).toBe("replicated");
   });
 
-  it("is alone where Redis has no replicas", async () => {
+  it("is reported as alone if Redis has no replicas", async () => {
     const { harness, world } = await joinWorld((await deployment.startRedis()).url);
     const { revision } = mustBe(await world.revoke(await world.create()), "revoked");
 
@@ -82,7 +82,7 @@ describe("a revocation", () => {
   it.each([
     ["left", async (admin: Redis) => await admin.replicaof("NO", "ONE")],
     ["has not arrived", undefined],
-  ] as const)("is not alone where a replica %s: it may take over", async (_name, leave) => {
+  ] as const)("is not alone if a replica %s, because it may take over", async (_name, leave) => {
     const primary = await deployment.startRedis({
       config: { "repl-diskless-sync-delay": leave ? "0" : "600" },
     });
@@ -99,7 +99,7 @@ describe("a revocation", () => {
     expect(harness.store.stalePrimaryWindowMs()).toBe(Infinity);
   });
 
-  it("of another history is not confirmed", async () => {
+  it("of another generation is not confirmed", async () => {
     const primary = await deployment.startRedis({ config: { "enable-debug-command": "yes" } });
     await deployment.startRedis({ replicaOf: primary });
     const { harness, world } = await joinWorld(primary.url);
@@ -132,7 +132,7 @@ describe("a primary that was replaced", () => {
     [1, {}, Infinity],
     [1, { "min-replicas-to-write": "1", "min-replicas-max-lag": "3" }, 5_000],
     [0, { "min-replicas-to-write": "1", "min-replicas-max-lag": "0" }, Infinity],
-  ])("of %i replicas with %j may answer for %d ms more", async (replicas, config, expected) => {
+  ])("of %i replicas with %j may respond for %d ms more", async (replicas, config, expected) => {
     const primary = await deployment.startRedis({ config });
     for (let count = 0; count < replicas; count += 1)
       await deployment.startRedis({ replicaOf: primary });
@@ -141,7 +141,7 @@ describe("a primary that was replaced", () => {
     expect(harness.store.stalePrimaryWindowMs()).toBe(expected);
   });
 
-  it("is not bounded by fewer replicas than it had: the others may have replaced it", async () => {
+  it("has no bound after losing replicas, because those may have replaced it", async () => {
     const primary = await deployment.startRedis({
       config: {
         "min-replicas-to-write": "1",
@@ -167,7 +167,7 @@ describe("a primary that was replaced", () => {
   });
 });
 
-/** Counts how often a Redis was looked at: the last question of a look is for its user. */
+/** Counts the store's checks of a Redis. Each ends with ACL WHOAMI. */
 async function countInspections(redis: Redis): Promise<number> {
   const calls = /cmdstat_acl\|whoami:calls=(\d+)/.exec(await redis.info("commandstats"));
   return Number(calls?.[1] ?? 0);

@@ -11,8 +11,8 @@ import { eventually } from "../../kit/time/eventually.js";
 import { startHarness } from "./fixtures.js";
 import { useRedisStore } from "./use-store.js";
 
-// The handlers' tests say nothing about a store, so they hold with Redis as well. Each file's
-// authorities share a namespace of their own.
+// The handlers' tests do not depend on the store, so they must also pass on Redis. All their
+// authorities share one namespace.
 const url = inject("redisUrl");
 useRedisStore({ namespace: freshNamespace() });
 
@@ -33,7 +33,7 @@ describe("an authority whose Redis had a clock that was an hour ahead (R6)", () 
   const HOUR_MS = 3_600_000;
   const recently = { seconds: 300n, nanos: 0 };
 
-  it("knows a login as recent, and keeps its age where only the level is raised", async () => {
+  it("treats a login as recent, and keeps its age if only the assurance level is raised", async () => {
     const { redis, keys, namespace } = await startHarness();
     const { api } = await deployment.startAuthority({ redis: { url, namespace } });
     const head = keys.head(subjectPartition("acme", "ahead"));
@@ -61,8 +61,8 @@ describe("an authority whose Redis had a clock that was an hour ahead (R6)", () 
   });
 });
 
-describe("an authority whose Redis is away", () => {
-  it("listens, is not ready, and says UNAVAILABLE with nothing applied (S-47)", async () => {
+describe("an authority whose Redis is unreachable", () => {
+  it("listens, is not ready, and returns UNAVAILABLE with nothing applied (S-47)", async () => {
     const unreachable = `redis://127.0.0.1:${await freePort()}`;
     const authority = await deployment.startAuthority({ redis: { url: unreachable } });
     const { api } = authority;
@@ -74,7 +74,7 @@ describe("an authority whose Redis is away", () => {
     });
   });
 
-  it("takes the name of the data that is there, where it was exchanged under it (F-23)", async () => {
+  it("adopts the deployment id of data that was replaced while it ran (F-23)", async () => {
     const redis = await deployment.startRedis();
     const authority = await deployment.startAuthority({ redis: { url: redis.url } });
     const { api } = authority;

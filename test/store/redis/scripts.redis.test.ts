@@ -17,11 +17,14 @@ import { openWorld, startHarness } from "./fixtures.js";
 
 const LUA_DIR = `${ROOT}server/lua/`;
 
-/** A full Redis refuses these, and only these: what adds, and what strangers can have written. */
+/**
+ * A full Redis rejects only these: the scripts that add data, or that unauthenticated peers
+ * trigger.
+ */
 const REFUSED_WHEN_FULL = ["append_denied", "create_session", "rewrite_session", "update_session"];
 
 describe("the scripts", () => {
-  it.each(SCRIPT_NAMES)("%s says on byte 0 what it may do", (name) => {
+  it.each(SCRIPT_NAMES)("%s declares its flags on its first line", (name) => {
     const firstLine = readFileSync(`${LUA_DIR}${name}.lua`, "utf8").split("\n")[0];
 
     const expected = REFUSED_WHEN_FULL.includes(name)
@@ -54,7 +57,7 @@ describe("a script", () => {
     ({ harness, world } = await openWorld());
   });
 
-  it("that Redis has forgotten is loaded again by itself, J-24", async () => {
+  it("that Redis has flushed is reloaded automatically, J-24", async () => {
     const session = await world.create();
     await harness.redis.script("FLUSH");
 
@@ -79,7 +82,7 @@ describe("a script", () => {
     expect(await world.outcome(session)).toBe("valid");
   });
 
-  it("that finds its partition emptied is answered once it is opened again, F-23", async () => {
+  it("that finds its partition empty succeeds once the partition is reopened, F-23", async () => {
     const session = await world.create();
     const before = await world.head();
     await harness.redis.del(harness.keys.head(PARTITION));
@@ -90,13 +93,13 @@ describe("a script", () => {
     expect(answer.asOf.generation).toBeGreaterThan(before.generation);
   });
 
-  it("of a newer schema is refused with a sentence", async () => {
+  it("rejects data with a newer schema", async () => {
     await harness.redis.hset(harness.keys.head(PARTITION), "schema", 2);
 
     await expect(world.head()).rejects.toBeInstanceOf(UnsupportedSchemaError);
   });
 
-  it("opens a generation above the highest this replica has seen", async () => {
+  it("opens a generation above the highest that this instance has seen", async () => {
     const future = START_MS * 1_000 + 3_600_000_000;
     await harness.redis.hset(harness.keys.head(PARTITION), "gen", future);
     await world.head();
@@ -115,7 +118,7 @@ describe("a script", () => {
     expect(verdict).toBe("too-old");
   });
 
-  it("keeps as many events as it was told, and not one more", async () => {
+  it("keeps exactly the configured number of events", async () => {
     const { harness: small, world: tiny } = await openWorld(undefined, { logRetention: 5 });
     for (let count = 0; count < 9; count += 1) await tiny.revokeSubject();
 
@@ -138,7 +141,7 @@ describe("a script", () => {
 });
 
 describe("a deployment", () => {
-  it("keeps its name, and gets it back after everything was flushed", async () => {
+  it("keeps its id, and restores it after a flush", async () => {
     const harness = await startHarness();
     const other = await startHarness(undefined, { namespace: harness.namespace });
     const name = await harness.store.deploymentId();

@@ -1,4 +1,4 @@
-// Redis only: what a dump of it, or an error from it, gives away (S-04, T-13, B-17).
+// Redis only: neither a dump nor a store error reveals a secret (S-04, T-13, B-17).
 
 import { randomBytes } from "node:crypto";
 import { inspect } from "node:util";
@@ -27,7 +27,7 @@ describe("a dump of Redis", () => {
     ({ harness, world } = await openWorld());
   });
 
-  it("has no token, no secret and no key of one", async () => {
+  it("has no token, no secret and no key that derives one", async () => {
     const sessionId = mintSessionId(PARTITION);
     const retrySecret = randomBytes(32);
     const nonce = randomBytes(32);
@@ -60,7 +60,7 @@ describe("a dump of Redis", () => {
 });
 
 describe("an error of the store", () => {
-  it("has nothing of the arguments in it, S-04", async () => {
+  it("contains none of the command's arguments, S-04", async () => {
     const { harness, world } = await openWorld();
     const session = await world.create();
     const key = harness.keys.session(PARTITION, session.sessionId);
@@ -80,7 +80,7 @@ async function dumpOf({ redis, namespace }: RedisHarness): Promise<string> {
   const parts: string[] = [];
   for (const key of await scanKeys(redis, namespace)) {
     parts.push(key, (await redis.dumpBuffer(key)).toString("latin1"));
-    // A dump may be compressed; what is read is not.
+    // A dump may be compressed, so also read the values.
     if ((await redis.type(key)) === "hash") parts.push(JSON.stringify(await redis.hgetall(key)));
     if ((await redis.type(key)) === "string") parts.push((await redis.get(key)) ?? "");
     if ((await redis.type(key)) === "stream") {

@@ -1,4 +1,4 @@
-// Redis only: Sentinels promote a replica while sessions begin and end (J-06).
+// Redis only: Sentinels promote a replica while sessions are created and revoked (J-06).
 
 import { systemClock } from "#server/base/clock.js";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -35,7 +35,7 @@ describe("Redis behind three Sentinels", () => {
     }));
   });
 
-  it("un-revokes nothing where the primary is killed with revocations that no replica has", async () => {
+  it("loses no revocation if the primary is killed before replicating it", async () => {
     const old = await redis.primary();
     const kept = await world.create({ policy: { maxSessionsPerSubject: 0 } });
     const load = SessionLoad.start(world);
@@ -55,7 +55,7 @@ describe("Redis behind three Sentinels", () => {
     expect(await world.outcome(kept)).toBe("valid");
   });
 
-  it("un-revokes nothing where they replace a primary that is well", async () => {
+  it("loses no revocation if they replace a healthy primary", async () => {
     const { generation } = await world.head();
     const load = SessionLoad.start(world);
     await load.revokeMore();

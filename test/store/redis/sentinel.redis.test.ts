@@ -1,4 +1,5 @@
-// Redis only: a primary that Sentinels name, and another one after a failover, plain and over TLS.
+// Redis only: finding the primary through Sentinels, before and after a failover, with and without
+// TLS.
 
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Store } from "#server/store/store.js";
@@ -37,7 +38,7 @@ describe("rediss+sentinel://", () => {
 
   followsTheSentinels(ca);
 
-  it("reaches nothing by a Sentinel whose certificate another authority signed (S-25)", async () => {
+  it("does not connect through a Sentinel whose certificate another CA signed (S-25)", async () => {
     const redis = await deployment.startRedis({
       topology: "sentinel",
       tls: tlsOf(ca),
@@ -50,7 +51,7 @@ describe("rediss+sentinel://", () => {
   });
 });
 
-/** The tests that hold with and without an authority that signs everybody's certificates. */
+/** Defines the tests for both modes. With `ca`, every process uses TLS. */
 function followsTheSentinels(ca?: TestCa): void {
   let redis: SentinelRedis;
 
@@ -62,7 +63,7 @@ function followsTheSentinels(ca?: TestCa): void {
     });
   });
 
-  it("starts, and answers nothing, while no Sentinel is there", async () => {
+  it("starts, but fails calls, while no Sentinel is reachable", async () => {
     const store = await startStore(redis.url.replace(/:\d+/, `:${await freePort()}`), ca);
 
     await expect(store.log.pull(PARTITION, undefined, 1)).rejects.toThrow(StoreUnavailableError);

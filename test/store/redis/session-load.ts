@@ -5,42 +5,42 @@ import { StoreUnavailableError } from "#server/store/store-error.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { PARTITION, type SessionCredential, subjectOf, type World } from "../contract/world.js";
 
-/** The pause after a call that failed, in ms: without a connection each fails at once. */
+/** The pause after a failed call, because calls fail at once without a connection. */
 const PAUSE_MS = 5;
 
-/** The sessions that live at a time. The one that ends is old enough to be in every replica of Redis. */
-const LIVING = 30;
+/** The number of live sessions. The oldest is old enough to be on every Redis replica. */
+const LIVE_SESSIONS = 30;
 
-/** The sessions that the load goes back to, the latest ones. */
-const ASKED_AGAIN = 50;
+/** The number of recently replaced tokens that the load validates again. */
+const REVALIDATED = 50;
 
-/** The options of a load. */
 interface LoadOptions {
-  /** The number of sessions that begin and end side by side. @default 4 */
+  /** The number of concurrent workers. @default 4 */
   readonly workers?: number;
   /** The partition of all sessions. @default the world's */
   readonly partition?: number;
 }
 
 /**
- * Sessions that begin, get another token at a login and are revoked, and all the time questions
- * about what has ended. A call that the store cannot answer is left; whatever
- * it does answer has to be true.
+ * Continuously creates, rotates and revokes sessions, and validates the ended ones. A call may fail
+ * because the store is unavailable, but every result must be correct.
  */
 export class SessionLoad {
-  /** Sessions whose revocation was answered. */
+  /** Sessions whose revocation was acknowledged. */
   readonly revoked: SessionCredential[] = [];
-  /** Tokens that a login replaced, by an answer. */
+  /** Tokens whose login rotation was acknowledged. */
   readonly replaced: SessionCredential[] = [];
-  /** Sessions that were gone or ended before anybody ended them: a failover lost their latest change. */
+  /**
+   * Sessions that were unexpectedly missing or ended, because a failover lost their latest change.
+   */
   readonly lost: SessionCredential[] = [];
-  /** The answers that are not true. */
+  /** The incorrect results. */
   readonly violations: string[] = [];
   readonly #world: World;
   readonly #partition: number;
   readonly #work: Promise<unknown>;
-  readonly #living: SessionCredential[] = [];
-  #isOver = false;
+  readonly #live: SessionCredential[] = [];
+  #isStopped = false;
 
   private constructor(world: World, { workers: count = 4, partition = PARTITION }: LoadOptions) {
     this.#world = world;
@@ -48,17 +48,17 @@ export class SessionLoad {
     const workers = Array.from({ length: count }, async () => {
       await this.#repeat(async () => {
         await this.#begin();
-        const oldest = this.#living.length > LIVING ? this.#living.shift() : undefined;
+        const oldest = this.#live.length > LIVE_SESSIONS ? this.#live.shift() : undefined;
         if (oldest !== undefined) await this.#end(oldest);
       });
     });
     this.#work = Promise.all([
       ...workers,
       this.#repeat(async () => {
-        await this.#askAgain();
+        await this.#revalidate();
       }),
       this.#repeat(async () => {
-        // As an authority does all the time.
+        // An authority pulls continuously.
         await world.store.log.pull(partition, undefined, 1);
       }),
     ]);
@@ -68,31 +68,31 @@ export class SessionLoad {
     return new SessionLoad(world, options);
   }
 
-  /** Waits until so many more revocations were answered. */
+  /** Waits until `count` more revocations are acknowledged. */
   async revokeMore(count = 30): Promise<void> {
     const before = this.revoked.length;
     await eventually(() => this.revoked.length >= before + count);
   }
 
-  /** The answers that all get now whose session or token has ended. */
+  /** Returns the current outcomes of the revoked sessions and replaced tokens. */
   async endedOutcomes(): Promise<ReadonlySet<string>> {
-    return await this.#answersFor([...this.revoked, ...this.replaced]);
+    return await this.#outcomesOf([...this.revoked, ...this.replaced]);
   }
 
-  /** The answers that all sessions get now that nobody has ended. */
+  /** Returns the current outcomes of the sessions that the load has not ended. */
   async liveOutcomes(): Promise<ReadonlySet<string>> {
-    return await this.#answersFor(this.#living);
+    return await this.#outcomesOf(this.#live);
   }
 
-  /** Ends it, once every call was answered. */
+  /** Stops the load, and waits for its outstanding calls. */
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await this.#work;
   }
 
-  async #answersFor(tickets: readonly SessionCredential[]): Promise<ReadonlySet<string>> {
-    const outcomes = tickets.map(
-      async (ticket) => await eventually(async () => await this.#world.outcome(ticket)),
+  async #outcomesOf(credentials: readonly SessionCredential[]): Promise<ReadonlySet<string>> {
+    const outcomes = credentials.map(
+      async (credential) => await eventually(async () => await this.#world.outcome(credential)),
     );
     return new Set(await Promise.all(outcomes));
   }
@@ -104,7 +104,7 @@ export class SessionLoad {
       policy: { maxSessionsPerSubject: 0 },
     });
     const successor = await this.#logIn(created);
-    if (successor !== undefined) this.#living.push(successor);
+    if (successor !== undefined) this.#live.push(successor);
   }
 
   async #end(session: SessionCredential): Promise<void> {
@@ -117,7 +117,7 @@ export class SessionLoad {
     if (successor !== undefined && kind !== "revoked") this.lost.push(session);
   }
 
-  /** Replaces the token, as a login does; undefined where the session is gone. */
+  /** Rotates the token as a login does. Returns undefined if the session is gone. */
   async #logIn(session: SessionCredential): Promise<SessionCredential | undefined> {
     const { sessionId } = session;
     const rotated = await this.#world.tryRotate(session, "login");
@@ -130,18 +130,18 @@ export class SessionLoad {
     return { sessionId, tokenDigest: rotated.successorDigest };
   }
 
-  async #askAgain(): Promise<void> {
-    for (const ended of this.replaced.slice(-ASKED_AGAIN)) await this.#expectEnded(ended);
+  async #revalidate(): Promise<void> {
+    for (const ended of this.replaced.slice(-REVALIDATED)) await this.#expectEnded(ended);
     await sleep(PAUSE_MS);
   }
 
-  async #expectEnded(ticket: SessionCredential): Promise<void> {
-    const outcome = await this.#world.outcome(ticket);
-    if (outcome === "valid") this.violations.push(`${ticket.sessionId} is valid after its end`);
+  async #expectEnded(credential: SessionCredential): Promise<void> {
+    const outcome = await this.#world.outcome(credential);
+    if (outcome === "valid") this.violations.push(`${credential.sessionId} is valid after its end`);
   }
 
   async #repeat(step: () => Promise<void>): Promise<void> {
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       try {
         await step();
       } catch (error) {

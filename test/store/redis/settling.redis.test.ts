@@ -1,4 +1,4 @@
-// Redis only: replicas that settle together, and one that dies.
+// Redis only: several instances sweep revoked sessions, and one of them stops.
 
 import { beforeEach, describe, expect, it } from "vitest";
 
@@ -24,8 +24,8 @@ async function live(): Promise<number | undefined> {
   return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
 }
 
-describe("settling", () => {
-  it("is gone on with by another replica where one left off", async () => {
+describe("a sweep", () => {
+  it("is continued by another instance after one stops", async () => {
     const first = await harness.store.sessions.sweep(PARTITION, 0);
     await harness.store.close();
 
@@ -42,7 +42,7 @@ describe("settling", () => {
     await harness.store.start();
   });
 
-  it("pauses for all replicas for as long as the one that took a step says", async () => {
+  it("pauses for all instances for as long as the last step requested", async () => {
     await harness.store.sessions.sweep(PARTITION, 5_000);
 
     const step = await other.store.sessions.sweep(PARTITION, 0);
@@ -52,16 +52,16 @@ describe("settling", () => {
     expect(step.nextInMs).toBeLessThanOrEqual(5_000);
   });
 
-  it("does not wait for an instant that a clock left behind in the future", async () => {
+  it("does not wait for a time that a faulty clock left in the future", async () => {
     await harness.store.sessions.sweep(PARTITION, 3_600_000);
 
     expect((await other.store.sessions.sweep(PARTITION, 0)).swept).toBeGreaterThan(0);
   });
 
-  it("begins anew in a new generation: a cursor names a place in one process", async () => {
+  it("restarts in a new generation, because a cursor is valid in only one Redis process", async () => {
     const head = harness.keys.head(PARTITION);
     await harness.store.sessions.sweep(PARTITION, 0);
-    // As a step would leave it that has walked over nearly everything.
+    // This is the state after a step that has scanned nearly everything.
     const [generation, , again, instant] = String(await harness.redis.hget(head, "settling")).split(
       " ",
     );

@@ -1,4 +1,4 @@
-// Redis only: validations of one turn share a script call.
+// Redis only: the validations of one event loop turn share a script call.
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 
@@ -50,10 +50,10 @@ describe("validations of one turn", () => {
     expect(calls).toEqual(["ok"]);
   });
 
-  it("are each judged by their own cutoffs, I1", async () => {
+  it("are each checked against their own cutoffs, I1", async () => {
     const [live, ended] = [await world.create(), await world.create({ clientId: "kiosk" })];
     await world.revokeTenant({ clientId: "kiosk" });
-    // Its record says nothing of the end yet.
+    // Its record does not show the revocation yet.
     await harness.redis.hset(harness.keys.session(PARTITION, ended.sessionId), "state", "A");
 
     const outcomes = await settled([
@@ -77,7 +77,7 @@ describe("validations of one turn", () => {
   });
 
   it.each(["writes", "refuses writes"])(
-    "are answered beside a corrupt record while Redis %s",
+    "succeed beside a corrupt record while Redis %s",
     async (state) => {
       const [good, garbled, mistyped] = [
         await world.create(),
@@ -101,7 +101,7 @@ describe("validations of one turn", () => {
     },
   );
 
-  it("are not asked again one by one where Redis refuses the call", async () => {
+  it("are not retried one by one if Redis rejects the call", async () => {
     const session = await world.create();
     await harness.redis.config("SET", "min-replicas-to-write", "1");
 

@@ -1,5 +1,5 @@
-// Redis only: a failover loses a cutoff, and somebody who does not know of it spares a session that
-// it had ended. The replica that remembers the cutoff says it again later.
+// Redis only: a failover loses a cutoff, and an unaware instance exempts a session that the cutoff
+// had revoked. The instance that remembers the cutoff replays it later.
 
 import { keyDigest } from "#server/session/partition.js";
 import { compareRevisions, type Revision } from "#server/session/revision.js";
@@ -17,7 +17,7 @@ const UNLIMITED = { policy: { maxSessionsPerSubject: 0 } };
 
 const server = await suiteDeployment().startRedis();
 
-/** Two replicas of the authority on a Redis that fails over. */
+/** Two authority instances on a Redis that fails over. */
 class Instances implements AsyncDisposable {
   readonly worlds: readonly [World, World];
   readonly #harnesses: readonly [RedisHarness, RedisHarness];
@@ -30,7 +30,7 @@ class Instances implements AsyncDisposable {
     this.#harnesses = harnesses;
   }
 
-  /** Opens one whose second replica lets the log keep so many events. */
+  /** `logRetention` is the number of events that the second instance retains. */
   static async open(logRetention = 1_000): Promise<Instances> {
     const one = await createRedisHarness(server.url);
     const { namespace } = one;
@@ -43,14 +43,16 @@ class Instances implements AsyncDisposable {
     return await dumpKeys(redis, namespace);
   }
 
-  /** Has a Redis take over that has what is in a copy. */
+  /** Simulates a failover to a Redis that has the data of `copy`. */
   async failOver(copy: Dump): Promise<void> {
     await rollBackTo(this.#harnesses[0], copy);
     await this.#redis.hset(this.#head, "rid", "another");
   }
 
-  /** Leaves the data as a version wrote them that does not keep what spared sessions were before. */
-  async forgetSpared({ sessionId }: SessionCredential): Promise<void> {
+  /**
+   * Rewrites the data as an older version stored it, without an exempt session's first revision.
+   */
+  async storeAsOlderVersion({ sessionId }: SessionCredential): Promise<void> {
     const { keys } = this.#harnesses[0];
     await this.#redis.hdel(keys.session(PARTITION, sessionId), "issued_first");
     const field = `cut:s:${keyDigest(TENANT, SUBJECT)}`;
@@ -84,10 +86,10 @@ const REVOCATIONS = {
 };
 
 /**
- * The first replica ends all sessions but the owner's, a failover loses that, and the second one
- * spares the thief's, twice.
+ * The first instance revokes all sessions but the owner's, a failover loses that, and the second
+ * instance exempts the thief's session twice.
  */
-async function spareThief(
+async function exemptThief(
   pair: Instances,
   scope: keyof typeof REVOCATIONS,
 ): Promise<SessionCredential> {
@@ -101,13 +103,13 @@ async function spareThief(
   return thief;
 }
 
-describe("a session that was spared after its end was lost", () => {
+describe("a session that was exempted after its revocation was lost", () => {
   it.each(["its subject", "its tenant", "its client", "all"] as const)(
-    "is ended by the cutoff of %s, whatever has left the log since",
+    "is revoked by the cutoff of %s, even if the log has been trimmed since",
     async (scope) => {
       await using pair = await Instances.open(1);
       const [one, other] = pair.worlds;
-      const thief = await spareThief(pair, scope);
+      const thief = await exemptThief(pair, scope);
       await other.revoke(await other.create());
       const login = await other.create();
 
@@ -118,21 +120,21 @@ describe("a session that was spared after its end was lost", () => {
   );
 
   it.each(["its subject", "all"] as const)(
-    "is ended by the cutoff of %s, also where a version before has spared it",
+    "is revoked by the cutoff of %s, even if an older version exempted it",
     async (scope) => {
       await using pair = await Instances.open();
-      const thief = await spareThief(pair, scope);
-      await pair.forgetSpared(thief);
+      const thief = await exemptThief(pair, scope);
+      await pair.storeAsOlderVersion(thief);
 
       expect(await pair.worlds[0].outcome(thief)).toBe("revoked");
     },
   );
 
-  it("is named to caches, or they are told to ask anew where there may be many", async () => {
+  it("is named in an event, or caches must revalidate if there may be many", async () => {
     async function eventsFor(scope: keyof typeof REVOCATIONS): Promise<unknown> {
       await using pair = await Instances.open();
       const [one] = pair.worlds;
-      const { sessionId } = await spareThief(pair, scope);
+      const { sessionId } = await exemptThief(pair, scope);
       const events = await one.events({ ...(await one.head()), sequence: 2 });
       return events.map(({ kind, target }) => [
         kind,
@@ -152,7 +154,9 @@ describe("a session that was spared after its end was lost", () => {
   });
 });
 
-/** One thing that happens. `by` is the replica; `pick` and `copy` choose among what there is. */
+/**
+ * One operation. `by` is the instance; `pick` and `copy` select an existing session and snapshot.
+ */
 type Step =
   | { readonly kind: "create"; readonly by: 0 | 1 }
   | { readonly kind: "revoke-others"; readonly by: 0 | 1; readonly pick: number }
@@ -179,10 +183,10 @@ const STEPS = fc.array(
 /** A cutoff that was confirmed to its caller. */
 interface Confirmed {
   readonly revision: Revision;
-  readonly spared: string | undefined;
+  readonly exempt: string | undefined;
 }
 
-/** A run of steps, and what was promised to callers meanwhile. */
+/** A sequence of steps, and the cutoffs that were confirmed during it. */
 class Run {
   readonly #pair: Instances;
   readonly #sessions: (SessionCredential & { readonly issued: Revision })[] = [];
@@ -202,11 +206,11 @@ class Run {
         return;
       }
       case "revoke-others": {
-        const spared = this.#sessions[step.pick % this.#sessions.length]?.sessionId;
+        const exempt = this.#sessions[step.pick % this.#sessions.length]?.sessionId;
         const world = this.#pair.worlds[step.by];
         this.#note(
-          await world.revokeSubject(spared !== undefined ? { exceptSessionId: spared } : {}),
-          spared,
+          await world.revokeSubject(exempt !== undefined ? { exceptSessionId: exempt } : {}),
+          exempt,
         );
         return;
       }
@@ -218,7 +222,9 @@ class Run {
     }
   }
 
-  /** Lets both replicas say what they remember, and compares each session with what was promised. */
+  /**
+   * Lets both instances replay their events, and checks each session against the confirmed cutoffs.
+   */
   async check(): Promise<{ readonly live: number; readonly ended: number }> {
     const [one, other] = this.#pair.worlds;
     await one.head();
@@ -229,8 +235,8 @@ class Run {
       // Its creation was lost.
       if (outcome === "not-found") continue;
       const hasEnded = this.#confirmed.some(
-        ({ revision, spared }) =>
-          spared !== session.sessionId && compareRevisions(session.issued, revision) < 0,
+        ({ revision, exempt }) =>
+          exempt !== session.sessionId && compareRevisions(session.issued, revision) < 0,
       );
       expect(outcome).toBe(hasEnded ? "revoked" : "valid");
       counts[hasEnded ? "ended" : "live"] += 1;
@@ -238,16 +244,16 @@ class Run {
     return counts;
   }
 
-  #note(result: Awaited<ReturnType<World["revokeScope"]>>, spared: string | undefined): void {
-    if (result.kind === "revoked") this.#confirmed.push({ revision: result.revision, spared });
+  #note(result: Awaited<ReturnType<World["revokeScope"]>>, exempt: string | undefined): void {
+    if (result.kind === "revoked") this.#confirmed.push({ revision: result.revision, exempt });
   }
 }
 
-/** Sites side by side, and the runs on each: all that was revoked there before is said again too. */
+/** The concurrent pairs, and the runs on each. A run also replays the earlier runs' revocations. */
 const PAIRS = 4;
 const RUNS = 25;
 
-it("sparing, losing and saying again in any order end who was ended, and nobody else", async () => {
+it("exemptions, losses and replays in any order revoke exactly the sessions that cutoffs covered", async () => {
   const counts = { live: 0, ended: 0 };
   async function play(): Promise<void> {
     await using pair = await Instances.open();

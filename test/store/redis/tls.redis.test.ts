@@ -1,4 +1,4 @@
-// Redis only: the link to a Redis that speaks TLS, with a certificate of one's own authority.
+// Redis only: TLS connections to a Redis whose certificate is from a private CA.
 
 import { once } from "node:events";
 
@@ -26,22 +26,22 @@ describe("rediss://", () => {
     return store;
   }
 
-  it("reaches a Redis whose certificate the given authority signed (S-25)", async () => {
+  it("connects to a Redis whose certificate the given CA signed (S-25)", async () => {
     const store = await connect("127.0.0.1", ca.cert);
 
     expect(await store.deploymentId()).not.toBe("");
   });
 
   it.each([
-    ["another authority", () => other.cert],
-    ["only whom the system trusts", () => undefined],
-  ])("reaches nothing with %s", async (_, authority) => {
+    ["another CA", () => other.cert],
+    ["only the system's CAs", () => undefined],
+  ])("does not connect with %s", async (_, authority) => {
     const store = await connect("127.0.0.1", authority());
 
     await expect(store.deploymentId()).rejects.toThrow();
   });
 
-  it("outlives the alert of a server whose certificate was refused before", async () => {
+  it("survives a TLS alert from a server whose certificate it has rejected", async () => {
     const client = createPlainClient(parseRedisUrl(`rediss://127.0.0.1:${port}`), {
       name: "refusing",
       commandTimeoutMs: 5_000,
@@ -50,14 +50,14 @@ describe("rediss://", () => {
     client.connect().catch(() => undefined);
     await once(client, "error");
 
-    // Node says it on the socket that it has destroyed.
+    // Node emits the alert on the socket that it has already destroyed.
     const socket = "stream" in client ? client.stream : undefined;
     expect(socket?.emit("error", new Error("SSL alert number 50"))).toBe(true);
 
     client.disconnect();
   });
 
-  it("reaches nothing under a name that the certificate does not have", async () => {
+  it("does not connect under a name that the certificate lacks", async () => {
     const store = await connect("localhost", ca.cert);
 
     await expect(store.deploymentId()).rejects.toThrow();

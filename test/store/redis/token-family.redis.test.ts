@@ -19,14 +19,14 @@ describe("a session of a version without token families", () => {
     return harness.keys.session(PARTITION, sessionId);
   }
 
-  /** Replaces the token as a version of before does: with a LOGIN, as far as its fields tell. */
-  async function rotateAsBefore(session: SessionCredential): Promise<SessionCredential> {
+  /** Rotates the token as an older version does, which looks like a LOGIN rotation. */
+  async function rotateAsOlderVersion(session: SessionCredential): Promise<SessionCredential> {
     const tokenDigest = freshDigest();
     await harness.redis.hset(keyOf(session), "token", tokenDigest);
     return { ...session, tokenDigest };
   }
 
-  it("tells no family, and is ROTATED to whoever names one", async () => {
+  it("has no family, and is ROTATED for a caller that names one", async () => {
     const session = await world.create();
     await harness.redis.hdel(keyOf(session), "family");
 
@@ -35,7 +35,7 @@ describe("a session of a version without token families", () => {
       tokenFamily: undefined,
     });
     expect(await world.outcome(session, { tokenFamily: session.revision })).toBe("rotated");
-    // Nobody knows which rotations there were.
+    // The earlier rotations are unknown.
     const next = await world.rotate(session, "periodic");
     expect((await world.validate(next)).tokenFamily).toBeUndefined();
   });
@@ -52,7 +52,7 @@ describe("a session of a version without token families", () => {
   it("keeps no follower over a rotation that such a version served", async () => {
     const session = await world.create();
 
-    const next = await rotateAsBefore(session);
+    const next = await rotateAsOlderVersion(session);
 
     expect(await world.outcome(session, { tokenFamily: session.revision })).toBe("rotated");
     expect(await world.validate(next)).toMatchObject({ outcome: "valid", tokenFamily: undefined });

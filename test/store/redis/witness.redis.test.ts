@@ -1,4 +1,4 @@
-// Redis only: what a replica makes of a log that it did not follow before (F-23, J-07).
+// Redis only: how an instance treats a log that it has not followed before (F-23, J-07).
 
 import type { Revision } from "#server/session/revision.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
@@ -21,7 +21,7 @@ interface Follower {
   readonly stop: () => Promise<void>;
 }
 
-/** A replica that pulls again and again, as the hub of an authority does; without `pubSub` never. */
+/** Starts a store that pulls continuously, as an authority's hub does, unless `pubSub` is false. */
 async function startInstance(
   url: string,
   namespace: string,
@@ -54,8 +54,8 @@ async function verdictOn({ world }: Follower, position: Revision): Promise<strin
   return (await world.store.log.pull(PARTITION, position, 100)).verdict;
 }
 
-describe("older data restored while no replica ran, F-23", () => {
-  it("leaves no position that was lost, and goes on from those that were not", async () => {
+describe("older data restored while no instance ran, F-23", () => {
+  it("rejects the lost positions, and continues from the others", async () => {
     const { url } = await deployment.startRedis();
     const { namespace } = deployment;
     const before = await startInstance(url, namespace);
@@ -75,7 +75,7 @@ describe("older data restored while no replica ran, F-23", () => {
     expect(kept.events).toHaveLength(14);
   });
 
-  it("leaves nobody behind, also where the clock of Redis is slow since", async () => {
+  it("rejects a lost position even if Redis's clock is now slow", async () => {
     const { url } = await deployment.startRedis();
     const { namespace } = deployment;
     const before = await startInstance(url, namespace);
@@ -89,14 +89,14 @@ describe("older data restored while no replica ran, F-23", () => {
     expect(await verdictOn(after, last)).toBe("history-forked");
   });
 
-  it("is noticed by a replica that heard nothing for L, on a connection that lived on", async () => {
+  it("is detected by an instance that read nothing for L, on a connection that stayed open", async () => {
     const { url } = await deployment.startRedis();
     const { namespace } = deployment;
     const frozen = await startInstance(url, namespace, { pubSub: false });
     const other = await startInstance(url, namespace);
     await revokeTimes(frozen.world, 1);
     await revokeTimes(other.world, 4);
-    // As it is where the other one went on for a while.
+    // This simulates that the other instance kept running for five seconds.
     const { keys, redis } = other.harness;
     await redis.hincrby(keys.head(PARTITION), "now", 5_000);
     const older = await dumpKeys(other.harness.redis, namespace);
@@ -112,8 +112,8 @@ describe("older data restored while no replica ran, F-23", () => {
   });
 });
 
-describe("a replica that has not followed the log", () => {
-  it("opens no generation where another one has followed the log", async () => {
+describe("an instance that has not followed the log", () => {
+  it("opens no generation if another instance has followed the log", async () => {
     const { url } = await deployment.startRedis();
     const { namespace } = deployment;
     const { world } = await startInstance(url, namespace);
@@ -124,7 +124,7 @@ describe("a replica that has not followed the log", () => {
     }
   });
 
-  it("opens none either where Redis stood still for all", async () => {
+  it("opens none if Redis was frozen for every instance", async () => {
     const { url } = await deployment.startRedis();
     const { world } = await startInstance(url, freshNamespace(), { pubSub: false });
     const head = await revokeTimes(world, 2);
@@ -144,7 +144,7 @@ describe("a replica that has not followed the log", () => {
     expect((await revokeTimes(world, 1)).generation).toBe(head.generation);
   });
 
-  it("opens one generation together with all that start at once", async () => {
+  it("opens one generation for all instances that start together", async () => {
     const { url } = await deployment.startRedis();
     const { namespace } = deployment;
     const { harness, world, stop } = await startInstance(url, namespace);
@@ -162,8 +162,8 @@ describe("a replica that has not followed the log", () => {
   });
 });
 
-describe("a name that led to the wrong Redis for a moment", () => {
-  /** Follows the log of one Redis through an endpoint, and comes to an empty one that says it is primary. */
+describe("an endpoint that briefly pointed to the wrong Redis", () => {
+  /** Follows the log of one Redis through an endpoint, which then points to an empty primary. */
   async function misroute(): Promise<{
     instance: Follower;
     real: RedisServer;
@@ -187,7 +187,7 @@ describe("a name that led to the wrong Redis for a moment", () => {
     return { instance, real, endpoint, last, login };
   }
 
-  it("costs nobody the session that had just logged in", async () => {
+  it("does not revoke a session that had just logged in", async () => {
     const { instance, real, endpoint, login } = await misroute();
     const { world } = instance;
 
@@ -197,12 +197,12 @@ describe("a name that led to the wrong Redis for a moment", () => {
     );
     await world.elapse(30_000);
 
-    // A pull of before may still be on its way, and is refused.
+    // An earlier pull may still be in flight, and is rejected.
     expect(await eventually(() => world.outcome(login))).toBe("valid");
     expect((await world.head()).sequence).toBe(0);
   });
 
-  it("locks no replica out of the right one for longer than 30 s", async () => {
+  it("locks no instance out of the right Redis for longer than 30 s", async () => {
     const { instance, real, endpoint, last } = await misroute();
     const { world } = instance;
 
@@ -221,7 +221,7 @@ describe("a name that led to the wrong Redis for a moment", () => {
     expect(kept.events.map(({ revision }) => revision.sequence)).toEqual([4, 5]);
   });
 
-  it("locks out none that started there", async () => {
+  it("does not lock out an instance that started at the wrong Redis", async () => {
     const [real, wrong] = await Promise.all([deployment.startRedis(), deployment.startRedis()]);
     const { namespace } = deployment;
     const followed = await startInstance(real.url, namespace);
@@ -242,7 +242,7 @@ describe("a name that led to the wrong Redis for a moment", () => {
   });
 });
 
-describe("a replica that started at a primary that was replaced", () => {
+describe("an instance that started at a replaced primary", () => {
   it.each([
     ["that another one has used", true],
     ["that nobody has used", false],
