@@ -44,6 +44,8 @@ async function startPair(): Promise<Pair> {
     url: endpoint.redisUrl,
     namespace: freshNamespace(),
     cutOff: async () => {
+      // WAIT covers only the writes up to this connection's last one.
+      await primary.admin.set("marker", "");
       await primary.admin.wait(1, 0);
       await replica.admin.replicaof("NO", "ONE");
     },
@@ -266,7 +268,7 @@ describe("an event that a generation lost", () => {
       { kind: "tenant", tenantId: TENANT, clientId: "", createdBeforeMs: Date.now() + 60_000 },
     ],
     ["every tenant", { kind: "all" }],
-  ] as const)("revokes the sessions of %s again, but no later login", async (_name, scope) => {
+  ] as const)("revokes the same sessions again, but no later login: %s", async (_name, scope) => {
     const { harness, world } = await startAlone();
     const session = await world.create();
     const older = await dumpKeys(harness.redis, harness.namespace);
@@ -347,7 +349,7 @@ describe("an event that a generation lost", () => {
       "valid",
     ],
   ])(
-    "that revoked %s leaves a session that an unaware instance has recovered since %s",
+    "that revoked %s is replayed against a session that an unaware instance has recovered since",
     async (_name, change, outcome) => {
       const { harness, world, data } = await startAlone();
       await world.setTime(0);
