@@ -31,11 +31,11 @@ import {
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
 
+import { byPartition } from "../../unit/server/revocations/scripted-log.js";
 import { L_MS, PARTITIONS } from "./constants.js";
 import type { Primary } from "./primary.js";
-import { createClock, type SimulatedTime } from "./time.js";
-import { byPartition } from "../../unit/server/revocations/scripted-log.js";
 import { validate } from "./store-operations.js";
+import { createClock, type SimulatedTime } from "./time.js";
 
 /** Shared, because creating an error is expensive. */
 const UNREACHABLE = new StoreUnavailableError("Cannot read the log: it is unreachable", "no");

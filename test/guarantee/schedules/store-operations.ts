@@ -4,10 +4,10 @@ import { DEFAULT_POLICY } from "#server/session/policy.js";
 import type { Revision } from "#server/session/revision.js";
 import type { CreateCommand } from "#server/store/commands/create-session.js";
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
+import type { ValidateReply } from "#server/store/commands/validate-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
 import { updateSession } from "#server/store/memory/update-session.js";
-import type { ValidateReply } from "#server/store/commands/validate-session.js";
 import { validateSession } from "#server/store/memory/validate-session.js";
 import { Session } from "@coatcheck/proto";
 

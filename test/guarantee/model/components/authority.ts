@@ -19,6 +19,7 @@ import {
 } from "@coatcheck/proto";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { byPartition } from "../../../unit/server/revocations/scripted-log.js";
 import { StrictReader } from "../../../unit/server/revocations/strict-reader.js";
 import {
   type Failover,
@@ -29,7 +30,6 @@ import {
 } from "./failover-store.js";
 import { fingerprintState } from "./fingerprint.js";
 import type { ModelSession } from "./sessions.js";
-import { byPartition } from "../../../unit/server/revocations/scripted-log.js";
 
 /** `slot` identifies a request, so that its response can be matched to it. */
 export type AuthorityInput =

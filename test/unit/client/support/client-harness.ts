@@ -7,9 +7,9 @@ import type { Validation } from "#client/validation/validation.js";
 import { onTestFinished } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
+import { TOKEN_VECTORS } from "../../token-vectors.js";
 import { FakeTransport } from "./fake-transport.js";
 import { reply, rev, revoked, session } from "./fixtures.js";
-import { TOKEN_VECTORS } from "../../token-vectors.js";
 
 const [, VECTOR] = TOKEN_VECTORS.tokens;
 /** A published test vector, which the client tests use as their token. */

@@ -3,8 +3,8 @@ import { FailureReport } from "#client/sync/failure-tracker.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
 import { createColdClient } from "../support/client-harness.js";
+import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
 
 const FAILING =
   "cannot receive revocations from the authority; retrying. Cached sessions are " +

@@ -3,8 +3,8 @@ import { createTenantFilter } from "#server/revocations/log/tenant-filter.js";
 import { resolveWatchOptions, type WatchOptions } from "#server/revocations/log/watch-options.js";
 import { WatcherRegistry } from "#server/revocations/stream/watcher-registry.js";
 import type { CloseCause, WatchSink } from "#server/revocations/stream/watcher-types.js";
-import { eventCodec } from "#server/rpc/wire/event-codec.js";
 import { buildSyncResult, type SyncResult } from "#server/revocations/sync/sync-result.js";
+import { eventCodec } from "#server/rpc/wire/event-codec.js";
 import type { Revision } from "#server/session/revision.js";
 import { type RevocationEvent, WatchRevocationsResponse } from "@coatcheck/proto";
 
