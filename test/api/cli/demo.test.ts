@@ -1,13 +1,11 @@
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { startChild, type Child } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-const running: Child[] = [];
-
 async function startDemo(): Promise<{ demo: Child; actors: readonly number[] }> {
-  const demo = startChild("demo/demo.ts", { env: { COATCHECK_REDIS_URL: undefined } });
-  running.push(demo);
+  const demo = deployment.startChild("demo/demo.ts", { env: { COATCHECK_REDIS_URL: undefined } });
   await demo.waitForLine(/Ada logs in/);
   const actors = [...demo.stdout.matchAll(/, pid (\d+)/g)].map(([, pid]) => Number(pid));
   return { demo, actors };
@@ -20,10 +18,6 @@ function isAlive(pid: number): boolean {
     return false;
   }
 }
-
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((child) => child.kill()));
-});
 
 describe("npm run demo", () => {
   it("passes all its checks and exits with 0", async () => {
@@ -50,8 +44,9 @@ describe("npm run demo", () => {
   );
 
   it("reports an invalid setting without a stack trace", async () => {
-    const demo = startChild("demo/demo.ts", { env: { COATCHECK_MAX_STALENESS: "fast" } });
-    running.push(demo);
+    const demo = deployment.startChild("demo/demo.ts", {
+      env: { COATCHECK_MAX_STALENESS: "fast" },
+    });
     const { code } = await demo.exited;
 
     expect(code).toBe(1);

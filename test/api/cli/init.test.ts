@@ -1,33 +1,19 @@
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
-import {
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { createProgram } from "#server/cli/program.js";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
-import { startChild } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { type CliResult, runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-const folder = mkdtempSync(join(tmpdir(), "coatcheck-init-"));
-
-afterAll(() => {
-  rmSync(folder, { recursive: true });
-});
+const suite = suiteDeployment();
+const folder = suite.folder();
 
 /** Runs a command in this process, and returns the message of its error. */
 async function refusalOf(...args: string[]): Promise<string> {
@@ -47,14 +33,13 @@ describe("coatcheck init", () => {
 
   beforeAll(async () => {
     const hosts = ["--host", "Auth.Example.com", "--host", "::ffff:192.0.2.1"];
-    const other = await createAuthority();
+    const other = await suite.startAuthority();
     const ports = [
       `--ports=${other.port}`,
       `--health-ports=${await freePort()}`,
       `--redis-port=${await freePort()}`,
     ];
     run = await runCli(["init", directory, "--json", "--days", "7", ...hosts, ...ports]);
-    await other.close();
   });
 
   it("prints the command for the edge, and warns of a port in use", () => {
@@ -152,8 +137,7 @@ describe("coatcheck --env", () => {
   const path = join(folder, "test.env");
 
   it("overrides the environment, and is overridden by an option", async () => {
-    const authority = await createAuthority();
-    onTestFinished(() => authority.close());
+    const authority = await deployment.startAuthority();
     const closed = `127.0.0.1:${await freePort()}`;
     writeFileSync(path, `\ufeff# A comment\r\n\r\nCOATCHECK_TARGET="${authority.address}"\r\n`);
 
@@ -164,8 +148,7 @@ describe("coatcheck --env", () => {
   });
 
   it("accepts export, and warns of each shell habit by its line and without its value", async () => {
-    const authority = await createAuthority();
-    onTestFinished(() => authority.close());
+    const authority = await deployment.startAuthority();
     const habits = [
       ["A=/hunter2 # note", "comment"],
       ['A="hunter2" # note', "comment"],
@@ -203,10 +186,7 @@ describe("coatcheck --env", () => {
     const auditPath = join(folder, "audit # note");
     writeFileSync(auditPath, "");
     writeFileSync(path, `COATCHECK_LISTEN=127.0.0.1:0\nCOATCHECK_AUDIT_FILE=${auditPath}\n`);
-    const child = startChild("server/src/cli/coatcheck.ts", { args: ["serve", "--env", path] });
-    onTestFinished(async () => {
-      await child.kill();
-    });
+    const child = deployment.startCli(["serve", "--env", path]);
     const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
 
     await runCli(["sessions", "create", "acme", "ada", "--target", address]);
@@ -253,12 +233,8 @@ describe("coatcheck --env", () => {
 
 describe("coatcheck sessions create", () => {
   it("prints a valid token for a session with the given device", async () => {
-    const authority = await createAuthority();
-    const api = new SessionApi(authority.address);
-    onTestFinished(async () => {
-      api.close();
-      await authority.close();
-    });
+    const authority = await deployment.startAuthority();
+    const { api } = authority;
     const flags = "--device d1 --device-name laptop --ip 192.0.2.1 --user-agent curl/8".split(" ");
 
     const { stdout } = await runCli(["sessions", "create", "acme", "ada", ...flags], {

@@ -1,31 +1,23 @@
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { connect } from "node:http2";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { SERVER_VERSION } from "#server/base/version.js";
 import { RevocationServiceService } from "@coatcheck/proto";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { failure } from "../../kit/clients/session-api.js";
 import { hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
 const MAIN = "server/src/main.ts";
-const running: Child[] = [];
 
 function start(env: Record<string, string>): Child {
-  const child = startChild(MAIN, { env, fromSource: true });
-  running.push(child);
-  return child;
+  return deployment.startChild(MAIN, { env, fromSource: true });
 }
-
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((child) => child.kill()));
-});
 
 describe("npm start", () => {
   it("warns that sessions are lost at exit, and prints examples to paste", async () => {
@@ -37,9 +29,8 @@ describe("npm start", () => {
     expect(child.stdout).toContain(`${address} coatcheck.v1.SessionService/CreateSession`);
     expect(child.stdout).toContain(`target: "${address}"`);
     expect(child.stdout).not.toMatch(/\u001b\[/);
-    const api = new SessionApi(address);
+    const api = deployment.api(address);
     expect((await api.create()).token).not.toBe("");
-    api.close();
   });
 
   it("drains and exits 0 on SIGTERM", async () => {
@@ -53,7 +44,7 @@ describe("npm start", () => {
     const port = await freePort();
     const child = start({ COATCHECK_LISTEN: `127.0.0.1:${port}` });
     await child.waitForLine(/listens on/);
-    const api = new SessionApi(`127.0.0.1:${port}`);
+    const api = deployment.api(`127.0.0.1:${port}`);
     const { token } = await api.create();
     // This client grants no HTTP/2 flow-control window, so the server can send it nothing but
     // headers.
@@ -85,7 +76,6 @@ describe("npm start", () => {
     // instance.
     expect([...codes].filter((code) => code !== "UNAVAILABLE")).toEqual([]);
     stuck.destroy();
-    api.close();
   });
 
   it("exits with code 2 and names the variable if its value is invalid", async () => {
@@ -109,18 +99,9 @@ describe("npm start", () => {
 describe("a configured authority", () => {
   const IN_MEMORY = "sessions are stored in memory and are lost when this process stops";
   const NO_CALLERS = "no callers are configured, so every program on this machine has full access";
-  let ca: TestCa;
-  let folder = "";
-
-  beforeAll(() => {
-    ca = new TestCa();
-    folder = mkdtempSync(join(tmpdir(), "coatcheck-main-"));
-  });
-
-  afterAll(() => {
-    ca.remove();
-    rmSync(folder, { recursive: true });
-  });
+  const suite = suiteDeployment();
+  const ca = suite.certificateAuthority();
+  const folder = suite.folder();
 
   function withFile(text: string): Record<string, string> {
     const path = join(folder, "coatcheck.yaml");

@@ -1,36 +1,22 @@
 import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterEach, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startChild } from "../../kit/process/child.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 
+const suite = suiteDeployment();
 const intercept: Intercept = {};
-let authority: Authority;
-let api: SessionApi;
-let folder = "";
 
-beforeAll(async () => {
-  authority = await createAuthority({ createStore: wrappedStore(intercept) });
-  api = new SessionApi(authority.address);
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-input-"));
-});
+const authority = await suite.startAuthority({ createStore: wrappedStore(intercept) });
+const { api } = authority;
+const folder = suite.folder();
 
 afterEach(() => {
   intercept.before = undefined;
-});
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
-  rmSync(folder, { recursive: true });
 });
 
 async function coatcheck(args: readonly string[], env: Record<string, string> = {}) {
@@ -51,10 +37,7 @@ describe("the service key of the command-line tool", () => {
       "callers.yaml",
       `callers: [{ name: ops, roles: [admin], tenants: "*", service_key_hashes: ["sha256:${digest}"] }]`,
     );
-    const guarded = await createAuthority({ configurationPath });
-    onTestFinished(async () => {
-      await guarded.close();
-    });
+    const guarded = await deployment.startAuthority({ configurationPath });
     const path = fileWith("key.txt", Buffer.from(`\ufeff${KEY}\r\n`, "utf16le"));
 
     const codes = [];
@@ -125,9 +108,15 @@ describe("sessions revoke-listed", () => {
     "reports how many sessions it processed when %s interrupts it",
     async (signal) => {
       const path = fileWith("stopped.txt", (await listOf(2000)).join("\n"));
-      const child = startChild("server/src/cli/coatcheck.ts", {
-        args: ["--json", "--target", authority.address, "sessions", "revoke-listed", path, "--yes"],
-      });
+      const child = deployment.startCli([
+        "--json",
+        "--target",
+        authority.address,
+        "sessions",
+        "revoke-listed",
+        path,
+        "--yes",
+      ]);
       let done = 0;
       intercept.before = (method) => {
         if (method === "revoke" && (done += 1) === 1) process.kill(child.pid, signal);

@@ -1,23 +1,17 @@
 // Tests the output of `coatcheck watch` while it runs.
 
 import { randomUUID } from "node:crypto";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { systemClock } from "#server/base/clock.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
-import { type Child, startChild, startProcess } from "../../kit/process/child.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { type Child, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
@@ -25,19 +19,10 @@ import { eventually } from "../../kit/time/eventually.js";
 
 type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
 
-let authority: Authority;
-let api: SessionApi;
 let tenantId = "";
 
-beforeAll(async () => {
-  authority = await createAuthority({ createStore: storeUnderTest.create });
-  api = new SessionApi(authority.address);
-});
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
-});
+const authority = await suiteDeployment().startAuthority();
+const { api } = authority;
 
 beforeEach(() => {
   tenantId = `tenant-${randomUUID()}`;
@@ -73,22 +58,18 @@ describe("coatcheck watch", () => {
 
   it("exits with 1 for an unknown caller", async () => {
     const key = newServiceKey();
-    const file = new ConfigurationOnDisk(
-      callersSection([{ name: "ops", roles: ["admin"], tenants: "*", key }]),
-    );
-    const guarded = await createAuthority({ configurationPath: file.path });
+    const guarded = await deployment.startAuthority({
+      configuration: callersSection([{ name: "ops", roles: ["admin"], tenants: "*", key }]),
+    });
     const run = await runCli(["--target", guarded.address, "watch"]);
-    await guarded.close();
-    file.remove();
 
     expect(run).toMatchObject({ code: 1, stdout: "" });
     expect(run.stderr).toMatch(/^UNAUTHENTICATED CALLER_UNKNOWN: /);
   });
 
   it("works with a placeholder key if the authority lists no callers", async () => {
-    const watching = startChild("server/src/cli/coatcheck.ts", {
-      args: ["--target", authority.address, "watch"],
-      env: { COATCHECK_SERVICE_KEY: "placeholder" },
+    const watching = deployment.startCli(["--target", authority.address, "watch"], {
+      COATCHECK_SERVICE_KEY: "placeholder",
     });
 
     await watching.waitForLine(/watching/);
@@ -116,11 +97,7 @@ describe("coatcheck watch --checkpoint", () => {
   let folder = "";
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "coatcheck-watch-"));
-  });
-
-  afterEach(() => {
-    rmSync(folder, { recursive: true });
+    folder = deployment.folder();
   });
 
   it("prints what it missed while it was dead, with the target as fields", async () => {
@@ -163,23 +140,20 @@ describe("coatcheck watch across an authority restart", () => {
 
   async function restart(createStore: CreateStore): Promise<void> {
     await replica.close();
-    replica = await createAuthority({ createStore, listen: { ...listen, port: replica.port } });
+    replica = await deployment.startAuthority({
+      createStore,
+      listen: { ...listen, port: replica.port },
+    });
   }
 
   async function revokeAt(address: string): Promise<void> {
-    const own = new SessionApi(address);
-    await own.revokeSubject({ tenantId });
-    own.close();
+    await deployment.api(address).revokeSubject({ tenantId });
   }
-
-  afterEach(async () => {
-    await replica.close();
-  });
 
   it("resumes from its last position, and prints the events that it missed", async () => {
     const kept = await openStore();
-    replica = await createAuthority({ createStore: () => kept.store, listen });
-    const other = await createAuthority({ createStore: () => kept.store, listen });
+    replica = await deployment.startAuthority({ createStore: () => kept.store, listen });
+    const other = await deployment.startAuthority({ createStore: () => kept.store, listen });
     const watching = startAt(replica.address, "watch", "--limit", "1");
     await watching.waitForLine(/watching/);
 
@@ -197,7 +171,7 @@ describe("coatcheck watch across an authority restart", () => {
   });
 
   it("prints a reset if the authority restarts with different data", async () => {
-    replica = await createAuthority({ createStore: storeUnderTest.create, listen });
+    replica = await deployment.startAuthority({ listen });
     const watching = startAt(replica.address, "--json", "watch", "--limit", "2");
     await eventually(() => replica.stats().watchers === 1);
     // The command reconnects only after its first message, and the watcher count rises before that.
@@ -257,5 +231,5 @@ function start(...args: readonly string[]): Child {
 
 function startAt(target: string, ...args: readonly string[]): Child {
   const env = { COATCHECK_TARGET: target };
-  return startChild("server/src/cli/coatcheck.ts", { args, env });
+  return deployment.startCli(args, env);
 }

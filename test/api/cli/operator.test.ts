@@ -1,32 +1,20 @@
 import { randomUUID } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import type { Store } from "#server/store/store.js";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startChild } from "../../kit/process/child.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { type CliResult, runCli } from "../../kit/process/run-cli.js";
 import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
-let authority: Authority;
 let store: Store;
-let api: SessionApi;
 let tenantId = "";
 
-beforeAll(async () => {
-  authority = await createAuthority({
-    createStore: (options) => (store = storeUnderTest.create(options)),
-  });
-  api = new SessionApi(authority.address);
+const authority = await suiteDeployment().startAuthority({
+  createStore: (options) => (store = storeUnderTest.create(options)),
 });
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
-});
+const { api } = authority;
 
 beforeEach(() => {
   tenantId = `tenant-${randomUUID()}`;
@@ -317,9 +305,9 @@ describe("the exit code of coatcheck", () => {
 describe("coatcheck serve", () => {
   it("runs an authority instance, and drains on SIGTERM", async () => {
     const address = `127.0.0.1:${await freePort()}`;
-    const child = startChild("server/src/cli/coatcheck.ts", {
-      args: ["serve"],
-      env: { COATCHECK_LISTEN: address, COATCHECK_TARGET: address },
+    const child = deployment.startCli(["serve"], {
+      COATCHECK_LISTEN: address,
+      COATCHECK_TARGET: address,
     });
     await child.waitForLine(/listens on/);
 

@@ -2,87 +2,50 @@
 
 import { randomUUID } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import { subjectsOf } from "#server/cli/probe/issuer.js";
 import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
 import { credentials } from "@grpc/grpc-js";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-  type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { declaredMetrics, metricValue, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
 const TENANT = "coatcheck-probe";
-const PROBE: TestCaller = {
-  name: "probe",
-  roles: ["issuer", "validator", "revoker"],
-  tenants: [TENANT],
-  key: newServiceKey(),
-};
-const AUDITOR: TestCaller = {
-  name: "auditor",
-  roles: ["auditor"],
-  tenants: "*",
-  key: newServiceKey(),
-};
+const PROBE = keyedCaller("probe", ["issuer", "validator", "revoker"], [TENANT]);
+const AUDITOR = keyedCaller("auditor", ["auditor"], "*");
 
 /** The time for two processes to start, one after the other, on a busy machine. */
 const START_MS = 110_000;
 
-let ca: TestCa;
-let configuration: ConfigurationOnDisk;
-let authority: Authority;
-let proxy: TcpProxy;
-let auditor: SessionApi;
 let subject = "";
-const probes: Child[] = [];
-
-beforeAll(async () => {
+const suite = suiteDeployment();
+const ca = suite.certificateAuthority();
+const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
+const authority = await suite.startAuthority({
   // This is the configuration that docs/operations/monitoring.md recommends.
-  configuration = new ConfigurationOnDisk({
+  configuration: {
     policies: { probe: { idle_timeout: "5m", absolute_timeout: "5m" } },
     tenants: [{ id: TENANT, policies: ["probe"] }],
     ...callersSection([PROBE, AUDITOR]),
-  });
-  ca = new TestCa();
-  const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
-  authority = await createAuthority({
-    configurationPath: configuration.path,
-    tls: { certPath, keyPath },
-  });
-  proxy = await startTcpProxy({ targetPort: authority.port });
-  auditor = new SessionApi(authority.address, {
-    security: credentials.createSsl(ca.cert),
-    serviceKey: AUDITOR.key ?? "",
-  });
+  },
+  tls: { certPath, keyPath },
 });
-
-afterAll(async () => {
-  auditor.close();
-  await authority.close();
-  await proxy.close();
-  configuration.remove();
-  ca.remove();
+const proxy = await suite.startProxy(authority);
+const auditor = suite.api(authority, {
+  security: credentials.createSsl(ca.cert),
+  serviceKey: AUDITOR.key,
 });
 
 beforeEach(() => {
   subject = `probe-${randomUUID()}`;
 });
 
-afterEach(async () => {
+afterEach(() => {
   proxy.heal();
-  for (const child of probes.splice(0)) await child.kill();
 });
 
 /** Starts `coatcheck probe` with one SDK process for each target. */
@@ -93,8 +56,7 @@ function start(targets: readonly string[], ...options: readonly string[]): Child
     ...["--subject", subject, "--policy", "probe", ...options],
   ];
   const env = { COATCHECK_SERVICE_KEY: PROBE.key, COATCHECK_CA: ca.path };
-  const child = startChild("server/src/cli/coatcheck.ts", { args, env });
-  probes.push(child);
+  const child = deployment.startCli(args, env);
   return child;
 }
 

@@ -2,30 +2,23 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
 import { SessionServiceService } from "@coatcheck/proto";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { newServiceKey } from "../../kit/deployment/callers.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 // Debugging features also help an attacker, so they are off by default (S-30).
 
-const closing: (() => void | Promise<void>)[] = [];
-
-afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
-});
-
 async function start(env: Record<string, string> = {}): Promise<{ child: Child; client: Client }> {
   const address = `127.0.0.1:${await freePort()}`;
-  const child = startChild("server/src/main.ts", { env: { COATCHECK_LISTEN: address, ...env } });
-  closing.push(() => child.kill().then(() => undefined));
-  await child.waitForLine(/listens on/);
-  const client = new Client(address, credentials.createInsecure());
-  closing.push(() => {
-    client.close();
+  const child = deployment.startChild("server/src/main.ts", {
+    env: { COATCHECK_LISTEN: address, ...env },
   });
+  await child.waitForLine(/listens on/);
+  const client = deployment.use(new Client(address, credentials.createInsecure()));
   return { child, client };
 }
 
@@ -108,8 +101,7 @@ describe("an authority process with default settings", () => {
   });
 
   it("differs from a plain Node process, which opens a debugger on SIGUSR1", async () => {
-    const child = startChild("test/api/cli/idle-process.ts");
-    closing.push(() => child.kill().then(() => undefined));
+    const child = deployment.startChild("test/api/cli/idle-process.ts");
     await child.waitForLine(/idle/);
 
     process.kill(child.pid, "SIGUSR1");

@@ -1,15 +1,10 @@
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
-import { createSessionClient, type SessionClient } from "@coatcheck/client";
-import { onTestFinished } from "vitest";
+import type { Authority } from "#server/authority/create-authority.js";
+import type { SessionClient } from "@coatcheck/client";
 
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-  type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.js";
+import type { InstanceOptions } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 
 /** The service keys of the console's caller and of the services. */
 export const KEYS = { support: newServiceKey(), shop: newServiceKey() };
@@ -20,7 +15,7 @@ export const SUPPORT_URI = "spiffe://example.org/support";
 type Rights = Pick<TestCaller, "roles" | "tenants">;
 
 /** An authority with the callers `support` and `shop`. */
-interface Deployment {
+interface ConsoleAuthority {
   readonly authority: Authority;
   /** Starts an SDK as the caller `shop`. */
   service(clientName: string, more?: object): SessionClient;
@@ -29,31 +24,19 @@ interface Deployment {
 }
 
 /** Starts an authority for the current test. `support` begins as an admin of all tenants. */
-export async function startDeployment(options: AuthorityOptions = {}): Promise<Deployment> {
-  const file = new ConfigurationOnDisk(configuration({ roles: ["admin"], tenants: "*" }));
-  const authority = await createAuthority({ ...options, configurationPath: file.path });
-  onTestFinished(async () => {
-    await authority.close();
-    file.remove();
+export async function startConsoleAuthority(
+  options: InstanceOptions = {},
+): Promise<ConsoleAuthority> {
+  const authority = await deployment.startAuthority({
+    ...options,
+    configuration: configuration({ roles: ["admin"], tenants: "*" }),
   });
   return {
     authority,
-    service: (clientName, more) => {
-      const client = createSessionClient({
-        target: authority.address,
-        credentials: "plaintext",
-        serviceKey: KEYS.shop,
-        tenantId: "acme",
-        clientName,
-        deadlineMs: 30_000,
-        ...more,
-      });
-      onTestFinished(() => client.close());
-      return client;
-    },
+    service: (clientName, more) =>
+      deployment.sdk(authority, { serviceKey: KEYS.shop, clientName, deadlineMs: 30_000, ...more }),
     grant: (rights) => {
-      file.write(configuration(rights));
-      authority.reload();
+      authority.reconfigure(configuration(rights));
     },
   };
 }
@@ -84,10 +67,7 @@ export async function startConsole(
   args: readonly string[],
   env: Record<string, string> = { COATCHECK_SERVICE_KEY: KEYS.support },
 ): Promise<RunningConsole> {
-  const child = startChild("server/src/cli/coatcheck.ts", { args: ["console", ...args], env });
-  onTestFinished(async () => {
-    await child.kill();
-  });
+  const child = deployment.startCli(["console", ...args], env);
   const [link, port, secret = ""] = await child.waitForLine(
     /http:\/\/127\.0\.0\.1:(\d+)\/#secret=(\w+)/,
   );

@@ -9,11 +9,10 @@ import { sdkOptions } from "#server/cli/common/credentials.js";
 import { RevocationFeed } from "#server/console/feed.js";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
-import { startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { KEYS, type RunningConsole, startConsole, startDeployment } from "./deployment.js";
+import { KEYS, type RunningConsole, startConsole, startConsoleAuthority } from "./deployment.js";
 
 interface Sent {
   readonly method?: string;
@@ -47,9 +46,9 @@ async function open({ port, secret }: Pick<RunningConsole, "port" | "secret">) {
 }
 
 async function start() {
-  const deployment = await startDeployment();
-  const running = await startConsole(["--target", deployment.authority.address]);
-  return { ...running, ...(await open(running)), shop: deployment.service("shop") };
+  const backend = await startConsoleAuthority();
+  const running = await startConsole(["--target", backend.authority.address]);
+  return { ...running, ...(await open(running)), shop: backend.service("shop") };
 }
 
 const REVOKE = { tenant: "acme", subject: "ada", reason: "ADMIN", note: "", requestId: "1" };
@@ -140,8 +139,8 @@ describe("the console's server", () => {
   });
 
   it("drops a revocation from its memory within an hour", async () => {
-    const deployment = await startDeployment();
-    const options = { target: deployment.authority.address, hasOwnKey: true };
+    const backend = await startConsoleAuthority();
+    const options = { target: backend.authority.address, hasOwnKey: true };
     const instance = connectTo(options, KEYS.support);
     let aheadMs = 0;
     const feed = new RevocationFeed([{ instance, watch: sdkOptions(options, KEYS.support) }], {
@@ -154,7 +153,7 @@ describe("the console's server", () => {
       instance.close();
     });
     await eventually(async () => (await feed.read()).failure === undefined);
-    const shop = deployment.service("shop");
+    const shop = backend.service("shop");
     aheadMs = 58 * 60_000;
     await shop.revoke({ token: (await shop.create({ subject: "ada" })).token });
     await eventually(async () => (await feed.read()).rows.length === 1);
@@ -166,7 +165,7 @@ describe("the console's server", () => {
   });
 
   it("refuses a port that is taken, and an address in place of a port", async () => {
-    const { authority } = await startDeployment();
+    const { authority } = await startConsoleAuthority();
     const command = ["console", "--target", authority.address, "--port"];
 
     const [taken, address] = await Promise.all([
@@ -182,10 +181,9 @@ describe("the console's server", () => {
 
 describe("coatcheck console --demo", () => {
   it("runs from source with sample traffic, ignores the environment, and stops cleanly", async () => {
-    const { authority } = await startDeployment();
-    const real = await startTcpProxy({ targetPort: authority.port });
-    onTestFinished(() => real.close());
-    const child = startChild("server/src/cli/coatcheck.ts", {
+    const { authority } = await startConsoleAuthority();
+    const real = await deployment.startProxy(authority);
+    const child = deployment.startChild("server/src/cli/coatcheck.ts", {
       fromSource: true,
       args: ["console", "--demo", "--json"],
       env: {
@@ -197,9 +195,6 @@ describe("coatcheck console --demo", () => {
         TSX_DISABLE_CACHE: "1",
         grpc_proxy: `http://${real.address}`,
       },
-    });
-    onTestFinished(async () => {
-      await child.kill();
     });
     const [, port, secret = ""] = await child.waitForLine(/^{"url":".*:(\d+)\/#secret=(\w+)"}$/);
     const { call } = await open({ port: Number(port), secret });

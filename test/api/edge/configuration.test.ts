@@ -1,9 +1,9 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ISSUER, startWorld, verdict } from "./deployment.js";
@@ -108,10 +108,7 @@ describe("an edge", () => {
       "--grpc",
       "0",
     ];
-    const child = startChild("server/src/cli/coatcheck.ts", { args });
-    onTestFinished(async () => {
-      await child.kill();
-    });
+    const child = deployment.startCli(args);
     const [, address = ""] = await child.waitForLine(/listens: http (\S+), grpc/);
 
     process.kill(child.pid, "SIGHUP");

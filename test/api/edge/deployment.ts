@@ -1,15 +1,14 @@
 import { generateKeyPairSync } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { silentLog } from "#server/base/log.js";
 import { type Edge, type EdgeOptions, startEdge } from "#server/edge/edge.js";
-import { type CreateOptions, createSessionClient, type SessionClient } from "@coatcheck/client";
-import { startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
-import { onTestFinished } from "vitest";
+import type { CreateOptions, SessionClient } from "@coatcheck/client";
 
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 
@@ -29,7 +28,7 @@ const FILE = {
 
 /** An authority, and an edge whose line to it can be cut. All end with the test. */
 export interface World {
-  readonly authority: TestAuthority;
+  readonly authority: Instance;
   readonly edge: Edge;
   readonly url: string;
   readonly folder: string;
@@ -56,7 +55,7 @@ export async function startWorld(
   keys: object = {},
   options: Partial<EdgeOptions> = {},
 ): Promise<World> {
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-edge-"));
+  const folder = deployment.folder();
   const configurationPath = join(folder, "edge.yaml");
   for (const name of ["a.pem", "b.pem"]) {
     writeFileSync(
@@ -66,42 +65,33 @@ export async function startWorld(
   }
   writeFileSync(join(folder, "empty"), "");
   writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...keys }));
-  const authority = await startTestAuthority({
+  const authority = await deployment.startAuthority({
     maxStalenessMs: BOUND_MS,
-    limits: { eventLoopDelayMaxMs: 0, missesPerSessionMax: 3 },
+    limits: { missesPerSessionMax: 3 },
     policies: {
       bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } },
       browser: { binding: { ipAddress: "off", userAgent: "enforce", deviceId: "off" } },
     },
   });
-  const line = await startTcpProxy({ targetPort: authority.port });
-  const patient = { credentials: "plaintext", deadlineMs: 30_000 } as const;
-  const sessions = createSessionClient({
-    ...patient,
-    target: authority.address,
-    tenantId: "acme",
-    clientName: "login",
-  });
-  onTestFinished(async () => {
-    await Promise.all([sessions.close(), line.close(), authority.close()]);
-    rmSync(folder, { recursive: true });
-  });
+  const line = await deployment.startProxy(authority);
+  const sessions = deployment.sdk(authority, { deadlineMs: 30_000, clientName: "login" });
   const clock = new ShiftedClock();
   const complaints: unknown[] = [];
   const any = { host: "127.0.0.1", port: 0 };
-  const edge = await startEdge({
-    configurationPath,
-    authority: { ...patient, target: line.address },
-    listen: { http: any, metrics: any },
-    log: {
-      ...silentLog,
-      warn: ({ why }) => complaints.push(why),
-      error: ({ why }) => complaints.push(why),
-    },
-    clock,
-    ...options,
-  });
-  onTestFinished(() => edge.close());
+  const edge = deployment.use(
+    await startEdge({
+      configurationPath,
+      authority: { credentials: "plaintext", deadlineMs: 30_000, target: line.address },
+      listen: { http: any, metrics: any },
+      log: {
+        ...silentLog,
+        warn: ({ why }) => complaints.push(why),
+        error: ({ why }) => complaints.push(why),
+      },
+      clock,
+      ...options,
+    }),
+  );
   const url = `http://${edge.addresses.http ?? ""}`;
   await eventually(async () => (await scrape(edge)).includes('state{state="fresh"} 1'));
   return {

@@ -2,8 +2,9 @@ import { promisify } from "node:util";
 
 import { Client, credentials, status } from "@grpc/grpc-js";
 import { loadSync, type MethodDefinition } from "@grpc/proto-loader";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { startWorld } from "./deployment.js";
 
@@ -28,8 +29,9 @@ const { Check } = contract["envoy.service.auth.v3.Authorization"] as {
 async function start() {
   const any = { host: "127.0.0.1", port: 0 };
   const { edge, logIn } = await startWorld({}, { listen: { grpc: any, metrics: any } });
-  const client = new Client(edge.addresses.grpc ?? "", credentials.createInsecure());
-  onTestFinished(client.close.bind(client));
+  const client = deployment.use(
+    new Client(edge.addresses.grpc ?? "", credentials.createInsecure()),
+  );
   const check = promisify(
     (
       contextExtensions: object,

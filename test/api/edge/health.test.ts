@@ -2,16 +2,10 @@ import { writeFileSync } from "node:fs";
 
 import { AdminServiceClient, SetIncidentModeRequest } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  bearer,
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { bearer, callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { scrape, startWorld, verdict } from "./deployment.js";
 
@@ -27,15 +21,14 @@ async function get(address: string | undefined, path: string): Promise<string> {
 /** Starts an edge with a service key, and an authority with a short bound, so that Syncs are frequent. */
 async function startKeyed() {
   const roles = ["validator", "admin"];
-  const file = new ConfigurationOnDisk(
+  const file = deployment.configurationFile(
     callersSection([{ name: "edge", roles, tenants: "*", key: KEY }]),
   );
-  const authority = await createAuthority({ configurationPath: file.path, maxStalenessMs: 3000 });
-  const line = await startTcpProxy({ targetPort: authority.port });
-  onTestFinished(async () => {
-    await Promise.all([line.close(), authority.close()]);
-    file.remove();
+  const authority = await deployment.startAuthority({
+    configurationPath: file.path,
+    maxStalenessMs: 3000,
   });
+  const line = await deployment.startProxy(authority);
   const keyPath = `${file.path}.key`;
   writeFileSync(keyPath, KEY);
   const connection = {
@@ -81,8 +74,9 @@ describe("the edge's health endpoints", () => {
 
   it("stay ready while incident mode has stopped caching", async () => {
     const { edge, authority, clock, untilReadiness } = await startKeyed();
-    const admin = new AdminServiceClient(authority.address, credentials.createInsecure());
-    onTestFinished(admin.close.bind(admin));
+    const admin = deployment.use(
+      new AdminServiceClient(authority.address, credentials.createInsecure()),
+    );
     const mode = SetIncidentModeRequest.create({
       stopCaching: true,
       lasts: { seconds: 600n },

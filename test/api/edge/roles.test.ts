@@ -1,27 +1,17 @@
 import { silentLog } from "#server/base/log.js";
-import { startTestAuthority } from "@coatcheck/server/testing";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { BOUND_MS, startWorld, verdict } from "./deployment.js";
 
 it("responds with 503 to a logout and logs a hint if the edge lacks the revoker role", async () => {
   const serviceKey = newServiceKey();
-  const file = new ConfigurationOnDisk(
-    callersSection([{ name: "edge", roles: ["validator"], tenants: "*", key: serviceKey }]),
-  );
-  const authority = await startTestAuthority({
-    configurationPath: file.path,
+  const authority = await deployment.startAuthority({
+    configuration: callersSection([
+      { name: "edge", roles: ["validator"], tenants: "*", key: serviceKey },
+    ]),
     maxStalenessMs: BOUND_MS,
-    limits: { eventLoopDelayMaxMs: 0 },
-  });
-  onTestFinished(async () => {
-    await authority.close();
-    file.remove();
   });
   const hints: unknown[] = [];
   const { url, logIn } = await startWorld(

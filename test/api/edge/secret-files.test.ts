@@ -1,20 +1,17 @@
 import { generateKeyPairSync } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { type EdgeSettings, readSettings } from "#server/edge/settings.js";
-import { afterAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
+
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
 const SECRET = "s".repeat(32);
 const CSRF = "csrf: { secret_files: [file] }";
 const ASSERTIONS = "assertions: { issuer: a, key_files: [file] }";
-const folder = mkdtempSync(join(tmpdir(), "coatcheck-secrets-"));
+const folder = suiteDeployment().folder();
 const { privateKey } = generateKeyPairSync("ed25519");
-
-afterAll(() => {
-  rmSync(folder, { recursive: true });
-});
 
 function read(section: string, content: string | Buffer): EdgeSettings {
   writeFileSync(join(folder, "file"), content);

@@ -8,22 +8,20 @@ import { silentLog } from "#server/base/log.js";
 import { startEdge } from "#server/edge/edge.js";
 import { omitIpServerName } from "@coatcheck/proto";
 import { Client, credentials, status } from "@grpc/grpc-js";
-import { afterAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
+import type { Certificate } from "../../kit/tls/certificates.js";
 import { startWorld } from "./deployment.js";
 
 const ANY = { host: "127.0.0.1", port: 0 };
 const listen = { http: ANY, grpc: ANY, metrics: ANY, health: ANY };
 const SERVER = { names: "IP:127.0.0.1" };
 
-const ca = new TestCa();
+const ca = suiteDeployment().certificateAuthority();
 const proxy = ca.issue({ names: "DNS:proxy" });
-afterAll(() => {
-  ca.remove();
-});
 
 /** Requests /livez, and returns the serial number of the edge's certificate or "refused". */
 async function overHttps(address = "", options: RequestOptions = {}): Promise<string> {
@@ -44,8 +42,7 @@ async function overHttps(address = "", options: RequestOptions = {}): Promise<st
 /** Sends an empty Check request, and returns the call's status. */
 async function overGrpc(address = "", identity?: Certificate): Promise<status> {
   const tls = omitIpServerName(credentials.createSsl(ca.cert, identity?.key, identity?.cert));
-  const client = new Client(address, tls);
-  onTestFinished(client.close.bind(client));
+  const client = deployment.use(new Client(address, tls));
   const path = "/envoy.service.auth.v3.Authorization/Check";
   return await new Promise((resolve) => {
     client.makeUnaryRequest(path, Buffer.from.bind(Buffer), String, "", (error) => {
@@ -112,14 +109,15 @@ describe("an edge with TLS", () => {
     const exposed = { host: "127.1", port: 0 };
     const own = ca.issue(SERVER);
     const { folder, line } = await startWorld();
-    const edge = await startEdge({
-      configurationPath: join(folder, "edge.yaml"),
-      authority: { target: line.address, credentials: "plaintext" },
-      listen: { http: exposed, metrics: exposed, health: exposed },
-      tls: { ...own, clientCaPath: ca.path },
-      log: silentLog,
-    });
-    onTestFinished(() => edge.close());
+    const edge = deployment.use(
+      await startEdge({
+        configurationPath: join(folder, "edge.yaml"),
+        authority: { target: line.address, credentials: "plaintext" },
+        listen: { http: exposed, metrics: exposed, health: exposed },
+        tls: { ...own, clientCaPath: ca.path },
+        log: silentLog,
+      }),
+    );
 
     for (const address of [edge.addresses.http, edge.addresses.metrics]) {
       expect(await overHttps(address, proxy)).toBe(serialOf(own));

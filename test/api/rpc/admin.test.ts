@@ -1,7 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import { ceilMillis } from "#server/session/codec/convert.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
@@ -21,29 +20,20 @@ import {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.js";
+import { validationOutcome, warmCache } from "../../kit/clients/sdk.js";
+import { failure, invoke } from "../../kit/clients/session-api.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const SERVICE = "coatcheck.v1.SessionService/";
 
-let authority: Authority;
-let api: SessionApi;
 let tenantId = "";
 
-beforeAll(async () => {
-  authority = await createAuthority({ createStore: storeUnderTest.create });
-  api = new SessionApi(authority.address);
-});
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
-});
+const authority = await suiteDeployment().startAuthority();
+const { api } = authority;
 
 beforeEach(() => {
   tenantId = `tenant-${randomUUID()}`;
@@ -208,8 +198,7 @@ describe("ListWatchers", () => {
   });
 
   it("is taken by every client, of whatever length the names are, and has each on one page", async () => {
-    const own = await createAuthority();
-    const one = new SessionApi(own.address);
+    const { api: one } = await deployment.startAuthority();
     const name = "\u{1f9e5}".repeat(32);
     const invented = Array.from({ length: 5000 }, (_, index) => `${index}`.padEnd(128, "x"));
     for (let from = 0; from < invented.length; from += 250) {
@@ -232,8 +221,6 @@ describe("ListWatchers", () => {
       all.push(...page.watchers);
       pageToken = page.nextPageToken;
     }
-    one.close();
-    await own.close();
 
     expect(first.totalSize).toBe(2500);
     // The longest silent of the caller are forgotten: the first half.
@@ -244,8 +231,7 @@ describe("ListWatchers", () => {
   });
 
   it("goes on after the place of its token, whatever has come and gone", async () => {
-    const own = await createAuthority();
-    const one = new SessionApi(own.address);
+    const { api: one } = await deployment.startAuthority();
     for (const instanceId of ["b", "d", "f"]) await one.sync({ clientName: "x", instanceId });
     const list = one.admin.listWatchers.bind(one.admin);
 
@@ -253,8 +239,6 @@ describe("ListWatchers", () => {
     for (const instanceId of ["a", "e"]) await one.sync({ clientName: "x", instanceId });
     const { nextPageToken: pageToken } = first;
     const second = await invoke(list, ListWatchersRequest.create({ pageSize: 2, pageToken }));
-    one.close();
-    await own.close();
 
     expect(first.watchers).toMatchObject([{ instanceId: "b" }, { instanceId: "d" }]);
     expect(second.watchers).toMatchObject([{ instanceId: "e" }, { instanceId: "f" }]);
@@ -286,7 +270,7 @@ describe("ListWatchers", () => {
 
   it("says of a stream whose instance syncs when that was", async () => {
     const instanceId = randomUUID();
-    const service = createTestClient(authority.address, { clientName: instanceId });
+    const service = deployment.sdk(authority, { clientName: instanceId });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
 
     const [watcher] = await eventually(async () => {
@@ -341,7 +325,7 @@ describe("RevokeAllSessions", () => {
 
   it("is OK only when every partition confirmed; with some, the outcome is unknown", async () => {
     let calls = 0;
-    const half = await createAuthority({
+    const { api: halfApi } = await deployment.startAuthority({
       createStore: wrappedStore({
         before: (method) => {
           if (method === "revokeScope" && ++calls === 16) {
@@ -350,7 +334,6 @@ describe("RevokeAllSessions", () => {
         },
       }),
     });
-    const halfApi = new SessionApi(half.address);
     const requestId = randomUUID();
 
     expect(await failure(revokeAll({ requestId }, halfApi.admin))).toMatchObject({
@@ -358,8 +341,6 @@ describe("RevokeAllSessions", () => {
       reason: "STORE_OUTCOME_UNKNOWN",
     });
     expect((await revokeAll({ requestId }, halfApi.admin)).revisions).toHaveLength(16);
-    halfApi.close();
-    await half.close();
   });
 });
 
@@ -398,7 +379,7 @@ describe("SetIncidentMode", () => {
 
   it("stops caches: an SDK asks for every answer, and hits again after it", async () => {
     const { token } = await api.create({ tenantId });
-    const service = createTestClient(authority.address, { tenantId, clientName: "incident" });
+    const service = deployment.sdk(authority, { tenantId, clientName: "incident" });
     await warmCache(service, token);
 
     // One cache miss would not prove that the SDK knows the mode, because a late Sync causes one too.

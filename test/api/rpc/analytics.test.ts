@@ -2,10 +2,10 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { DAY_MS, HOUR_MS } from "#server/store/statistics.js";
 import { type GetStatsResponse, ListAuditEventsRequest, RevocationReason } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";
 import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
@@ -19,18 +19,13 @@ let api: SessionApi;
 beforeEach(async () => {
   clock = new ManualClock(Date.UTC(2030, 0, 1));
   log = new CollectedLog();
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     createStore: (options) => createMemoryStore({ ...options, clock, reapIntervalMs: 0 }),
     metricsListen: { host: "127.0.0.1", port: 0 },
     policies: { week: { idleTimeoutMs: 0, absoluteTimeoutMs: 7 * DAY_MS } },
     log,
   });
-  api = new SessionApi(authority.address);
-});
-
-afterEach(async () => {
-  api.close();
-  await authority.close();
+  api = deployment.api(authority);
 });
 
 async function stats(days: number, tenantId = ""): Promise<GetStatsResponse> {

@@ -1,33 +1,31 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
-import { startKeyedAuthority } from "../../kit/deployment/keyed-authority.js";
+import { keyedConfiguration } from "../../kit/deployment/encryption-keys.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 it("keeps attributes encrypted in the archive, and decrypts them only with their key (S-58)", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-archive-"));
-  const archivePath = join(folder, "ended.jsonl");
-  const authority = await startKeyedAuthority({ ids: ["one"], write: "one" }, { archivePath });
-  onTestFinished(async () => {
-    await authority.close();
-    rmSync(folder, { recursive: true });
-  });
+  const archivePath = join(deployment.folder(), "ended.jsonl");
+  const file = deployment.configurationFile(
+    keyedConfiguration(deployment, { ids: ["one"], write: "one" }),
+  );
+  const authority = await deployment.startAuthority({ configurationPath: file.path, archivePath });
   await authority.api.create({ attributes: new Map([["diagnosis", "hay fever"]]) });
   await authority.api.revokeSubject();
   const line = await eventually(() => {
     const text = existsSync(archivePath) ? readFileSync(archivePath, "utf8") : "";
     return text.endsWith("\n") && text;
   });
-  const decrypt = ["archive", "decrypt", authority.configurationPath];
+  const decrypt = ["archive", "decrypt", file.path];
 
   const opened = await runCli(decrypt, {}, line);
   const resaved = await runCli(decrypt, {}, `\ufeff${line.trim()}\r\n\r\n`);
   const endless = await runCli(decrypt, {}, `${line}${"[".repeat(1024 * 1024 + 1)}`);
-  authority.useKeys({ ids: ["two"] });
+  file.write(keyedConfiguration(deployment, { ids: ["two"] }));
   const closed = await runCli(decrypt, {}, line);
 
   const { encrypted } = JSON.parse(line) as { readonly encrypted: string };

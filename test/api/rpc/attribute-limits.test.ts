@@ -6,30 +6,18 @@ import {
   RotationTrigger,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { importOne } from "../../kit/clients/migration.js";
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { failure } from "../../kit/clients/session-api.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 const DAY_SECONDS = 86_400n;
 const LARGEST = { max_attributes: 256, max_attribute_bytes: 24_576, max_sessions_per_subject: 0 };
 
-async function start(content: object | string) {
-  const configuration = new ConfigurationOnDisk(content);
-  const authority = await createAuthority({ configurationPath: configuration.path });
-  const api = new SessionApi(authority.address);
-  onTestFinished(async () => {
-    api.close();
-    await authority.close();
-    configuration.remove();
-  });
-  function reconfigure(next: object): void {
-    configuration.write(next);
-    authority.reload();
-  }
-  return { api, reconfigure };
+async function start(configuration: object | string): Promise<Instance> {
+  return await deployment.startAuthority({ configuration });
 }
 
 /** Returns `count` attributes with `bytes` of keys and values in total. */

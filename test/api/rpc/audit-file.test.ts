@@ -1,17 +1,15 @@
 // The audit trail's file as the operator's page shows it.
 
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Authority } from "#server/authority/create-authority.js";
 import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { beforeEach, expect, it } from "vitest";
 
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const PAGE = readFileSync(`${ROOT}docs/operations/audit.md`, "utf8");
@@ -23,16 +21,10 @@ let authority: Authority;
 let api: SessionApi;
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-audit-"));
+  folder = deployment.folder();
   path = join(folder, "audit.jsonl");
-  authority = await createAuthority({ createStore: storeUnderTest.create, auditPath: path });
-  api = new SessionApi(authority.address);
-});
-
-afterEach(async () => {
-  api.close();
-  await authority.close();
-  rmSync(folder, { recursive: true });
+  authority = await deployment.startAuthority({ auditPath: path });
+  api = deployment.api(authority);
 });
 
 it("has the line that the operator's page shows, while the authority runs", async () => {

@@ -16,20 +16,14 @@ import {
   SessionServiceService,
   SetIncidentModeRequest,
 } from "@coatcheck/proto";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
 import { erase } from "../../kit/clients/privacy-calls.js";
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-  type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { callersSection, keyedCaller, type TestCaller } from "../../kit/deployment/callers.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const METHODS = {
@@ -136,22 +130,10 @@ async function list(
 
 const METHOD_NAMES = Object.keys(METHODS) as MethodName[];
 
-describe("the audit trail", () => {
-  let authority: Authority;
-  let api: SessionApi;
-
-  beforeAll(async () => {
-    authority = await createAuthority({
-      createStore: storeUnderTest.create,
-      clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
-      policies: { brief: { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 } },
-    });
-    api = new SessionApi(authority.address);
-  });
-
-  afterAll(async () => {
-    api.close();
-    await authority.close();
+describe("the audit trail", async () => {
+  const { api } = await suiteDeployment().startAuthority({
+    clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
+    policies: { brief: { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 } },
   });
 
   it.each(METHOD_NAMES.filter((name) => typeof EFFECTS[name] === "function"))(
@@ -274,31 +256,19 @@ async function endIncident({ admin }: SessionApi): Promise<void> {
 }
 
 describe("an auditor of one tenant", () => {
-  const ISSUER: TestCaller = caller("issuer", ["issuer", "admin"], "*");
-  const AUDITOR: TestCaller = caller("acme-auditor", ["auditor"], ["acme"]);
-  const VALIDATOR: TestCaller = caller("shop", ["validator"], ["acme"]);
-  let configuration: ConfigurationOnDisk;
+  const ISSUER = keyedCaller("issuer", ["issuer", "admin"], "*");
+  const AUDITOR = keyedCaller("acme-auditor", ["auditor"], ["acme"]);
+  const VALIDATOR = keyedCaller("shop", ["validator"], ["acme"]);
   let authority: Authority;
-  const apis: SessionApi[] = [];
 
   beforeEach(async () => {
-    configuration = new ConfigurationOnDisk(callersSection([ISSUER, AUDITOR, VALIDATOR]));
-    authority = await createAuthority({
-      configurationPath: configuration.path,
-      createStore: storeUnderTest.create,
+    authority = await deployment.startAuthority({
+      configuration: callersSection([ISSUER, AUDITOR, VALIDATOR]),
     });
   });
 
-  afterEach(async () => {
-    for (const api of apis.splice(0)) api.close();
-    await authority.close();
-    configuration.remove();
-  });
-
   function apiOf({ key }: TestCaller): SessionApi {
-    const api = new SessionApi(authority.address, key === undefined ? {} : { serviceKey: key });
-    apis.push(api);
-    return api;
+    return deployment.api(authority, { serviceKey: key });
   }
 
   it("sees its tenant's events, no other's, and nothing of the deployment", async () => {
@@ -342,11 +312,3 @@ describe("an auditor of one tenant", () => {
     expect((await list(apiOf(AUDITOR), { tenantId: "acme", sessionId })).events).toEqual([]);
   });
 });
-
-function caller(
-  name: string,
-  roles: TestCaller["roles"],
-  tenants: TestCaller["tenants"],
-): TestCaller {
-  return { name, roles, tenants, key: newServiceKey() };
-}

@@ -46,18 +46,17 @@ import {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 import { Client, credentials, type ServiceError, status as GrpcCode } from "@grpc/grpc-js";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { claims } from "../../kit/clients/provider-calls.js";
 import { readFailure } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   bearer,
   callersSection,
-  ConfigurationOnDisk,
   newServiceKey,
   type TestCaller,
 } from "../../kit/deployment/callers.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 // S-27 and S-28: every method × (seven roles and no caller) × (own tenant, foreign tenant), each
@@ -92,9 +91,10 @@ interface Answer {
 const keys = new Map<string, string>();
 /** Of each tenant that of a session that has idled out. */
 const recoveryTokens = new Map<string, string>();
-let configuration: ConfigurationOnDisk;
 let authority: Authority;
 let client: Client;
+
+const suite = suiteDeployment();
 
 beforeAll(async () => {
   const callers = ROLES.flatMap((role): TestCaller[] => [
@@ -103,29 +103,22 @@ beforeAll(async () => {
   ]);
   callers.push({ name: "root", roles: ROLES, tenants: "*", key: newServiceKey() });
   for (const { name, key } of callers) keys.set(name, String(key));
-  configuration = new ConfigurationOnDisk({
-    ...callersSection(callers),
-    policies: {
-      bound: { binding: { ip_address: "enforce" } },
-      brief: { idle_timeout: "1s", recovery_window: "60m" },
-    },
-  });
   let aheadMs = 0;
-  authority = await createAuthority({
-    configurationPath: configuration.path,
+  authority = await suite.startAuthority({
+    configuration: {
+      ...callersSection(callers),
+      policies: {
+        bound: { binding: { ip_address: "enforce" } },
+        brief: { idle_timeout: "1s", recovery_window: "60m" },
+      },
+    },
     clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
   });
-  client = new Client(authority.address, credentials.createInsecure());
+  client = suite.use(new Client(authority.address, credentials.createInsecure()));
   for (const tenant of ["acme", "globex"]) {
     recoveryTokens.set(tenant, (await newSession(tenant, "idle", "brief")).recoveryToken);
   }
   aheadMs = 1_000;
-});
-
-afterAll(async () => {
-  client.close();
-  await authority.close();
-  configuration.remove();
 });
 
 describe("the table of methods and roles", () => {

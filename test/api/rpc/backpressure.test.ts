@@ -14,8 +14,7 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -32,7 +31,7 @@ async function start(limits: NonNullable<AuthorityOptions["limits"]>): Promise<v
   connections = [];
   held = [];
   isHolding = false;
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     limits,
     createStore: wrappedStore({
       before: async (method) => {
@@ -40,16 +39,15 @@ async function start(limits: NonNullable<AuthorityOptions["limits"]>): Promise<v
       },
     }),
   });
-  const api = new SessionApi(authority.address);
+  const api = deployment.api(authority);
   const { token } = await api.create();
   api.close();
   const request = ValidateSessionRequest.create({ tenantId: "acme", token });
   validation = validateSession.requestSerialize(request);
 }
 
-afterEach(async () => {
+afterEach(() => {
   for (const connection of connections) connection.destroy();
-  await authority.close();
 });
 
 async function open(): Promise<ClientHttp2Session> {

@@ -11,10 +11,10 @@ import {
   RotationTrigger,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -30,14 +30,14 @@ beforeEach(async () => {
   intercept = {};
   subject = randomUUID();
   login = { trigger: RotationTrigger.LOGIN, bindSubject: subject, aal: 2, requestId: "login-1" };
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     createStore: wrappedStore({
       before: (method) => intercept.before?.(method),
       after: (method) => intercept.after?.(method),
     }),
     policies: { default: { maxSessionsPerSubject: 0 } },
   });
-  api = new SessionApi(authority.address);
+  api = deployment.api(authority);
   const anonymous = await api.create({
     subject: "",
     clientId: "web",
@@ -47,11 +47,6 @@ beforeEach(async () => {
   anonymousId = anonymous.session?.sessionId ?? "";
 });
 
-afterEach(async () => {
-  api.close();
-  await authority.close();
-});
-
 /** The same with other settings; the anonymous session is a new one. */
 async function replaceAuthority(
   policy: PolicyOverrides[string],
@@ -59,12 +54,12 @@ async function replaceAuthority(
 ): Promise<void> {
   api.close();
   await authority.close();
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     createStore: wrappedStore({ after: (method) => intercept.after?.(method) }),
     policies: { default: policy },
     ...options,
   });
-  api = new SessionApi(authority.address);
+  api = deployment.api(authority);
   token = (await api.create({ subject: "" })).token;
 }
 

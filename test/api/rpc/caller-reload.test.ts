@@ -1,17 +1,15 @@
-import type { Authority } from "#server/authority/create-authority.js";
 import { RevocationReason, WatchRevocationsRequest } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
 import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
-  ConfigurationOnDisk,
+  keyedCaller,
   newServiceKey,
   type TestCaller,
 } from "../../kit/deployment/callers.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { TestWatch } from "./watch-client.js";
 
@@ -19,40 +17,17 @@ import { TestWatch } from "./watch-client.js";
 
 const BOTH = ["acme", "globex"];
 const ROLES = ["issuer", "validator", "revoker"];
-const reader: TestCaller = {
-  name: "reader",
-  roles: ["validator"],
-  tenants: BOTH,
-  key: newServiceKey(),
-};
-const writer: TestCaller = { name: "writer", roles: ROLES, tenants: "*", key: newServiceKey() };
+const reader = keyedCaller("reader", ["validator"], BOTH);
+const writer = keyedCaller("writer", ROLES, "*");
 
-const closing: (() => void | Promise<void>)[] = [];
-let configuration: ConfigurationOnDisk;
-let authority: Authority;
+let authority: Instance;
 
 beforeEach(async () => {
-  configuration = new ConfigurationOnDisk(callersSection([reader, writer]));
-  closing.push(() => {
-    configuration.remove();
-  });
-  authority = await createAuthority({
-    configurationPath: configuration.path,
-    createStore: storeUnderTest.create,
-  });
-  closing.push(() => authority.close());
-});
-
-afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  authority = await deployment.startAuthority({ configuration: callersSection([reader, writer]) });
 });
 
 function apiOf({ key }: TestCaller): SessionApi {
-  const api = new SessionApi(authority.address, { serviceKey: String(key) });
-  closing.push(() => {
-    api.close();
-  });
-  return api;
+  return deployment.api(authority, { serviceKey: key });
 }
 
 async function watch(
@@ -63,7 +38,7 @@ async function watch(
   const stream = new TestWatch(
     revocations.watchRevocations(WatchRevocationsRequest.fromPartial(request)),
   );
-  closing.push(() => {
+  deployment.defer(() => {
     stream.call.cancel();
   });
   await eventually(() => stream.kinds().includes("opened") || stream.refusal !== undefined);
@@ -71,8 +46,7 @@ async function watch(
 }
 
 function configure(...callers: readonly TestCaller[]): void {
-  configuration.write(callersSection(callers));
-  authority.reload();
+  authority.reconfigure(callersSection(callers));
 }
 
 function tenantsOf(stream: TestWatch): string[] {
@@ -156,8 +130,7 @@ describe("an open stream of a caller whose rights a reload changes", () => {
 
   it("goes on where only others' rights change, and an SDK stays fresh", async () => {
     const stream = await watch(reader);
-    const service = createTestClient(authority.address, { serviceKey: String(reader.key) });
-    closing.push(() => service.close());
+    const service = deployment.sdk(authority, { serviceKey: reader.key });
     await service.ready();
     await eventually(() => service.status().isStreaming);
 
@@ -170,23 +143,13 @@ describe("an open stream of a caller whose rights a reload changes", () => {
   });
 
   it("is where callers are configured for the first time the local caller's no more", async () => {
-    const open = new ConfigurationOnDisk("policies: {}");
-    const local = await createAuthority({ configurationPath: open.path });
-    closing.push(() => {
-      open.remove();
-    });
-    closing.push(() => local.close());
-    const api = new SessionApi(local.address);
-    closing.push(() => {
-      api.close();
-    });
+    const { api, reconfigure } = await deployment.startAuthority({ configuration: "policies: {}" });
     const stream = new TestWatch(
       api.revocations.watchRevocations(WatchRevocationsRequest.fromPartial({})),
     );
     await eventually(() => stream.kinds().includes("opened"));
 
-    open.write(callersSection([writer]));
-    local.reload();
+    reconfigure(callersSection([writer]));
     await stream.ended;
 
     expect(stream.refusal).toMatchObject({ code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" });
@@ -216,8 +179,7 @@ describe("a unary call", () => {
     };
     const [entry] = section.callers as { service_key_hashes: string[] }[];
     entry?.service_key_hashes.push(...(both.callers[0]?.service_key_hashes ?? []));
-    configuration.write(section);
-    authority.reload();
+    authority.reconfigure(section);
 
     expect((await apiOf(reader).sync()).heads).toHaveLength(16);
     expect((await apiOf({ ...reader, key: successor }).sync()).heads).toHaveLength(16);

@@ -10,59 +10,40 @@ import {
   RotationTrigger,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
   ConfigurationOnDisk,
+  keyedCaller,
   newServiceKey,
   type TestCaller,
 } from "../../kit/deployment/callers.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const ALL = ["issuer", "validator", "revoker", "auditor"] as const;
-const ACME: TestCaller = { name: "acme", roles: ALL, tenants: ["acme"], key: newServiceKey() };
-const GLOBEX: TestCaller = {
-  name: "globex",
-  roles: ALL,
-  tenants: ["globex"],
-  key: newServiceKey(),
-};
+const ACME = keyedCaller("acme", ALL, ["acme"]);
+const GLOBEX = keyedCaller("globex", ALL, ["globex"]);
 
-const closing: (() => void | Promise<void>)[] = [];
 let configuration: ConfigurationOnDisk;
 
 beforeEach(() => {
-  configuration = new ConfigurationOnDisk(callersSection([ACME, GLOBEX]));
-});
-
-afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
-  configuration.remove();
+  configuration = deployment.configurationFile(callersSection([ACME, GLOBEX]));
 });
 
 async function start(): Promise<Authority> {
-  const authority = await createAuthority({
+  return await deployment.startAuthority({
     configurationPath: configuration.path,
-    createStore: storeUnderTest.create,
     drainReconnectMs: 100,
   });
-  closing.push(() => authority.close());
-  return authority;
 }
 
 function apiOf(address: string, { key }: { readonly key?: string } = {}): SessionApi {
-  const api = new SessionApi(address, key === undefined ? {} : { serviceKey: key });
-  closing.push(() => {
-    api.close();
-  });
-  return api;
+  return deployment.api(address, { serviceKey: key });
 }
 
 describe("a caller restricted to one tenant", () => {
@@ -228,15 +209,13 @@ describe("a request id that another tenant has used", () => {
 describe("a watcher restricted to one tenant", () => {
   it("receives none of another tenant's 10,000 events, and keeps a valid lease throughout", async () => {
     let store: MemoryStore | undefined;
-    const authority = await createAuthority({
+    const authority = await deployment.startAuthority({
       configurationPath: configuration.path,
       // On a busy machine, a 3 s lease can expire before the Sync response arrives.
       maxStalenessMs: 10_000,
       createStore: (options) => (store = createMemoryStore(options)),
     });
-    closing.push(() => authority.close());
-    const service = createTestClient(authority.address, { serviceKey: String(ACME.key) });
-    closing.push(() => service.close());
+    const service = deployment.sdk(authority, { serviceKey: ACME.key });
     const told: string[] = [];
     service.onRevoked(({ tenantId }) => void told.push(tenantId));
     const { token } = await service.create({ subject: "alice" });
@@ -298,10 +277,9 @@ describe("a watcher restricted to one tenant", () => {
 describe("the configuration file of a running authority", () => {
   async function startProcess(): Promise<{ child: Child; address: string }> {
     const address = `127.0.0.1:${await freePort()}`;
-    const child = startChild("server/src/main.ts", {
+    const child = deployment.startChild("server/src/main.ts", {
       env: { COATCHECK_LISTEN: address, COATCHECK_CONFIG: configuration.path },
     });
-    closing.push(() => child.kill().then(() => undefined));
     await child.waitForLine(/listens on/);
     return { child, address };
   }
@@ -363,10 +341,9 @@ describe("the configuration file of a running authority", () => {
 
   it("stops start-up with a one-line error and exit code 2 if it has an unknown key", async () => {
     configuration.write("limit: {}");
-    const child = startChild("server/src/main.ts", {
+    const child = deployment.startChild("server/src/main.ts", {
       env: { COATCHECK_CONFIG: configuration.path },
     });
-    closing.push(() => child.kill().then(() => undefined));
 
     expect(await child.exited).toMatchObject({ code: 2 });
     expect(child.stderr).toBe(
@@ -377,10 +354,9 @@ describe("the configuration file of a running authority", () => {
 
   it("warns about full access only if no callers are configured", async () => {
     const { child } = await startProcess();
-    const open = startChild("server/src/main.ts", {
+    const open = deployment.startChild("server/src/main.ts", {
       env: { COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` },
     });
-    closing.push(() => open.kill().then(() => undefined));
     await open.waitForLine(/coatcheck serve/);
     // The memory-store warning is logged immediately before a warning about callers would be.
     await eventually(() => child.stderr.includes("sessions are stored in memory"));

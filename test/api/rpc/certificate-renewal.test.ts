@@ -3,44 +3,34 @@ import { writeFileSync } from "node:fs";
 import { silentLog } from "#server/base/log.js";
 import { call, connect } from "#server/cli/common/connection.js";
 import { startEdge } from "#server/edge/edge.js";
-import { createSessionClient } from "@coatcheck/client";
 import { ListSessionsRequest } from "@coatcheck/proto";
-import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { RenewedFiles, TestCa } from "../../kit/tls/certificates.js";
+import { RenewedFiles } from "../../kit/tls/certificates.js";
 
 const EXPIRED = "this client's certificate has expired";
 
-const ca = new TestCa();
+const ca = suiteDeployment().certificateAuthority();
 const server = ca.issue({ names: "IP:127.0.0.1" });
 const expired = ca.issue({ names: "DNS:orders", days: -1 });
-afterAll(() => {
-  ca.remove();
-});
 
 async function start(isMutual = true) {
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     tls: { ...server, clientCaPath: isMutual ? ca.path : undefined },
   });
-  onTestFinished(() => authority.close());
   const files = new RenewedFiles(ca.folder, "rename", { ca: ca.cert, ...expired });
   return { target: authority.address, files };
 }
 
 /** Opens the connection of a command, and returns a function that makes a call on it. */
 function command(options: Parameters<typeof connect>[0]): () => Promise<unknown> {
-  const connection = connect(options);
-  onTestFinished(connection.close.bind(connection));
+  const connection = deployment.use(connect(options));
   const { sessions } = connection;
   const request = ListSessionsRequest.create({ tenantId: "acme", subject: "ada" });
   return () => call(connection, sessions.listSessions.bind(sessions), request);
@@ -49,7 +39,7 @@ function command(options: Parameters<typeof connect>[0]): () => Promise<unknown>
 describe("an expired client certificate", () => {
   it("is named by the SDK, which recovers once the files are renewed", async () => {
     const { target, files } = await start();
-    await using client = createTestClient(target, { credentials: files.credentials });
+    const client = deployment.sdk(target, { credentials: files.credentials });
 
     await expect(client.ready()).rejects.toThrow(EXPIRED);
     expect(client.status().lastFailure?.cause).toBe("client-certificate-refused");
@@ -106,16 +96,17 @@ it("logs an edge's expired client certificate as the cause of a 503, and the rec
   const { target, files } = await start();
   const { cert: certificateChain, key: privateKey } = ca.issue({ names: "DNS:login" });
   const credentials = { rootCertificates: ca.cert, certificateChain, privateKey };
-  await using login = createTestClient(target, { credentials });
+  const login = deployment.sdk(target, { credentials });
   const { token } = await login.create({ subject: "ada" });
   const lines: Record<string, unknown>[] = [];
-  const edge = await startEdge({
-    configurationPath: `${ROOT}server/edge/edge.yaml`,
-    authority: { target, credentials: files.credentials, deadlineMs: 30_000 },
-    listen: { http: { host: "127.0.0.1", port: 0 } },
-    log: { ...silentLog, info: (line) => lines.push(line), warn: (line) => lines.push(line) },
-  });
-  onTestFinished(() => edge.close());
+  const edge = deployment.use(
+    await startEdge({
+      configurationPath: `${ROOT}server/edge/edge.yaml`,
+      authority: { target, credentials: files.credentials, deadlineMs: 30_000 },
+      listen: { http: { host: "127.0.0.1", port: 0 } },
+      log: { ...silentLog, info: (line) => lines.push(line), warn: (line) => lines.push(line) },
+    }),
+  );
   await eventually(() => lines.some(({ why }) => String(why).includes("tls.crt expired at")));
   await eventually(() => lines.some(({ cause }) => cause === "client-certificate-refused"));
 
@@ -143,21 +134,19 @@ describe("an open connection", () => {
       { name: "before", roles: ["issuer"], tenants: ["acme"], dnsNames: ["before"] },
       { name: "after", roles: ["issuer"], tenants: ["acme", "globex"], dnsNames: ["after"] },
     ];
-    const file = new ConfigurationOnDisk(callersSection(callers));
-    onTestFinished(file.remove.bind(file));
-    const authority = await createAuthority({
-      configurationPath: file.path,
+    const authority = await deployment.startAuthority({
+      configuration: callersSection(callers),
       tls: { ...server, clientCaPath: ca.path },
       connections: { ageMs: 1000 },
     });
-    onTestFinished(() => authority.close());
     const files = new RenewedFiles(ca.folder, "symlink", {
       ca: ca.cert,
       ...ca.issue({ names: "DNS:before" }),
     });
-    await using client = createSessionClient({
-      ...{ target: authority.address, credentials: files.credentials, deadlineMs: 30_000 },
-      ...{ tenantIds: ["acme", "globex"], clientName: "test" },
+    const client = deployment.sdk(authority, {
+      credentials: files.credentials,
+      deadlineMs: 30_000,
+      tenantIds: ["acme", "globex"],
     });
     const failures: unknown[] = [];
     await expect(client.tenant("globex").create({})).rejects.toMatchObject({
@@ -180,17 +169,15 @@ describe("an open connection", () => {
 describe("a command's connection", () => {
   it("follows the service key's file", async () => {
     const key = newServiceKey();
-    const file = new ConfigurationOnDisk(
+    const file = deployment.configurationFile(
       callersSection([{ name: "support", roles: ["revoker", "issuer"], tenants: "*", key }]),
     );
-    const authority = await createAuthority({ configurationPath: file.path });
+    const authority = await deployment.startAuthority({ configurationPath: file.path });
     const keyPath = `${file.path}.key`;
     writeFileSync(keyPath, newServiceKey());
     vi.stubEnv("COATCHECK_SERVICE_KEY_FILE", keyPath);
-    onTestFinished(async () => {
+    onTestFinished(() => {
       vi.unstubAllEnvs();
-      await authority.close();
-      file.remove();
     });
     const list = command({ target: authority.address });
 

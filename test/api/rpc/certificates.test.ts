@@ -6,17 +6,12 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { createLog } from "#server/telemetry/logging.js";
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-  type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
@@ -31,28 +26,12 @@ const CALLERS: TestCaller[] = [
   { name: "operator", roles: ["admin"], tenants: "*", key: newServiceKey() },
 ];
 
-let ca: TestCa;
-let otherCa: TestCa;
-let server: Certificate;
-let right: Certificate;
-let configuration: ConfigurationOnDisk;
-const closing: (() => void | Promise<void>)[] = [];
-
-beforeAll(() => {
-  ca = new TestCa();
-  otherCa = new TestCa("another authority");
-  server = ca.issue({ names: SERVER_NAMES });
-  right = ca.issue({ names: `URI:${LOGIN}` });
-  configuration = new ConfigurationOnDisk(callersSection(CALLERS));
-});
-
-afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
-});
-
-afterAll(() => {
-  for (const made of [ca, otherCa, configuration]) made.remove();
-});
+const suite = suiteDeployment();
+const ca = suite.certificateAuthority();
+const otherCa = suite.certificateAuthority("another authority");
+const server = ca.issue({ names: SERVER_NAMES });
+const right = ca.issue({ names: `URI:${LOGIN}` });
+const configuration = suite.configurationFile(callersSection(CALLERS));
 
 /** Creates TLS credentials that trust a CA. Without `own`, they have no client certificate. */
 function trusting(trusted: TestCa, own?: Certificate): ChannelCredentials {
@@ -60,11 +39,7 @@ function trusting(trusted: TestCa, own?: Certificate): ChannelCredentials {
 }
 
 function callAs(address: string, security: ChannelCredentials): SessionApi {
-  const api = new SessionApi(address, { security });
-  closing.push(() => {
-    api.close();
-  });
-  return api;
+  return deployment.api(address, { security });
 }
 
 /** Copies of the server's TLS files, which a test may overwrite. */
@@ -96,12 +71,11 @@ interface Running {
 async function startMutual(name: string): Promise<Running> {
   const files = new Files(name);
   const lines: string[] = [];
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     tls: files,
     configurationPath: configuration.path,
     log: createLog("info", { write: (line: string) => void lines.push(line) }),
   });
-  closing.push(() => authority.close());
   return { authority, files, errors: () => lines.filter((line) => line.includes('"error"')) };
 }
 
@@ -192,16 +166,9 @@ describe("a client certificate", () => {
   it("takes precedence over a service key, unless it matches no caller", async () => {
     running = await startMutual("decides");
     const serviceKey = String(CALLERS[2]?.key);
-    const [login, nobody] = [right, ca.issue({ names: "DNS:sidecar.example" })].map((own) => {
-      const api = new SessionApi(running.authority.address, {
-        security: trusting(ca, own),
-        serviceKey,
-      });
-      closing.push(() => {
-        api.close();
-      });
-      return api;
-    });
+    const [login, nobody] = [right, ca.issue({ names: "DNS:sidecar.example" })].map((own) =>
+      deployment.api(running.authority, { security: trusting(ca, own), serviceKey }),
+    );
 
     expect((await login?.create())?.token).not.toBe("");
     expect(await failure(Promise.resolve(login?.stats()))).toMatchObject({
@@ -248,10 +215,9 @@ describe("the authority's TLS listener", () => {
 
   it("requires no client certificate if no client CA is configured", async () => {
     const files = new Files("one-way");
-    const authority = await createAuthority({
+    const authority = await deployment.startAuthority({
       tls: { certPath: files.certPath, keyPath: files.keyPath },
     });
-    closing.push(() => authority.close());
 
     expect((await callAs(authority.address, trusting(ca)).create()).token).not.toBe("");
   });
@@ -278,7 +244,10 @@ describe("the authority's TLS listener", () => {
     };
     const { port } = await startProcess(env);
 
-    const check = startChild("server/src/cli/health.ts", { args: ["", `127.0.0.1:${port}`], env });
+    const check = deployment.startChild("server/src/cli/health.ts", {
+      args: ["", `127.0.0.1:${port}`],
+      env,
+    });
 
     expect(await check.exited).toMatchObject({ code: 0 });
     expect(check.stdout).toContain("SERVING");
@@ -288,7 +257,7 @@ describe("the authority's TLS listener", () => {
     "refuses to listen on a non-loopback address %s",
     async (what) => {
       const files = new Files("exposed");
-      const child = startChild("server/src/main.ts", {
+      const child = deployment.startChild("server/src/main.ts", {
         env: {
           COATCHECK_LISTEN: "0.0.0.0:0",
           COATCHECK_REDIS_URL: "redis://127.0.0.1:1",
@@ -301,7 +270,6 @@ describe("the authority's TLS listener", () => {
               }),
         },
       });
-      closing.push(() => child.kill().then(() => undefined));
 
       expect(await child.exited).toMatchObject({ code: 2 });
       expect(child.stderr).toContain(
@@ -341,7 +309,7 @@ describe("replaced certificate files", () => {
     const load = Array.from({ length: 8 }, async () => {
       while (isLoaded) {
         // Open a new connection every five calls, so that the load includes TLS handshakes.
-        const api = new SessionApi(authority.address, { security: trustBoth(own) });
+        const api = deployment.api(authority, { security: trustBoth(own) });
         for (let call = 0; call < 5; call += 1) {
           calls += 1;
           await api.validate(token).catch((error: unknown) => failures.push(error));
@@ -425,7 +393,7 @@ describe("replaced certificate files", () => {
       mistake();
       authority.reload();
 
-      const api = new SessionApi(authority.address, { security: trusting(ca, right) });
+      const api = deployment.api(authority, { security: trusting(ca, right) });
       expect((await api.create()).token).not.toBe("");
       api.close();
       expect(errors()).toHaveLength(made + 1);
@@ -448,7 +416,7 @@ describe("replaced certificate files", () => {
 async function startProcess(env: Record<string, string>): Promise<{ child: Child; port: number }> {
   const files = new Files("process");
   const port = await freePort();
-  const child = startChild("server/src/main.ts", {
+  const child = deployment.startChild("server/src/main.ts", {
     env: {
       COATCHECK_LISTEN: `127.0.0.1:${port}`,
       COATCHECK_TLS_CERT: files.certPath,
@@ -456,7 +424,6 @@ async function startProcess(env: Record<string, string>): Promise<{ child: Child
       ...env,
     },
   });
-  closing.push(() => child.kill().then(() => undefined));
   await child.waitForLine(/listens on/);
   return { child, port };
 }

@@ -1,8 +1,8 @@
-import { afterAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
 const MESSAGE = "Cannot use TLS with this version of @grpc/grpc-js";
 const PRELOAD = `--import=${ROOT}test/api/rpc/changed-grpc.mjs`;
@@ -17,12 +17,8 @@ const CHANGES = [
   ["waitForReady", "untilReady"],
 ];
 
-const ca = new TestCa();
+const ca = suiteDeployment().certificateAuthority();
 const target = `127.0.0.1:${await freePort()}`;
-
-afterAll(() => {
-  ca.remove();
-});
 
 /** Creates a client, which does not connect yet, in a process with a changed grpc-js. */
 async function createClient(change: readonly string[], credentials: unknown): Promise<Child> {
@@ -51,7 +47,7 @@ describe("a grpc-js whose private TLS members have changed", () => {
   });
 
   it("is refused by the command line", async () => {
-    const child = startChild("server/src/cli/coatcheck.ts", {
+    const child = deployment.startChild("server/src/cli/coatcheck.ts", {
       args: ["--target", target, "--ca", ca.path, "sessions", "list", "acme", "ada"],
       nodeArgs: [PRELOAD],
       env: { GRPC_CHANGE: JSON.stringify(RENAMED_FACTORY) },

@@ -1,5 +1,5 @@
 import type { Revision } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { eventually } from "../../kit/time/eventually.js";
 import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
@@ -19,10 +19,6 @@ beforeEach(async () => {
     watch: { reconnectWithinMs: 100 },
   });
   deploymentId = await server.store.deploymentId();
-});
-
-afterEach(async () => {
-  await server.close();
 });
 
 describe("a connection that reaches its age", () => {

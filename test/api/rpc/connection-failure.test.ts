@@ -4,7 +4,6 @@ import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:
 import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import {
   type ClientCredentials,
   type ConnectionFailure,
@@ -12,19 +11,19 @@ import {
   type SessionClient,
   type SessionClientOptions,
 } from "@coatcheck/client";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
-  ConfigurationOnDisk,
+  keyedCaller,
   newServiceKey,
   type TestCaller,
 } from "../../kit/deployment/callers.js";
+import type { InstanceOptions } from "../../kit/deployment/deployment.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort, listeningPort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
+import type { Certificate } from "../../kit/tls/certificates.js";
 
 const FAILING =
   "cannot receive revocations from the authority; retrying. Cached sessions are " +
@@ -36,27 +35,11 @@ const FAILING =
  * Node and OpenSSL, so these tests also detect when one of them changes its wording.
  */
 
-const closing: (() => void | Promise<void>)[] = [];
-const folders: { remove(): void }[] = [];
-let ca: TestCa;
-let otherCa: TestCa;
-let own: Certificate;
-let foreign: Certificate;
-
-beforeAll(() => {
-  [ca, otherCa] = [new TestCa(), new TestCa("another authority")];
-  folders.push(ca, otherCa);
-  own = ca.issue({ names: "DNS:service.example" });
-  foreign = otherCa.issue({ names: "DNS:service.example" });
-});
-
-afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
-});
-
-afterAll(() => {
-  for (const folder of folders) folder.remove();
-});
+const suite = suiteDeployment();
+const ca = suite.certificateAuthority();
+const otherCa = suite.certificateAuthority("another authority");
+const own = ca.issue({ names: "DNS:service.example" });
+const foreign = otherCa.issue({ names: "DNS:service.example" });
 
 /** Starts an authority with a certificate for these names, and returns its address. */
 async function tlsAuthority({ names = "IP:127.0.0.1", isMutual = false } = {}): Promise<string> {
@@ -64,18 +47,14 @@ async function tlsAuthority({ names = "IP:127.0.0.1", isMutual = false } = {}): 
   const callers: TestCaller[] = [
     { name: "service", roles: ["validator"], tenants: ["acme"], dnsNames: ["service.example"] },
   ];
-  const configuration = new ConfigurationOnDisk(callersSection(callers));
-  folders.push(configuration);
   const mutual = isMutual
-    ? { tls: { certPath, keyPath, clientCaPath: ca.path }, configurationPath: configuration.path }
+    ? { tls: { certPath, keyPath, clientCaPath: ca.path }, configuration: callersSection(callers) }
     : { tls: { certPath, keyPath } };
-  return await started(createAuthority(mutual));
+  return await addressOf(mutual);
 }
 
-async function started(starting: Promise<Authority>): Promise<string> {
-  const authority = await starting;
-  closing.push(() => authority.close());
-  return authority.address;
+async function addressOf(options?: InstanceOptions): Promise<string> {
+  return (await deployment.startAuthority(options)).address;
 }
 
 /** Starts a TLS server that does not serve gRPC, and returns its address. */
@@ -91,7 +70,7 @@ async function listening(server: Server): Promise<string> {
     sockets.add(socket.on("error", () => undefined));
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  closing.push(() => {
+  deployment.defer(() => {
     for (const socket of sockets) socket.destroy();
     server.close();
   });
@@ -109,8 +88,7 @@ function connect(target: string, options: Partial<SessionClientOptions> = {}): L
   function note(message: string, fields: object = {}): void {
     if (message.includes("revocations from the authority")) lines.push([message, fields]);
   }
-  const client = createTestClient(target, { ...options, logger: { info: note, warn: note } });
-  closing.push(() => client.close());
+  const client = deployment.sdk(target, { ...options, logger: { info: note, warn: note } });
   return { client, lines };
 }
 
@@ -166,7 +144,7 @@ const LASTING: readonly Row[] = [
     () => tlsAuthority({ isMutual: true }),
     trusting,
   ],
-  ["TLS to a plaintext port", "not-tls", () => started(createAuthority()), trusting],
+  ["TLS to a plaintext port", "not-tls", () => addressOf(), trusting],
   ["an invalid address", "address-invalid", () => Promise.resolve("ipv4:999.1.1.1:1"), plaintext],
 ];
 
@@ -298,7 +276,7 @@ describe("an SDK client that connects to an authority", () => {
     const { client, lines } = connect(`127.0.0.1:${String(port)}`);
     const ready = client.ready();
     await eventually(() => client.status().counters.syncFailures >= 6);
-    await started(createAuthority({ listen: { host: "127.0.0.1", port } }));
+    await addressOf({ listen: { host: "127.0.0.1", port } });
     await ready;
     await eventually(() => lines.at(-1)?.[0] === "receiving revocations from the authority again");
 
@@ -319,12 +297,7 @@ function abortable(): { readonly signal: AbortSignal; readonly abort: () => void
 }
 
 describe("a caller", () => {
-  const known: TestCaller = {
-    name: "issuer",
-    roles: ["issuer"],
-    tenants: ["acme"],
-    key: newServiceKey(),
-  };
+  const known = keyedCaller("issuer", ["issuer"], ["acme"]);
 
   it.each([
     ["with an unknown service key", newServiceKey(), "caller-unknown"],
@@ -332,9 +305,7 @@ describe("a caller", () => {
   ])(
     "%s gets the reason from ready(), status() and the log",
     async (_title, serviceKey = "", reason) => {
-      const configuration = new ConfigurationOnDisk(callersSection([known]));
-      folders.push(configuration);
-      const target = await started(createAuthority({ configurationPath: configuration.path }));
+      const target = await addressOf({ configuration: callersSection([known]) });
       const { client, lines } = connect(target, { serviceKey });
 
       expect(await refusal(client.ready())).toMatchObject({ reason, applied: "no" });

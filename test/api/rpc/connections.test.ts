@@ -3,44 +3,17 @@
 import { connect as connectHttp2, type IncomingHttpHeaders } from "node:http2";
 import { connect as connectTcp } from "node:net";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
-import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { credentials } from "@grpc/grpc-js";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
-const closers: (() => Promise<void> | void)[] = [];
 const key = newServiceKey();
-
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
-
-async function start(options: AuthorityOptions): Promise<Authority> {
-  const authority = await createAuthority(options);
-  closers.push(() => authority.close());
-  return authority;
-}
-
-function client(
-  { address }: Authority,
-  options: { readonly security?: ChannelCredentials; readonly serviceKey?: string } = {},
-): SessionApi {
-  const api = new SessionApi(address, options);
-  closers.push(() => {
-    api.close();
-  });
-  return api;
-}
 
 interface Stranger {
   readonly isClosed: () => boolean;
@@ -56,7 +29,7 @@ async function stranger({ port }: Authority): Promise<Stranger> {
       isClosed = true;
     });
   socket.resume();
-  closers.push(() => {
+  deployment.defer(() => {
     socket.destroy();
   });
   await new Promise((resolve) => socket.once("connect", resolve));
@@ -67,19 +40,19 @@ describe.each(["plaintext", "TLS"])(
   "an authority instance filled to connections_max by unauthenticated peers, over %s",
   (transport) => {
     it("accepts a new caller by closing the oldest unauthenticated connection", async () => {
-      const ca = new TestCa();
-      closers.push(() => {
-        ca.remove();
-      });
+      const ca = deployment.certificateAuthority();
       const tls = transport === "TLS" ? ca.issue({ names: "IP:127.0.0.1" }) : undefined;
-      const authority = await start({ limits: { connectionsMax: 8 }, ...(tls && { tls }) });
+      const authority = await deployment.startAuthority({
+        limits: { connectionsMax: 8 },
+        ...(tls && { tls }),
+      });
       const security = tls && { security: credentials.createSsl(ca.cert) };
-      const first = client(authority, security);
+      const first = deployment.api(authority, security);
       const { token } = await first.create();
       const strangers: Stranger[] = [];
       for (let count = 0; count < 7; count += 1) strangers.push(await stranger(authority));
 
-      const second = client(authority, security);
+      const second = deployment.api(authority, security);
       expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
 
       await eventually(() => strangers[0]?.isClosed());
@@ -88,8 +61,8 @@ describe.each(["plaintext", "TLS"])(
     });
 
     it("closes only unauthenticated connections, however many arrive, and keeps a caller's connection open", async () => {
-      const authority = await start({ limits: { connectionsMax: 4 } });
-      const api = client(authority);
+      const authority = await deployment.startAuthority({ limits: { connectionsMax: 4 } });
+      const api = deployment.api(authority);
       const { token } = await api.create();
       const strangers: Stranger[] = [];
       for (let count = 0; count < 20; count += 1) strangers.push(await stranger(authority));
@@ -103,17 +76,16 @@ describe.each(["plaintext", "TLS"])(
 describe("a connection whose call fails authentication", () => {
   it("does not keep known callers out when connections_max is reached", async () => {
     const edge = { name: "edge", roles: ["issuer", "validator"], tenants: "*" as const, key };
-    const file = new ConfigurationOnDisk(callersSection([edge]));
-    closers.push(() => {
-      file.remove();
+    const authority = await deployment.startAuthority({
+      configuration: callersSection([edge]),
+      limits: { connectionsMax: 2 },
     });
-    const authority = await start({ configurationPath: file.path, limits: { connectionsMax: 2 } });
-    const unknown = client(authority, { serviceKey: newServiceKey() });
+    const unknown = deployment.api(authority, { serviceKey: newServiceKey() });
     expect(await failure(unknown.create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
-    const known = client(authority, { serviceKey: key });
+    const known = deployment.api(authority, { serviceKey: key });
     const { token } = await known.create();
 
-    const another = client(authority, { serviceKey: key });
+    const another = deployment.api(authority, { serviceKey: key });
     expect((await another.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     expect((await known.validate(token)).outcome).toBe(ValidationOutcome.VALID);
   });
@@ -125,36 +97,31 @@ describe("the connections of one caller", () => {
 
   beforeEach(async () => {
     const all = { roles: ["issuer", "validator"], tenants: "*" as const };
-    const file = new ConfigurationOnDisk(
-      callersSection([
-        { ...all, name: "edge", key },
-        { ...all, name: "shop", key: other },
-      ]),
-    );
-    closers.push(() => {
-      file.remove();
-    });
-    authority = await start({
-      configurationPath: file.path,
+    const configuration = callersSection([
+      { ...all, name: "edge", key },
+      { ...all, name: "shop", key: other },
+    ]);
+    authority = await deployment.startAuthority({
+      configuration,
       limits: { connectionsPerCallerMax: 2 },
     });
   });
 
   it("are rejected above connections_per_caller_max, without affecting other callers", async () => {
     const [first, second] = [
-      client(authority, { serviceKey: key }),
-      client(authority, { serviceKey: key }),
+      deployment.api(authority, { serviceKey: key }),
+      deployment.api(authority, { serviceKey: key }),
     ];
     const { token } = await first.create();
     await second.validate(token);
-    const third = client(authority, { serviceKey: key });
+    const third = deployment.api(authority, { serviceKey: key });
 
     expect(await failure(third.validate(token))).toMatchObject({
       code: "RESOURCE_EXHAUSTED",
       reason: "RATE_LIMITED",
       metadata: { limit: "connections_per_caller_max", bound: "2" },
     });
-    const shop = client(authority, { serviceKey: other });
+    const shop = deployment.api(authority, { serviceKey: other });
     expect((await shop.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
 
@@ -165,7 +132,7 @@ describe("the connections of one caller", () => {
 
   it("get RESOURCE_EXHAUSTED and are then closed if they exceed the per-caller limit", async () => {
     for (let count = 0; count < 2; count += 1) {
-      await client(authority, { serviceKey: key }).create();
+      await deployment.api(authority, { serviceKey: key }).create();
     }
     const connection = connectHttp2(`http://${authority.address}`);
     connection.on("error", () => undefined);
@@ -183,7 +150,7 @@ describe("request metadata larger than 8 KiB", () => {
   let authority: Authority;
 
   beforeEach(async () => {
-    authority = await start({ reflection: true });
+    authority = await deployment.startAuthority({ reflection: true });
   });
 
   it.each([
@@ -197,7 +164,7 @@ describe("request metadata larger than 8 KiB", () => {
     "/no.such.Service/Method",
   ])("is rejected with its size and the limit before any message arrives: %s", async (path) => {
     const connection = connectHttp2(`http://${authority.address}`);
-    closers.push(() => {
+    deployment.defer(() => {
       connection.destroy();
     });
     const { stream, answered } = call(connection, path, { "x-large": "<".repeat(9000) });
@@ -215,7 +182,7 @@ describe("request metadata larger than 8 KiB", () => {
 
   it("has a hard limit of 16 KiB, which the server announces in its HTTP/2 settings", async () => {
     const connection = connectHttp2(`http://${authority.address}`);
-    closers.push(() => {
+    deployment.defer(() => {
       connection.destroy();
     });
     const settings = await new Promise((resolve) => connection.once("remoteSettings", resolve));
@@ -226,11 +193,11 @@ describe("request metadata larger than 8 KiB", () => {
   it.each([17_000, 70_000, 120_000])(
     "causes an immediate stream reset at %d bytes, and the server keeps serving",
     async (bytes) => {
-      const api = client(authority);
+      const api = deployment.api(authority);
       const connection = connectHttp2(`http://${authority.address}`, {
         maxSendHeaderBlockLength: 1_000_000,
       });
-      closers.push(() => {
+      deployment.defer(() => {
         connection.destroy();
       });
       connection.on("error", () => undefined);

@@ -1,21 +1,22 @@
+import { randomUUID } from "node:crypto";
+
 import { RevocationReason, SessionState, ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let api: SessionApi;
 let subject = "";
-
-withAuthority(
-  {
+const { api } = await suiteDeployment().startAuthority({
+  policies: {
     strict: { maxSessionsPerSubject: 1, limitAction: "deny" },
     recoverable: { recoveryWindowMs: 600_000 },
   },
-  (given) => {
-    ({ api, subject } = given);
-  },
-);
+});
+
+beforeEach(() => {
+  subject = randomUUID();
+});
 
 describe("CreateSession", () => {
   it("returns a session with all the requested fields, and a token that validates", async () => {

@@ -23,8 +23,8 @@ import {
 } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { readFailure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { readFailure } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { createCallContext } from "./call-context.js";
@@ -106,7 +106,7 @@ describe("a creation that has to end many sessions first", () => {
     let reached: (() => void) | undefined;
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (release = resolve));
-    const authority = await createAuthority({
+    const { api } = await deployment.startAuthority({
       policies: { endless: { maxSessionsPerSubject: 0 } },
       createStore: wrappedStore({
         before: async (method) => {
@@ -116,7 +116,6 @@ describe("a creation that has to end many sessions first", () => {
         },
       }),
     });
-    const api = new SessionApi(authority.address);
     for (let count = 0; count < 40; count += 1) {
       await api.create({ subject: "alice", policy: "endless" });
     }
@@ -151,8 +150,6 @@ describe("a creation that has to end many sessions first", () => {
     // Each answer comes after the step that was let go.
     const left = (await api.list({ subject: "alice" })).sessions.length;
     expect(left).toBe(30);
-    api.close();
-    await authority.close();
   });
 });
 
@@ -166,7 +163,7 @@ describe("a change that waits for another change of its session", () => {
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (release = resolve));
     const reads: string[] = [];
-    const authority = await createAuthority({
+    const { api } = await deployment.startAuthority({
       createStore: wrappedStore({
         before: async (method) => {
           if (method !== "read") return;
@@ -175,7 +172,6 @@ describe("a change that waits for another change of its session", () => {
         },
       }),
     });
-    const api = new SessionApi(authority.address);
     const { token, session } = await api.create();
     const sessionId = session?.sessionId ?? "";
     const set = new Map([["a", "1"]]);
@@ -210,7 +206,5 @@ describe("a change that waits for another change of its session", () => {
     await api.validate(token);
 
     expect(reads).toHaveLength(1);
-    api.close();
-    await authority.close();
   });
 });

@@ -1,55 +1,25 @@
 import type { Authority } from "#server/authority/create-authority.js";
 import { ListAuditEventsRequest, type AuditEvent, WatchRevocationsRequest } from "@coatcheck/proto";
 import { credentials, status } from "@grpc/grpc-js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-  type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { callersSection, keyedCaller, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-const ORDERS: TestCaller = {
-  name: "orders",
-  roles: ["validator"],
-  tenants: ["acme"],
-  key: newServiceKey(),
-};
-const AUDITOR: TestCaller = {
-  name: "auditor",
-  roles: ["auditor"],
-  tenants: "*",
-  key: newServiceKey(),
-};
+const ORDERS = keyedCaller("orders", ["validator"], ["acme"]);
+const AUDITOR = keyedCaller("auditor", ["auditor"], "*");
 
-let configuration: ConfigurationOnDisk;
 let authority: Authority;
-const apis: SessionApi[] = [];
 
 beforeEach(async () => {
-  configuration = new ConfigurationOnDisk(callersSection([ORDERS, AUDITOR]));
-  authority = await createAuthority({
-    configurationPath: configuration.path,
-    createStore: storeUnderTest.create,
-  });
-});
-
-afterEach(async () => {
-  for (const api of apis.splice(0)) api.close();
-  await authority.close();
-  configuration.remove();
+  authority = await deployment.startAuthority({ configuration: callersSection([ORDERS, AUDITOR]) });
 });
 
 function apiOf({ key }: { readonly key?: string | undefined } = {}): SessionApi {
-  const api = new SessionApi(authority.address, key === undefined ? {} : { serviceKey: key });
-  apis.push(api);
-  return api;
+  return deployment.api(authority, { serviceKey: key });
 }
 
 /** Refusals are recorded a moment after they are told. */

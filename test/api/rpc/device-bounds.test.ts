@@ -1,12 +1,9 @@
-import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 
 /*
  * The device as a browser tells it: a user agent of any length, an address however it is
@@ -15,33 +12,19 @@ import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 
 const OFF = { ipAddress: "off", userAgent: "off", deviceId: "off" } as const;
 
-let authority: Authority;
-let api: SessionApi;
 let service: SessionClient;
 
-beforeAll(async () => {
-  authority = await createAuthority({
-    createStore: storeUnderTest.create,
-    policies: {
-      agent: { binding: { ...OFF, userAgent: "enforce" } },
-      address: { binding: { ...OFF, ipAddress: "enforce" } },
-      household: { binding: { ...OFF, ipAddress: "enforce", ipPrefixV4: 24, ipPrefixV6: 64 } },
-    },
-  });
-  api = new SessionApi(authority.address);
+const authority = await suiteDeployment().startAuthority({
+  policies: {
+    agent: { binding: { ...OFF, userAgent: "enforce" } },
+    address: { binding: { ...OFF, ipAddress: "enforce" } },
+    household: { binding: { ...OFF, ipAddress: "enforce", ipPrefixV4: 24, ipPrefixV6: 64 } },
+  },
 });
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
-});
+const { api } = authority;
 
 beforeEach(() => {
-  service = createTestClient(authority.address);
-});
-
-afterEach(async () => {
-  await service.close();
+  service = deployment.sdk(authority);
 });
 
 describe("a user agent of any length", () => {

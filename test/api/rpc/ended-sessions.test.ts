@@ -1,8 +1,8 @@
 import { systemClock } from "#server/base/clock.js";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const IDLE_MS = 600_000;
@@ -10,15 +10,15 @@ const IDLE_MS = 600_000;
 it("onEnded tells an expiry, and none of a session that was used elsewhere or can be recovered", async () => {
   let aheadMs = 0;
   const deadlines: (() => void)[] = [];
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
     policies: {
       default: { idleTimeoutMs: IDLE_MS },
       lenient: { idleTimeoutMs: IDLE_MS, recoveryWindowMs: 3_600_000 },
     },
   });
-  const other = createTestClient(authority.address, { deadlineMs: 60_000 });
-  const service = createTestClient(authority.address, {
+  const other = deployment.sdk(authority, { deadlineMs: 60_000 });
+  const service = deployment.sdk(authority, {
     clock: {
       ...systemClock,
       // The timers of sessions are run by the test: nobody waits for one to idle out.
@@ -27,10 +27,6 @@ it("onEnded tells an expiry, and none of a session that was used elsewhere or ca
         return systemClock.setTimer(delayMs, run);
       },
     },
-  });
-  onTestFinished(async () => {
-    await Promise.all([service.close(), other.close()]);
-    await authority.close();
   });
   const told: string[] = [];
   await service.ready();

@@ -1,11 +1,9 @@
 import { systemRandomness } from "#client/base/random.js";
-import type { Authority } from "#server/authority/create-authority.js";
 import { parseToken } from "#server/session/token.js";
 import { RotationTrigger } from "@coatcheck/proto";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -39,28 +37,18 @@ const SAMPLES = 64;
 const CREATION_NONCE = 32;
 const ROTATION_NONCE = 16;
 
-let authority: Authority;
-let api: SessionApi;
 /** The nonces and event ids that the store was handed. */
 let handed: { nonce: string; eventId: string }[] = [];
 
-beforeAll(async () => {
-  authority = await createAuthority({
-    createStore: wrappedStore({
-      before: (_method, command) => {
-        const { nonce = "", eventId = "" } = command as { nonce?: string; eventId?: string };
-        handed.push({ nonce, eventId });
-      },
-    }),
-    policies: { default: { maxSessionsPerSubject: 0, recoveryWindowMs: 60_000 } },
-    limits: { createsPerSubjectMax: 0 },
-  });
-  api = new SessionApi(authority.address);
-});
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
+const { api } = await suiteDeployment().startAuthority({
+  createStore: wrappedStore({
+    before: (_method, command) => {
+      const { nonce = "", eventId = "" } = command as { nonce?: string; eventId?: string };
+      handed.push({ nonce, eventId });
+    },
+  }),
+  policies: { default: { maxSessionsPerSubject: 0, recoveryWindowMs: 60_000 } },
+  limits: { createsPerSubjectMax: 0 },
 });
 
 describe("the random parts (S-01)", () => {

@@ -1,17 +1,16 @@
 import { createServer, type Server } from "node:net";
 
 import type { Authority } from "#server/authority/create-authority.js";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startChild } from "../../kit/process/child.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 
 // The environment that a process finds itself in, and that nobody wrote for it.
 
 describe("a proxy of the environment", () => {
+  const suite = suiteDeployment();
   const NAMES = ["http_proxy", "https_proxy", "grpc_proxy", "HTTP_PROXY", "HTTPS_PROXY"];
   let authority: Authority;
   let proxy: Server;
@@ -19,11 +18,12 @@ describe("a proxy of the environment", () => {
   let env: Record<string, string>;
 
   beforeAll(async () => {
-    authority = await createAuthority();
+    authority = await suite.startAuthority();
     proxy = createServer((socket) => {
       proxied += 1;
       socket.destroy();
     });
+    suite.use(proxy);
     const port = await freePort();
     await new Promise<void>((resolve) => proxy.listen(port, "127.0.0.1", resolve));
     env = Object.fromEntries(NAMES.map((name) => [name, `http://127.0.0.1:${port}`]));
@@ -37,21 +37,15 @@ describe("a proxy of the environment", () => {
     vi.unstubAllEnvs();
   });
 
-  afterAll(async () => {
-    proxy.close();
-    await authority.close();
-  });
-
   it("gets no call of the SDK, and so no token", async () => {
     for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-    const service = createTestClient(authority.address);
+    const service = deployment.sdk(authority);
 
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const { token } = await service.create({ subject: "alice" });
 
     expect((await service.validate(token)).kind).toBe("valid");
     expect(proxied).toBe(0);
-    await service.close();
   });
 
   it("gets no call of the operator's command, and so no service key", async () => {
@@ -64,7 +58,10 @@ describe("a proxy of the environment", () => {
   });
 
   it("gets no question of the container's health check", async () => {
-    const check = startChild("server/src/cli/health.ts", { args: ["", authority.address], env });
+    const check = deployment.startChild("server/src/cli/health.ts", {
+      args: ["", authority.address],
+      env,
+    });
 
     expect(await check.exited, check.stdout).toMatchObject({ code: 0 });
     expect(proxied).toBe(0);
@@ -84,13 +81,12 @@ describe("a Service of Kubernetes that is called coatcheck", () => {
       COATCHECK_PORT_7443_TCP_PORT: "7443",
       COATCHECK_PORT_7443_TCP_ADDR: "10.3.104.46",
     };
-    const child = startChild("server/src/main.ts", { env });
+    const child = deployment.startChild("server/src/main.ts", { env });
     await child.waitForLine(/coatcheck serve/);
 
     // It asks where the authority listens: no argument names the port.
-    const check = startChild("server/src/cli/health.ts", { env });
+    const check = deployment.startChild("server/src/cli/health.ts", { env });
 
     expect(await check.exited, check.stdout).toMatchObject({ code: 0 });
-    await child.kill();
   });
 });

@@ -12,11 +12,10 @@ import {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { scrape } from "../../kit/telemetry/prometheus.js";
@@ -47,7 +46,7 @@ async function start(): Promise<{ break: (layer: Layer, thrown: unknown) => void
       },
     });
   }
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     metricsListen: { host: "127.0.0.1", port: 0 },
     log: createLog("debug", { write: (line) => void (logged += line) }),
     createStore: (options): Store => {
@@ -66,18 +65,13 @@ async function start(): Promise<{ break: (layer: Layer, thrown: unknown) => void
       });
     },
   });
-  api = new SessionApi(authority.address);
+  api = deployment.api(authority);
   return {
     break: (layer, thrown) => {
       broken = { layer, thrown };
     },
   };
 }
-
-afterEach(async () => {
-  api.close();
-  await authority.close();
-});
 
 /** Every RPC that asks a store for something. What came back, as text, and whether it failed. */
 async function callEverything(token: string, sessionId: string): Promise<string[]> {
@@ -168,7 +162,7 @@ describe("an error that nobody caught", () => {
   ])("ends the process with 1 and is not printed where it is %s", async (_name, statement) => {
     await start();
     const preload = `process.once("SIGUSR2", () => { ${statement}; });`;
-    const child = startChild("server/src/main.ts", {
+    const child = deployment.startChild("server/src/main.ts", {
       env: {
         COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
         COATCHECK_LOG_LEVEL: "debug",

@@ -2,7 +2,6 @@
 
 import { randomUUID } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
   type CreateSessionRequest,
@@ -15,16 +14,14 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { failure } from "../../kit/clients/session-api.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
-import { withAuthority } from "./with-authority.js";
 
-let api: SessionApi;
 let tenantId = "";
-
-withAuthority({ endless: { idleTimeoutMs: 0, maxSessionsPerSubject: 0 } }, (given) => {
-  ({ api } = given);
+const { api } = await suiteDeployment().startAuthority({
+  policies: { endless: { idleTimeoutMs: 0, maxSessionsPerSubject: 0 } },
 });
 
 beforeEach(() => {
@@ -201,7 +198,6 @@ describe("BatchRevokeSessions", () => {
 
     const told = await failure(half.api.batchRevoke(request));
     const rest = await half.api.batchRevoke(request);
-    await half.close();
 
     expect(told).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
     expect(rest).toMatchObject({ revoked: 5, alreadyRevoked: 0, notFound: 0 });
@@ -304,7 +300,6 @@ describe("RevokeTenantSessions", () => {
 
     const told = await failure(half.api.revokeTenant(request));
     const { revisions } = await half.api.revokeTenant(request);
-    await half.close();
 
     expect(told).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
     expect(revisions).toHaveLength(16);
@@ -322,7 +317,6 @@ describe("RevokeTenantSessions", () => {
 
     // Its request id is known in 15 partitions.
     const told = await failure(half.api.revokeTenant({ ...request, clientId: "web" }));
-    await half.close();
 
     expect(told).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
   });
@@ -337,7 +331,6 @@ describe("RevokeTenantSessions", () => {
 
     const revoked = await without.api.revokeTenant({ tenantId, clientId: "tv" });
     const dry = await failure(without.api.revokeTenant({ tenantId, dryRun: true }));
-    await without.close();
 
     expect(revoked).toMatchObject({ matchedEstimate: 1n });
     expect(revoked.revisions).toHaveLength(16);
@@ -360,16 +353,6 @@ function forge(place: string): string {
 }
 
 /** An authority of its own, whose store fails where a test says. */
-async function openWith(
-  intercept: Intercept,
-): Promise<{ readonly api: SessionApi; readonly close: () => Promise<void> }> {
-  const authority: Authority = await createAuthority({ createStore: wrappedStore(intercept) });
-  const own = new SessionApi(authority.address);
-  return {
-    api: own,
-    close: async () => {
-      own.close();
-      await authority.close();
-    },
-  };
+async function openWith(intercept: Intercept): Promise<Instance> {
+  return await deployment.startAuthority({ createStore: wrappedStore(intercept) });
 }

@@ -1,32 +1,20 @@
 // Calls that programs written for the first release make, against a real authority.
 
-import type { Authority } from "#server/authority/create-authority.js";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { validationOutcome } from "../../kit/clients/sdk.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let authority: Authority;
 let client: SessionClient;
 let warnings: string[];
 
-beforeAll(async () => {
-  authority = await createAuthority();
-});
-
-afterAll(async () => {
-  await authority.close();
-});
+const authority = await suiteDeployment().startAuthority();
 
 beforeEach(() => {
   warnings = [];
   const logger = { info: () => undefined, warn: (message: string) => warnings.push(message) };
-  client = createTestClient(authority.address, { logger, deadlineMs: 30_000 });
-});
-
-afterEach(async () => {
-  await client.close();
+  client = deployment.sdk(authority, { logger, deadlineMs: 30_000 });
 });
 
 describe("create", () => {
@@ -60,10 +48,7 @@ describe("revoke", () => {
   });
 
   it("does not find the session of another tenant", async () => {
-    await using other = createTestClient(authority.address, {
-      tenantId: "globex",
-      deadlineMs: 30_000,
-    });
+    const other = deployment.sdk(authority, { tenantId: "globex", deadlineMs: 30_000 });
     const { session } = await other.create({ subject: "ada" });
 
     expect(await client.revoke(session)).toMatchObject({ found: false });

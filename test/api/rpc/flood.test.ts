@@ -14,12 +14,8 @@ import { status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { heapBytes } from "../../kit/process/heap-bytes.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -36,23 +32,21 @@ let asked: number;
 
 beforeEach(async () => {
   asked = 0;
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     createStore: wrappedStore({
       before: () => {
         asked += 1;
       },
     }),
   });
-  api = new SessionApi(authority.address);
+  api = deployment.api(authority);
   ({ token } = await api.create());
   connection = connect(`http://${authority.address}`);
   connection.on("error", () => undefined);
 });
 
-afterEach(async () => {
+afterEach(() => {
   connection.destroy();
-  api.close();
-  await authority.close();
 });
 
 /** A message as gRPC frames it. */
@@ -187,21 +181,17 @@ describe("a flood of streams that are opened and cancelled", () => {
 describe("a stranger where clients have no certificates", () => {
   const key = newServiceKey();
   let keyed: Authority;
-  let file: ConfigurationOnDisk;
   let line: ClientHttp2Session;
 
   beforeEach(async () => {
     const edge = { name: "edge", roles: ["validator", "auditor"], tenants: "*" as const, key };
-    file = new ConfigurationOnDisk(callersSection([edge]));
-    keyed = await createAuthority({ configurationPath: file.path });
+    keyed = await deployment.startAuthority({ configuration: callersSection([edge]) });
     line = connect(`http://${keyed.address}`);
     line.on("error", () => undefined);
   });
 
-  afterEach(async () => {
+  afterEach(() => {
     line.destroy();
-    await keyed.close();
-    file.remove();
   });
 
   /** Begins a call, sends no message, and returns the status that comes all the same. */
@@ -226,7 +216,7 @@ describe("a stranger where clients have no certificates", () => {
 
   it("is in the audit trail, without a name", async () => {
     await begin(VALIDATE, "Bearer guessed");
-    const admin = new SessionApi(keyed.address, { serviceKey: key });
+    const admin = deployment.api(keyed, { serviceKey: key });
     const list = admin.admin.listAuditEvents.bind(admin.admin);
 
     const events = await eventually(async () => {
@@ -242,7 +232,6 @@ describe("a stranger where clients have no certificates", () => {
         statusCode: status.UNAUTHENTICATED,
       },
     ]);
-    admin.close();
   });
 
   it("does not keep a stream open that it never ends", async () => {
@@ -264,11 +253,10 @@ describe("a stranger where clients have no certificates", () => {
       stream.on("response", resolve);
       stream.end(framed(new Uint8Array()));
     });
-    const caller = new SessionApi(keyed.address, { serviceKey: key });
+    const caller = deployment.api(keyed, { serviceKey: key });
 
     expect(headers["grpc-status"]).toBeUndefined();
     expect((await caller.validate(token)).outcome).toBe(ValidationOutcome.NOT_FOUND);
     stream.destroy();
-    caller.close();
   });
 });

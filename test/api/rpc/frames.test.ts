@@ -20,7 +20,7 @@ import {
   windowUpdate,
 } from "../../kit/clients/http2-frames.js";
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
@@ -32,8 +32,8 @@ let socket: Socket;
 let isEnded: boolean;
 
 beforeEach(async () => {
-  authority = await createAuthority();
-  api = new SessionApi(authority.address);
+  authority = await deployment.startAuthority();
+  api = deployment.api(authority);
   ({ token } = await api.create());
   isEnded = false;
   socket = connectTcp({ port: authority.port, host: "127.0.0.1" });
@@ -46,10 +46,8 @@ beforeEach(async () => {
   socket.write(Buffer.concat([PREFACE, settings([])]));
 });
 
-afterEach(async () => {
+afterEach(() => {
   socket.destroy();
-  api.close();
-  await authority.close();
 });
 
 /** Sends frames until the connection has ended, and returns the number that were sent. */
@@ -149,7 +147,7 @@ describe("a flood of frames", () => {
   });
 
   it("of empty DATA in a request that never ends is over with the request's time", async () => {
-    const own = await createAuthority({ limits: { transferWaitMaxMs: 1000 } });
+    const own = await deployment.startAuthority({ limits: { transferWaitMaxMs: 1000 } });
     const line = connectTcp({ port: own.port, host: "127.0.0.1" });
     const received: Buffer[] = [];
     line.on("data", (bytes: Buffer) => received.push(bytes)).on("error", () => undefined);
@@ -164,6 +162,5 @@ describe("a flood of frames", () => {
       return Buffer.concat(received).includes(reset);
     });
     line.destroy();
-    await own.close();
   });
 });

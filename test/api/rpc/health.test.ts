@@ -3,9 +3,9 @@
 import type { Authority } from "#server/authority/create-authority.js";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { heapBytes } from "../../kit/process/heap-bytes.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -16,13 +16,8 @@ let authority: Authority;
 let client: Client;
 
 beforeEach(async () => {
-  authority = await createAuthority();
-  client = new Client(authority.address, credentials.createInsecure());
-});
-
-afterEach(async () => {
-  client.close();
-  await authority.close();
+  authority = await deployment.startAuthority();
+  client = deployment.use(new Client(authority.address, credentials.createInsecure()));
 });
 
 function same(bytes: Buffer): Buffer {

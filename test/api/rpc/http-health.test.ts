@@ -2,15 +2,13 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
-import { afterAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 import { boundStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
 const ANY_PORT = { host: "127.0.0.1", port: 0 };
 
@@ -22,16 +20,13 @@ async function get(address: string | undefined, path: string): Promise<string> {
 }
 
 async function startServer(env: Environment): Promise<Child> {
-  const child = startChild("server/src/main.ts", { env });
-  onTestFinished(async () => {
-    await child.kill();
-  });
+  const child = deployment.startChild("server/src/main.ts", { env });
   await child.waitForLine(/listens on/);
   return child;
 }
 
 async function runCheck(env: Environment, ...args: string[]): Promise<string> {
-  const check = startChild("server/src/cli/health.ts", { args, env });
+  const check = deployment.startChild("server/src/cli/health.ts", { args, env });
   return `${String((await check.exited).code)} ${check.stdout.trim()}`;
 }
 
@@ -43,7 +38,7 @@ describe("the HTTP health endpoints", () => {
     async function look(): Promise<void> {
       seen.push([await get(address, "/livez"), await get(address, "/readyz")]);
     }
-    const authority = await createAuthority({
+    const authority = await deployment.startAuthority({
       healthListen: { host: "127.0.0.1", port },
       createStore: (options) => ({
         ...boundStore(createMemoryStore(options)),
@@ -64,8 +59,7 @@ describe("the HTTP health endpoints", () => {
   });
 
   it("are not ready while Redis does not respond", async () => {
-    const redis = await startRedisServer();
-    onTestFinished(() => redis.close());
+    const redis = await deployment.startRedis();
     const address = `127.0.0.1:${await freePort()}`;
     const env = {
       COATCHECK_LISTEN: "127.0.0.1:0",
@@ -86,12 +80,11 @@ describe("the HTTP health endpoints", () => {
   });
 
   it("serve nothing else, and name a port that is in use", async () => {
-    const authority = await createAuthority({ healthListen: ANY_PORT });
-    onTestFinished(() => authority.close());
+    const authority = await deployment.startAuthority({ healthListen: ANY_PORT });
     const healthListen = { host: "127.0.0.1", port: authority.port };
 
     expect(await get(authority.healthAddress, "/metrics")).toBe("404 ");
-    await expect(createAuthority({ healthListen })).rejects.toThrow(
+    await expect(deployment.startAuthority({ healthListen })).rejects.toThrow(
       `Cannot serve health checks on ${authority.address}: the port is already in use (EADDRINUSE); choose another address in COATCHECK_HEALTH_LISTEN`,
     );
   });
@@ -100,8 +93,10 @@ describe("the HTTP health endpoints", () => {
     ["healthAddress", "/livez", 128],
     ["metricsAddress", "/metrics", 16],
   ] as const)("close idle connections to %s to admit a request", async (name, path, limit) => {
-    const authority = await createAuthority({ healthListen: ANY_PORT, metricsListen: ANY_PORT });
-    onTestFinished(() => authority.close());
+    const authority = await deployment.startAuthority({
+      healthListen: ANY_PORT,
+      metricsListen: ANY_PORT,
+    });
     const idle: Socket[] = [];
     while (idle.length < limit + 10) {
       const socket = connect(Number(authority[name]?.split(":")[1]), "127.0.0.1");
@@ -115,17 +110,13 @@ describe("the HTTP health endpoints", () => {
 });
 
 describe("the container's health check", () => {
-  const ca = new TestCa();
+  const ca = suiteDeployment().certificateAuthority();
   const server = ca.issue({ names: "IP:127.0.0.1", isServerOnly: true });
   const mutualTls = {
     COATCHECK_TLS_CERT: server.certPath,
     COATCHECK_TLS_KEY: server.keyPath,
     COATCHECK_TLS_CLIENT_CA: ca.path,
   };
-
-  afterAll(() => {
-    ca.remove();
-  });
 
   it("checks readiness under mutual TLS over HTTP, and otherwise names the variable", async () => {
     const grpcOnly = { ...mutualTls, COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` };

@@ -1,30 +1,17 @@
 import { randomBytes, randomUUID } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let authority: Authority;
-let api: SessionApi;
 let subject = "";
 let retrySecret = Buffer.alloc(0);
 const requestId = "r-1";
 
-beforeAll(async () => {
-  authority = await createAuthority({
-    createStore: storeUnderTest.create,
-    policies: { default: { recoveryWindowMs: 600_000 } },
-  });
-  api = new SessionApi(authority.address);
-});
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
+const { api } = await suiteDeployment().startAuthority({
+  policies: { default: { recoveryWindowMs: 600_000 } },
 });
 
 beforeEach(({ task }) => {

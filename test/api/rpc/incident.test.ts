@@ -1,6 +1,6 @@
 // The incident mode, as replicas, callers and SDKs meet it.
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Store } from "#server/store/store.js";
 import {
@@ -11,11 +11,12 @@ import {
   WatchRevocationsRequest,
   type WatchRevocationsResponse,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { warmCache } from "../../kit/clients/sdk.js";
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -25,8 +26,6 @@ const MINUTE = { seconds: 60n, nanos: 0 };
 const SECOND = { seconds: 1n, nanos: 0 };
 const NOTHING = { seconds: 0n, nanos: 0 };
 
-const authorities: Authority[] = [];
-const apis: SessionApi[] = [];
 let isDeaf = false;
 let shared: Store | undefined;
 let sets = 0;
@@ -39,11 +38,6 @@ beforeEach(() => {
   sets = 0;
   leaders = [];
   holdBack = undefined;
-});
-
-afterEach(async () => {
-  for (const api of apis.splice(0)) api.close();
-  await Promise.all(authorities.splice(0).map((authority) => authority.close()));
 });
 
 /** Every replica of a test works with the same data; `isDeaf` cuts the second one's pulls alone. */
@@ -79,12 +73,8 @@ const createStore: CreateStore = (options) => {
   };
 };
 
-async function replica(): Promise<{ authority: Authority; api: SessionApi }> {
-  const authority = await createAuthority({ createStore });
-  authorities.push(authority);
-  const api = new SessionApi(authority.address);
-  apis.push(api);
-  return { authority, api };
+async function startInstance(): Promise<Instance> {
+  return await deployment.startAuthority({ createStore });
 }
 
 async function setIncident(
@@ -118,8 +108,8 @@ async function opened(api: SessionApi): Promise<WatchRevocationsResponse["body"]
 
 describe("a lower bound", () => {
   it("comes with every Validate, Sync and Opened, at every replica", async () => {
-    const first = await replica();
-    const second = await replica();
+    const first = await startInstance();
+    const second = await startInstance();
     const { token } = await first.api.create();
     await setIncident(first.api, { maxStaleness: SECOND });
 
@@ -132,22 +122,21 @@ describe("a lower bound", () => {
   });
 
   it("is known to an SDK with its next Sync, and so is its end", async () => {
-    const { api, authority } = await replica();
-    const service = createTestClient(authority.address);
+    const { api, address } = await startInstance();
+    const service = deployment.sdk(address);
     await service.ready({ signal: AbortSignal.timeout(60_000) });
 
     await setIncident(api, { maxStaleness: SECOND });
     await eventually(() => service.status().maxStalenessMs === 1_000);
     await setIncident(api, { lasts: NOTHING });
     await eventually(() => service.status().maxStalenessMs === 3_000);
-    await service.close();
   });
 });
 
 describe("what a replica that hears nothing grants", () => {
   it("is nothing: what it answers may not be kept until it hears again", async () => {
-    const { api } = await replica();
-    const deaf = await replica();
+    const { api } = await startInstance();
+    const deaf = await startInstance();
     const { token } = await api.create();
     await eventually(async () => (await deaf.api.validate(token)).cacheable);
 
@@ -166,11 +155,11 @@ describe("what a replica that hears nothing grants", () => {
   });
 
   it("is the mode's from its first answer on, where it starts during the incident", async () => {
-    const { api } = await replica();
+    const { api } = await startInstance();
     const { token } = await api.create();
     await setIncident(api, { stopCaching: true, stopCreating: true });
 
-    const late = await replica();
+    const late = await startInstance();
 
     expect(await late.api.validate(token)).toMatchObject({
       cacheable: false,
@@ -182,10 +171,10 @@ describe("what a replica that hears nothing grants", () => {
 
 describe("stopped caching", () => {
   it("lets a service start: ready means as fresh as the authority lets it be", async () => {
-    const { api, authority } = await replica();
+    const { api, address } = await startInstance();
     const { token } = await api.create();
     await setIncident(api, { stopCaching: true });
-    const service = createTestClient(authority.address);
+    const service = deployment.sdk(address);
 
     await service.ready({ signal: AbortSignal.timeout(60_000) });
     const answers = [await service.validate(token), await service.validate(token)];
@@ -193,23 +182,21 @@ describe("stopped caching", () => {
     expect(answers).toMatchObject([{ source: "authority" }, { source: "authority" }]);
     await setIncident(api, { lasts: NOTHING });
     await warmCache(service, token);
-    await service.close();
   });
 
   it("ends by itself, and caches answer again", async () => {
-    const { api, authority } = await replica();
+    const { api, address } = await startInstance();
     const { token } = await api.create();
-    const service = createTestClient(authority.address);
+    const service = deployment.sdk(address);
     await setIncident(api, { stopCaching: true, lasts: { seconds: 0n, nanos: 300_000_000 } });
 
     await warmCache(service, token);
-    await service.close();
   });
 });
 
 describe("stopped creation", () => {
   it("refuses to create and to log in, changes nothing, and lets tokens rotate", async () => {
-    const { api } = await replica();
+    const { api } = await startInstance();
     const anonymous = await api.create({ subject: "" });
     const { token } = await api.create();
     await setIncident(api, { stopCreating: true });
@@ -233,8 +220,8 @@ describe("stopped creation", () => {
 
 describe("two calls at a time", () => {
   it("are settled where one is overtaken half-way: the one that goes last holds everywhere", async () => {
-    const { api } = await replica();
-    const slow = await replica();
+    const { api } = await startInstance();
+    const slow = await startInstance();
     let release: (() => void) | undefined;
     holdBack = new Promise((resolve) => {
       release = resolve;
@@ -249,7 +236,7 @@ describe("two calls at a time", () => {
   });
 
   it("cost a second round; a call alone is ranked by one partition and sets each once", async () => {
-    const { api } = await replica();
+    const { api } = await startInstance();
 
     await setIncident(api, { stopCaching: true });
 
@@ -258,7 +245,7 @@ describe("two calls at a time", () => {
   });
 
   it("leave one of the two modes in every partition, never a mixture", async () => {
-    const { api } = await replica();
+    const { api } = await startInstance();
     for (let round = 0; round < 20; round += 1) {
       await Promise.all([
         setIncident(api, { stopCaching: true }),
@@ -271,7 +258,7 @@ describe("two calls at a time", () => {
   });
 
   it("hold after the leading partition has lost its rank in a failover", async () => {
-    const { api } = await replica();
+    const { api } = await startInstance();
     const hour = 3_600_000;
     const ahead = {
       lastsMs: 0,

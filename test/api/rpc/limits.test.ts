@@ -1,10 +1,6 @@
 import { createHash, randomBytes, randomUUID } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect as connectHttp2 } from "node:http2";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { formatToken, mintSessionId, randomSecret } from "#server/session/token.js";
 import {
   CreateSessionRequest,
@@ -20,9 +16,8 @@ import {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 import { type ClientOptions, credentials, InterceptingCall, status as Status } from "@grpc/grpc-js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
 import {
   type Failure,
   failure,
@@ -30,7 +25,7 @@ import {
   readDetails,
   SessionApi,
 } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { heapBytes } from "../../kit/process/heap-bytes.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -38,31 +33,6 @@ import { TestWatch } from "./watch-client.js";
 
 // So long that no test sees its end.
 const rateWindowMs = 3_600_000;
-
-let folder: string;
-const closers: (() => Promise<void> | void)[] = [];
-
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-limits-"));
-});
-
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-  rmSync(folder, { recursive: true });
-});
-
-async function start(options: AuthorityOptions = {}): Promise<Authority> {
-  const authority = await createAuthority(options);
-  closers.push(() => authority.close());
-  return authority;
-}
-
-/** The address of a configuration file with this text. */
-function file(text: string): string {
-  const path = join(folder, "coatcheck.yaml");
-  writeFileSync(path, text);
-  return path;
-}
 
 /** A service key and its hash. */
 function makeKey(): { readonly key: string; readonly hash: string } {
@@ -86,20 +56,8 @@ function withKey(key: string): Partial<ClientOptions> {
   };
 }
 
-function connect(address: string): SessionApi {
-  const api = new SessionApi(address);
-  closers.push(() => {
-    api.close();
-  });
-  return api;
-}
-
 function client(address: string, options: Partial<ClientOptions> = {}): SessionServiceClient {
-  const made = new SessionServiceClient(address, credentials.createInsecure(), options);
-  closers.push(() => {
-    made.close();
-  });
-  return made;
+  return deployment.use(new SessionServiceClient(address, credentials.createInsecure(), options));
 }
 
 function expectRetryInfo(told: Failure, maxMs: number): void {
@@ -111,8 +69,8 @@ function expectRetryInfo(told: Failure, maxMs: number): void {
 describe("a flood from one caller at ten times its limit (S-39)", () => {
   it("is refused at the limit, leaves other callers alone, and may still revoke", async () => {
     const [greedy, modest] = [makeKey(), makeKey()];
-    const { address } = await start({
-      configurationPath: file(`
+    const { address } = await deployment.startAuthority({
+      configuration: `
 callers:
   - { name: greedy, roles: [issuer, validator, revoker], tenants: "*", service_key_hashes: ["${greedy.hash}"] }
   - { name: modest, roles: [issuer, validator, revoker], tenants: "*", service_key_hashes: ["${modest.hash}"] }
@@ -122,7 +80,7 @@ limits:
   misses_per_caller_max: 50
   calls_per_caller_max: 64
   rate_window: 1h
-`),
+`,
     });
     const flood = client(address, withKey(greedy.key));
     const calm = client(address, withKey(modest.key));
@@ -169,13 +127,13 @@ limits:
     let answer: (() => void) | undefined;
     const answered = new Promise<void>((resolve) => (answer = resolve));
     let asked = 0;
-    const { address } = await start({
-      configurationPath: file(`
+    const { address } = await deployment.startAuthority({
+      configuration: `
 callers:
   - { name: greedy, roles: [validator], tenants: "*", service_key_hashes: ["${greedy.hash}"] }
 limits:
   calls_per_caller_max: 1
-`),
+`,
       createStore: wrappedStore({
         before: async () => {
           asked += 1;
@@ -214,8 +172,8 @@ limits:
   // The slots of subjects and sessions fill first, to their number: rate-limits.test.ts floods them.
   it("leaves the memory as it was (S-39)", async () => {
     const greedy = makeKey();
-    const { address } = await start({
-      configurationPath: file(`
+    const { address } = await deployment.startAuthority({
+      configuration: `
 callers:
   - { name: greedy, roles: [issuer, validator], tenants: "*", service_key_hashes: ["${greedy.hash}"] }
 limits:
@@ -224,7 +182,7 @@ limits:
   misses_per_caller_max: 50
   misses_per_session_max: 0
   rate_window: 1h
-`),
+`,
     });
     const from = client(address, withKey(greedy.key));
     let refused = 0;
@@ -276,8 +234,9 @@ limits:
 
 describe("creations", () => {
   it("of one subject are refused above the limit, logins included, others' are not", async () => {
-    const { address } = await start({ limits: { createsPerSubjectMax: 3, rateWindowMs } });
-    const api = connect(address);
+    const { api } = await deployment.startAuthority({
+      limits: { createsPerSubjectMax: 3, rateWindowMs },
+    });
     const { token } = await api.create({ subject: "" });
     for (let count = 0; count < 3; count += 1) await api.create({ subject: "alice" });
 
@@ -303,7 +262,7 @@ describe("creations", () => {
   });
 
   it("are not limited for local callers where nothing is configured", async () => {
-    const api = connect((await start()).address);
+    const { api } = await deployment.startAuthority();
 
     const created = await Promise.all(
       Array.from({ length: 200 }, () => api.create({ subject: "alice" })),
@@ -316,7 +275,7 @@ describe("creations", () => {
 describe("updates and rotations", () => {
   async function start3(): Promise<SessionApi> {
     const limits = { changesPerCallerMax: 5, changesPerTenantMax: 3, rateWindowMs };
-    return connect((await start({ limits })).address);
+    return (await deployment.startAuthority({ limits })).api;
   }
 
   /** Updates a session, each time to something else. */
@@ -371,8 +330,9 @@ describe("updates and rotations", () => {
 
 describe("misses", () => {
   it("above the limit are refused in place of the answer; the right token is answered", async () => {
-    const { address } = await start({ limits: { missesPerSessionMax: 2, rateWindowMs } });
-    const api = connect(address);
+    const { api } = await deployment.startAuthority({
+      limits: { missesPerSessionMax: 2, rateWindowMs },
+    });
     const { token } = await api.create();
     const stranger = await api.create({ tenantId: "globex" });
     // The right session id with a secret that is not its own has to be asked for.
@@ -404,7 +364,7 @@ describe("misses", () => {
 describe("revocations of subjects without sessions", () => {
   it("have a limit, above which only those that end something are let through", async () => {
     const limits = { emptyRevocationsPerCallerMax: 2, rateWindowMs };
-    const api = connect((await start({ limits })).address);
+    const { api } = await deployment.startAuthority({ limits });
     for (const subject of ["a", "b"]) await api.revokeSubject({ subject });
 
     expect(await failure(api.revokeSubject({ subject: "c" }))).toMatchObject({
@@ -427,11 +387,10 @@ describe("revocations of subjects without sessions", () => {
 
 describe("watches", () => {
   it("of one address are refused above the limit, until one ends (S-40)", async () => {
-    const { address } = await start({ limits: { streamsPerPeerMax: 2 } });
-    const revocations = new RevocationServiceClient(address, credentials.createInsecure());
-    closers.push(() => {
-      revocations.close();
-    });
+    const { address } = await deployment.startAuthority({ limits: { streamsPerPeerMax: 2 } });
+    const revocations = deployment.use(
+      new RevocationServiceClient(address, credentials.createInsecure()),
+    );
     function watch(): TestWatch {
       return new TestWatch(
         revocations.watchRevocations(WatchRevocationsRequest.create({ clientName: "test" })),
@@ -460,8 +419,8 @@ describe("watches", () => {
 
 describe("connections", () => {
   it("above the limit are closed at once, and the others go on (S-40)", async () => {
-    const { address } = await start({ limits: { connectionsMax: 2 } });
-    const [first, second] = [connect(address), connect(address)];
+    const { address } = await deployment.startAuthority({ limits: { connectionsMax: 2 } });
+    const [first, second] = [deployment.api(address), deployment.api(address)];
     const { token } = await first.create();
     await second.validate(token);
 
@@ -477,8 +436,7 @@ describe("connections", () => {
 describe("a request", () => {
   it("is taken up to the limit in bytes and refused above it (S-40)", async () => {
     const limit = 131_072;
-    const { address } = await start({ limits: { receiveBytesMax: limit } });
-    const api = connect(address);
+    const { api } = await deployment.startAuthority({ limits: { receiveBytesMax: limit } });
     const empty = ListSessionsRequest.encode(
       ListSessionsRequest.create({ tenantId: "a", pageToken: "x".repeat(20_000) }),
     ).finish().length;
@@ -509,7 +467,7 @@ describe("a replica whose store is slow", () => {
 
   /** A replica for 16 calls at once, whose store answers when the test says so. */
   async function startSlow(): Promise<{ readonly api: SessionApi; readonly address: string }> {
-    const { address } = await start({
+    const { address } = await deployment.startAuthority({
       limits: { callsInFlightMax: 16 },
       createStore: wrappedStore({
         before: async () => {
@@ -518,7 +476,7 @@ describe("a replica whose store is slow", () => {
         },
       }),
     });
-    return { api: connect(address), address };
+    return { api: deployment.api(address), address };
   }
 
   let held: Promise<unknown>[];
@@ -595,8 +553,7 @@ describe("a replica whose store is slow", () => {
 
   it("tells an SDK when to come back, and the SDK its caller", async () => {
     const { api, address } = await startSlow();
-    const service = createTestClient(address);
-    closers.push(() => service.close());
+    const service = deployment.sdk(address);
     await fill(api, 14);
 
     const answer = await service.validate(formatToken(`00${"A".repeat(22)}`, "B".repeat(43)));
@@ -622,15 +579,15 @@ describe("a replica whose store is slow", () => {
 
 describe("a tenant of the configuration file", () => {
   it("creates under its own policies only, and up to its cap", async () => {
-    const { address } = await start({
-      configurationPath: file(`
+    const { address } = await deployment.startAuthority({
+      configuration: `
 policies:
   kiosk: { idle_timeout: 1m }
 tenants:
   - { id: acme, policies: [kiosk], max_live_sessions: 16 }
-`),
+`,
     });
-    const api = connect(address);
+    const api = deployment.api(address);
 
     expect(await failure(api.create())).toMatchObject({
       code: "INVALID_ARGUMENT",

@@ -1,13 +1,17 @@
+import { randomUUID } from "node:crypto";
+
 import { type ProviderLogin, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let api: SessionApi;
 let subject = "";
+const { api } = await suiteDeployment().startAuthority();
 
-withAuthority({}, (given) => ({ api, subject } = given));
+beforeEach(() => {
+  subject = randomUUID();
+});
 
 const provider: ProviderLogin = {
   issuer: "https://id.example",

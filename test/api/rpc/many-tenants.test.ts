@@ -1,17 +1,12 @@
 import type { Authority } from "#server/authority/create-authority.js";
-import { createSessionClient, type SessionClient, type Tenants } from "@coatcheck/client";
+import type { SessionClient, Tenants } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../../kit/clients/sdk.js";
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 // Shows one service of many tenants at a real authority (P-103, P-108, P-109).
@@ -31,37 +26,23 @@ async function start(tenants: Tenants) {
       { ...WRITER, tenants: "*" },
     ]);
   }
-  const file = new ConfigurationOnDisk(fileOf(tenants));
-  const authority = await createAuthority({
-    configurationPath: file.path,
-    createStore: storeUnderTest.create,
-  });
-  onTestFinished(async () => {
-    await authority.close();
-    file.remove();
-  });
+  const authority = await deployment.startAuthority({ configuration: fileOf(tenants) });
   return {
     authority,
     writer: connect(authority, "*", { serviceKey: WRITER.key }),
     grant: (granted: Tenants) => {
-      file.write(fileOf(granted));
-      authority.reload();
+      authority.reconfigure(fileOf(granted));
     },
   };
 }
 
 function connect({ address }: Authority, tenantIds: Tenants, more: object = {}): SessionClient {
-  const client = createSessionClient({
-    target: address,
+  return deployment.sdk(address, {
     tenantIds,
-    clientName: "test",
-    credentials: "plaintext",
     serviceKey: READER.key,
     deadlineMs: 60_000,
     ...more,
   });
-  onTestFinished(() => client.close());
-  return client;
 }
 
 async function logIn(writer: SessionClient, tenantId: string): Promise<string> {
@@ -166,10 +147,7 @@ describe("a validation for any tenant", () => {
 
   it("is refused beside a tenant, and in a batch", async () => {
     const { authority, writer } = await start(["acme"]);
-    const api = new SessionApi(authority.address, { serviceKey: READER.key });
-    onTestFinished(() => {
-      api.close();
-    });
+    const api = deployment.api(authority, { serviceKey: READER.key });
     const token = await logIn(writer, "acme");
     const any = { tenantId: "", anyTenant: { tenantIds: [] } };
 

@@ -17,11 +17,10 @@ import {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 import { Metadata } from "@grpc/grpc-js";
-import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { readMetricTable, type MetricRow } from "../../kit/docs/metric-table.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import {
@@ -31,7 +30,7 @@ import {
   scrape,
 } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa, type Certificate } from "../../kit/tls/certificates.js";
+import type { Certificate } from "../../kit/tls/certificates.js";
 import { TestWatch } from "./watch-client.js";
 
 const METRICS_LISTEN = { host: "127.0.0.1", port: 0 };
@@ -50,18 +49,13 @@ let authority: Authority;
 let api: SessionApi;
 
 async function start(options: Partial<AuthorityOptions> = {}): Promise<void> {
-  authority = await createAuthority({ metricsListen: METRICS_LISTEN, ...options });
-  api = new SessionApi(authority.address);
+  authority = await deployment.startAuthority({ metricsListen: METRICS_LISTEN, ...options });
+  api = deployment.api(authority);
 }
 
 async function read(): Promise<string> {
   return (await scrape(authority.metricsAddress ?? "")).text;
 }
-
-afterEach(async () => {
-  api.close();
-  await authority.close();
-});
 
 /** Makes a variety of calls, because some metrics have no series until they count something. */
 async function liveALittle(): Promise<void> {
@@ -129,7 +123,7 @@ describe("the authority's metrics", () => {
     const { token, session } = await api.create({ tenantId: "acme", subject: "alice" });
     await api.validate(token);
     await failure(api.get("00".padEnd(24, "x")));
-    await using service = createTestClient(authority.address, { clientName: "orders" });
+    const service = deployment.sdk(authority, { clientName: "orders" });
     await service.validate(token);
 
     const text = await read();
@@ -161,7 +155,7 @@ describe("the authority's metrics", () => {
   });
 
   it("report the earliest expiry in the server's current certificate chain", async () => {
-    const ca = new TestCa();
+    const ca = deployment.certificateAuthority();
     const { certPath, keyPath, cert } = ca.issue({ names: "IP:127.0.0.1", days: 30 });
     async function expectEndOf(pem: Buffer): Promise<void> {
       const endsAt = Date.parse(new X509Certificate(pem).validTo) / 1000;
@@ -174,7 +168,6 @@ describe("the authority's metrics", () => {
     authority.reload();
 
     await expectEndOf(ca.cert);
-    ca.remove();
   });
 
   it("count rejections per limit, labelled with the limit's configuration key (S-39, S-40)", async () => {
@@ -334,7 +327,7 @@ describe("the authority's metrics", () => {
   it("report watchers by state, Syncs, and the head and age of the revocation log", async () => {
     await start();
     const { token } = await api.create();
-    await using service = createTestClient(authority.address);
+    const service = deployment.sdk(authority);
     await service.validate(token);
     await service.ready();
 
@@ -384,8 +377,7 @@ describe("the authority's metrics", () => {
 
 describe("the metrics listener", () => {
   it("is off unless metricsListen is set", async () => {
-    authority = await createAuthority();
-    api = new SessionApi(authority.address);
+    authority = await deployment.startAuthority();
 
     expect(authority.metricsAddress).toBeUndefined();
   });
@@ -480,23 +472,21 @@ describe("the metrics listener", () => {
     await start();
     const port = Number((authority.metricsAddress ?? "").split(":")[1]);
 
-    await expect(createAuthority({ metricsListen: { host: "127.0.0.1", port } })).rejects.toThrow(
+    await expect(
+      deployment.startAuthority({ metricsListen: { host: "127.0.0.1", port } }),
+    ).rejects.toThrow(
       `Cannot serve metrics on 127.0.0.1:${port}: the port is already in use (EADDRINUSE); choose another address in COATCHECK_METRICS_LISTEN`,
     );
   });
 });
 
 describe("metrics on a non-loopback address with mutual TLS", () => {
-  const ca = new TestCa();
-  const stranger = new TestCa("another authority");
+  const suite = suiteDeployment();
+  const ca = suite.certificateAuthority();
+  const stranger = suite.certificateAuthority("another authority");
   const server = ca.issue({ names: "IP:127.0.0.1" });
   const scraper = ca.issue({ names: "DNS:prometheus" });
   const everywhere = { host: "0.0.0.0", port: 0 };
-
-  afterAll(() => {
-    ca.remove();
-    stranger.remove();
-  });
 
   beforeEach(async () => {
     await start({
@@ -561,15 +551,14 @@ describe("metrics on a non-loopback address without mutual TLS", () => {
   it("are not served without client certificates unless plaintext is explicitly allowed", async () => {
     await start();
 
-    await expect(createAuthority({ metricsListen: { host: "0.0.0.0", port: 0 } })).rejects.toThrow(
-      "without client certificates, only loopback addresses are allowed",
-    );
-    const asked = await createAuthority({
+    await expect(
+      deployment.startAuthority({ metricsListen: { host: "0.0.0.0", port: 0 } }),
+    ).rejects.toThrow("without client certificates, only loopback addresses are allowed");
+    const asked = await deployment.startAuthority({
       metricsListen: { host: "0.0.0.0", port: 0 },
       dangerousPlaintext: true,
     });
     expect(asked.metricsAddress).toMatch(/^0\.0\.0\.0:\d+$/);
-    await asked.close();
   });
 });
 

@@ -5,7 +5,6 @@ import { systemClock } from "#server/base/clock.js";
 import { floorMillis, millisToDuration, millisToTimestamp } from "#server/session/codec/convert.js";
 import { partitionOf } from "#server/session/partition.js";
 import type { Store } from "#server/store/store.js";
-import { createSessionClient } from "@coatcheck/client";
 import {
   ForeignSession,
   ImportOutcome,
@@ -14,11 +13,11 @@ import {
   Timestamp,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
 import { invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 
 const MINUTE_MS = 60_000;
@@ -35,7 +34,7 @@ let aheadMs = 0;
 beforeEach(async () => {
   intercept = {};
   const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs };
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     createStore: (options) => (store = wrappedStore(intercept)({ ...options, clock })),
     policies: {
       default: { rotationGraceMs: GRACE_MS },
@@ -44,12 +43,7 @@ beforeEach(async () => {
     },
     limits: { emptyRevocationsPerCallerMax: 1 },
   });
-  api = new SessionApi(authority.address);
-});
-
-afterEach(async () => {
-  api.close();
-  await authority.close();
+  api = deployment.api(authority);
 });
 
 async function liveIds(subject = "alice"): Promise<string[]> {
@@ -106,14 +100,7 @@ describe("ExchangeSession", () => {
   });
 
   it("works through the SDK, whose cache rejects the token as soon as revokeImported returns", async () => {
-    const sessions = createSessionClient({
-      target: authority.address,
-      credentials: "plaintext",
-      tenantId: "acme",
-      clientName: "shop",
-      deadlineMs: MINUTE_MS,
-    });
-    onTestFinished(() => sessions.close());
+    const sessions = deployment.sdk(authority, { clientName: "shop", deadlineMs: MINUTE_MS });
     await sessions.ready();
     expect(await sessions.exchange(OLD.foreignId)).toEqual({
       kind: "invalid",

@@ -1,22 +1,19 @@
 // An authority process with invalid OTEL_ variables.
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { Child } from "../../kit/process/child.js";
 import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /** Starts an authority, and creates a session there. */
 async function serve(env: Readonly<Record<string, string>>): Promise<Child> {
-  const child = startChild("server/src/main.ts", {
+  const child = deployment.startChild("server/src/main.ts", {
     env: { COATCHECK_LISTEN: "127.0.0.1:0", ...env },
   });
-  onTestFinished(async () => {
-    await child.kill();
-  });
   const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
-  const api = new SessionApi(address);
+  const api = deployment.api(address);
   await api.create({ subject: "ada" });
   api.close();
   return child;

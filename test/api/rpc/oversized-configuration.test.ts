@@ -1,11 +1,9 @@
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { startChild } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -16,16 +14,12 @@ const OVERSIZED = [
 ] as const;
 
 it("an authority with a 512 MB heap keeps its configuration through oversized reloads", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-oversized-"));
+  const folder = deployment.folder();
   const [path, address] = [join(folder, "coatcheck.yaml"), `127.0.0.1:${await freePort()}`];
   writeFileSync(path, "policies: { own: {} }\nlimits: { event_loop_delay_max: 0s }");
-  const child = startChild("server/src/main.ts", {
+  const child = deployment.startChild("server/src/main.ts", {
     nodeArgs: ["--max-old-space-size=512"],
     env: { COATCHECK_CONFIG: path, COATCHECK_LISTEN: address },
-  });
-  onTestFinished(async () => {
-    await child.kill();
-    rmSync(folder, { recursive: true });
   });
   await child.waitForLine(/listens on/);
 
@@ -37,7 +31,7 @@ it("an authority with a 512 MB heap keeps its configuration through oversized re
     expect(child.hasEnded).toBe(false);
   }
 
-  await using service = createTestClient(address, { deadlineMs: 30_000 });
+  const service = deployment.sdk(address, { deadlineMs: 30_000 });
   const { session } = await service.create({ subject: "ada", policy: "own" });
   expect(session.policy).toBe("own");
 });

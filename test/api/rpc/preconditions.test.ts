@@ -4,21 +4,21 @@ import { deriveSecret, formatToken, mintSessionId } from "#server/session/token.
 import { ListAuditEventsRequest, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, invoke, type SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { failure, invoke } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
 /*
  * Tests the ownership preconditions of the gRPC API: `tenant_id` on every call that identifies a
  * session by its id or token, and `subject` on get, update and revoke.
  */
 
-let api: SessionApi;
 let subject = "";
 let token = "";
 let sessionId = "";
+const { api } = await suiteDeployment().startAuthority();
 
-withAuthority({}, (given) => {
-  ({ api, subject } = given);
+beforeEach(() => {
+  subject = randomUUID();
 });
 
 beforeEach(async () => {

@@ -1,21 +1,19 @@
 import { createHash, randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 
 import { systemClock } from "#server/base/clock.js";
 import { floorMillis } from "#server/session/codec/convert.js";
 import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
-import { createSessionClient } from "@coatcheck/client";
 import { Device, ImportOutcome, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { exchange, importOne } from "../../kit/clients/migration.js";
 import { erase, exportAll, exportPage } from "../../kit/clients/privacy-calls.js";
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
 import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -31,18 +29,12 @@ const policies = {
 /** Starts an authority. Its subject is unique, because the store may be shared. */
 async function start() {
   const limits = { audit_retention: "2d", log_retention: "3d", creates_per_subject_max: 0 };
-  const configuration = new ConfigurationOnDisk({ policies, limits });
   const intercept: Intercept = {};
-  const authority = await createAuthority({
-    configurationPath: configuration.path,
+  const authority = await deployment.startAuthority({
+    configuration: { policies, limits },
     createStore: wrappedStore(intercept),
   });
-  const api = new SessionApi(authority.address);
-  onTestFinished(async () => {
-    api.close();
-    await authority.close();
-    configuration.remove();
-  });
+  const { api } = authority;
   const subject = randomUUID();
   async function create(request: Parameters<SessionApi["create"]>[0] = {}) {
     const created = await api.create({ subject, device, ...request });
@@ -55,10 +47,13 @@ async function start() {
     return { anonymous, bound: { ...bound, sessionId: bound.session?.sessionId ?? "" } };
   }
   function useKey(id: string): void {
-    const file = join(dirname(configuration.path), id);
+    const file = join(deployment.folder(), id);
     writeFileSync(file, createHash("sha256").update(id).digest("base64"));
-    configuration.write({ policies, limits, encryption: { keys: [{ id, file }], write_key: id } });
-    authority.reload();
+    authority.reconfigure({
+      policies,
+      limits,
+      encryption: { keys: [{ id, file }], write_key: id },
+    });
   }
   async function outcomes(...sessions: { token: string }[]) {
     const replies = await Promise.all(sessions.map(({ token }) => api.validate(token)));
@@ -145,9 +140,7 @@ describe("EraseSubject", () => {
   it("makes caches drop the sessions, and reports when the longest retention ends", async () => {
     const { authority, api, subject, create } = await start();
     const { token } = await create();
-    const options = { credentials: "plaintext", tenantId: "acme", clientName: "shop" } as const;
-    const client = createSessionClient({ target: authority.address, ...options });
-    onTestFinished(() => client.close());
+    const client = deployment.sdk(authority);
     await client.ready();
     expect((await client.validate(token)).kind).toBe("valid");
     const beforeMs = systemClock.wallMs();

@@ -1,6 +1,6 @@
-import { createHash, randomUUID } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { inspect } from "node:util";
 
 import { ROLES } from "#server/configuration/callers/caller.js";
@@ -11,16 +11,13 @@ import {
   RotationTrigger,
   SessionState,
 } from "@coatcheck/proto";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { importOne } from "../../kit/clients/migration.js";
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { keyedConfiguration } from "../../kit/deployment/encryption-keys.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -33,27 +30,16 @@ const policies = {
 
 /** Starts an authority with an archive. Its subject is unique, because the store may be shared. */
 async function start(sections: object = {}) {
-  const configuration = new ConfigurationOnDisk({ policies, ...sections });
-  const folder = dirname(configuration.path);
-  const archivePath = join(folder, "ended.jsonl");
+  const archivePath = join(deployment.folder(), "ended.jsonl");
   let store: Store | undefined;
-  const authority = await createAuthority({
-    configurationPath: configuration.path,
+  const authority = await deployment.startAuthority({
+    configuration: { policies, ...sections },
     archivePath,
     createStore: (options) => (store = storeUnderTest.create(options)),
   });
-  const api = new SessionApi(authority.address);
-  onTestFinished(async () => {
-    api.close();
-    await authority.close();
-    configuration.remove();
-  });
+  const { api } = authority;
   function useKeys(ids: readonly string[], write?: string): void {
-    const keys = ids.map((id) => ({ id, file: join(folder, id) }));
-    for (const { id, file } of keys)
-      writeFileSync(file, createHash("sha256").update(id).digest("base64"));
-    configuration.write({ policies, encryption: { keys, write_key: write } });
-    authority.reload();
+    authority.reconfigure({ ...keyedConfiguration(deployment, { ids, write }), policies });
   }
   async function create(request: Parameters<SessionApi["create"]>[0] = {}) {
     const created = await api.create({ subject, privateAttributes, ...request });
@@ -122,12 +108,8 @@ describe("private attributes", () => {
       { name: "reader", roles: ["issuer", "private-reader"], tenants: ["acme"] },
     ].map((caller) => ({ ...caller, key: newServiceKey() }));
     const { address, subject } = await start(callersSection(callers));
-    const [other, reader] = callers.map(({ key }) => new SessionApi(address, { serviceKey: key }));
+    const [other, reader] = callers.map(({ key }) => deployment.api(address, { serviceKey: key }));
     if (other === undefined || reader === undefined) expect.unreachable();
-    onTestFinished(() => {
-      other.close();
-      reader.close();
-    });
     const own = (await other.create({ subject, privateAttributes })).session?.sessionId ?? "";
     const foreign = await other.create({ subject, tenantId: "globex", privateAttributes });
     const request = { includePrivate: true };

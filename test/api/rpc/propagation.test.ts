@@ -3,33 +3,22 @@
 import type { Authority, AuthorityOptions } from "#server/authority/authority.js";
 import type { Store } from "#server/store/store.js";
 import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
 import { invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
-
-const cleanups: (() => Promise<unknown>)[] = [];
-
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
 
 async function start(
   overrides: Partial<Store> = {},
   options: AuthorityOptions = {},
 ): Promise<{ readonly authority: Authority; readonly api: SessionApi }> {
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     createStore: (given) => ({ ...boundStore(storeUnderTest.create(given)), ...overrides }),
     ...options,
   });
-  const api = new SessionApi(authority.address);
-  cleanups.push(async () => {
-    api.close();
-    await authority.close();
-  });
+  const { api } = authority;
   return { authority, api };
 }
 
@@ -69,7 +58,7 @@ describe("EVERYWHERE", () => {
       { stalePrimaryWindowMs: () => 2_500 },
       { maxStalenessMs: 1_000 },
     );
-    await using service = createTestClient(authority.address);
+    const service = deployment.sdk(authority);
     await service.ready();
     const { token } = await service.create({ subject: "ada" });
 

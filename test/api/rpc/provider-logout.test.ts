@@ -14,11 +14,11 @@ import {
   SessionState,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -37,7 +37,7 @@ beforeEach(() => {
 });
 
 async function start(limits: AuthorityOptions["limits"] = {}): Promise<SessionApi> {
-  const authority = await createAuthority({
+  const { api } = await deployment.startAuthority({
     createStore: (options) => (store = wrappedStore(intercept)(options)),
     policies: {
       default: { maxSessionsPerSubject: 10 },
@@ -45,11 +45,6 @@ async function start(limits: AuthorityOptions["limits"] = {}): Promise<SessionAp
       brief: { idleTimeoutMs: 1_000, recoveryWindowMs: 3_600_000 },
     },
     limits: { createsPerSubjectMax: 0, createsPerTenantMax: 0, createsPerCallerMax: 0, ...limits },
-  });
-  const api = new SessionApi(authority.address);
-  onTestFinished(async () => {
-    api.close();
-    await authority.close();
   });
   return api;
 }

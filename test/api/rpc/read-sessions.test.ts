@@ -1,14 +1,18 @@
+import { randomUUID } from "node:crypto";
+
 import { RevocationReason, SessionState } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let api: SessionApi;
 let subject = "";
+const { api } = await suiteDeployment().startAuthority({
+  policies: { endless: { idleTimeoutMs: 0, maxSessionsPerSubject: 0 } },
+});
 
-withAuthority({ endless: { idleTimeoutMs: 0, maxSessionsPerSubject: 0 } }, (given) => {
-  ({ api, subject } = given);
+beforeEach(() => {
+  subject = randomUUID();
 });
 
 describe("GetSession and ListSessions", () => {

@@ -11,15 +11,14 @@ import {
   SessionState,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore } from "../../kit/store/wrapped-store.js";
 
 const POLICY = { idleTimeoutMs: 60_000, recoveryWindowMs: 3_600_000 };
 
-const cleanups: (() => Promise<void>)[] = [];
 let aheadMs = 0;
 let subject = "";
 
@@ -28,22 +27,13 @@ beforeEach(() => {
   subject = randomUUID();
 });
 
-afterEach(async () => {
-  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
-});
-
 /** An authority whose clock goes on by `aheadMs`: nobody waits for a session to idle out. */
 async function start(options: AuthorityOptions = {}): Promise<SessionApi> {
-  const authority = await createAuthority({
+  const { api } = await deployment.startAuthority({
     createStore: createMemoryStore,
     clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
     policies: { default: POLICY },
     ...options,
-  });
-  const api = new SessionApi(authority.address);
-  cleanups.push(async () => {
-    api.close();
-    await authority.close();
   });
   return api;
 }

@@ -1,6 +1,6 @@
 // Refusals that an SDK finds in answers it has: audited and counted here, and never a use (S-31).
 
-import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import type { SessionClient } from "#client/session-client.js";
 import type { Authority } from "#server/authority/create-authority.js";
 import { mintSessionId } from "#server/session/token.js";
 import {
@@ -11,69 +11,37 @@ import {
   type ReportRefusalsResponse,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-  type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const HOME = { id: "laptop", name: "", ipAddress: "192.0.2.1", userAgent: "Firefox" };
-const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");
-const EDGE = caller("edge", ["validator"], ["acme"]);
+const ISSUER = keyedCaller("issuer", ["issuer", "revoker", "auditor"], "*");
+const EDGE = keyedCaller("edge", ["validator"], ["acme"]);
 
-let configuration: ConfigurationOnDisk;
 let authority: Authority;
 let issuer: SessionApi;
 let edge: SessionApi;
 let sdk: SessionClient;
 
 beforeEach(async () => {
-  configuration = new ConfigurationOnDisk({
-    ...callersSection([ISSUER, EDGE]),
-    policies: {
-      default: { binding: { ip_address: "enforce", user_agent: "warn", device_id: "enforce" } },
+  authority = await deployment.startAuthority({
+    configuration: {
+      ...callersSection([ISSUER, EDGE]),
+      policies: {
+        default: { binding: { ip_address: "enforce", user_agent: "warn", device_id: "enforce" } },
+      },
     },
-  });
-  authority = await createAuthority({
-    configurationPath: configuration.path,
-    createStore: storeUnderTest.create,
     metricsListen: { host: "127.0.0.1", port: 0 },
   });
-  issuer = new SessionApi(authority.address, { serviceKey: ISSUER.key ?? "" });
-  edge = new SessionApi(authority.address, { serviceKey: EDGE.key ?? "" });
-  sdk = createSessionClient({
-    target: authority.address,
-    credentials: "plaintext",
-    serviceKey: EDGE.key ?? "",
-    tenantId: "acme",
-    clientName: "edge",
-    touchFlushMs: 100,
-  });
+  issuer = deployment.api(authority, { serviceKey: ISSUER.key });
+  edge = deployment.api(authority, { serviceKey: EDGE.key });
+  sdk = deployment.sdk(authority, { serviceKey: EDGE.key, clientName: "edge", touchFlushMs: 100 });
 });
-
-afterEach(async () => {
-  await sdk.close();
-  issuer.close();
-  edge.close();
-  await authority.close();
-  configuration.remove();
-});
-
-function caller(
-  name: string,
-  roles: TestCaller["roles"],
-  tenants: TestCaller["tenants"],
-): TestCaller {
-  return { name, roles, tenants, key: newServiceKey() };
-}
 
 async function report(request: Partial<ReportRefusalsRequest>): Promise<ReportRefusalsResponse> {
   const send = edge.client.reportRefusals.bind(edge.client);

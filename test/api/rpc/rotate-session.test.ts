@@ -1,14 +1,18 @@
+import { randomUUID } from "node:crypto";
+
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let api: SessionApi;
 let subject = "";
+const { api } = await suiteDeployment().startAuthority({
+  policies: { recoverable: { recoveryWindowMs: 600_000 } },
+});
 
-withAuthority({ recoverable: { recoveryWindowMs: 600_000 } }, (given) => {
-  ({ api, subject } = given);
+beforeEach(() => {
+  subject = randomUUID();
 });
 
 describe("RotateSession", () => {

@@ -7,18 +7,14 @@ import { networkInterfaces } from "node:os";
 import { pipeline } from "node:stream";
 import { createServer } from "node:tls";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import { omitIpServerName } from "@coatcheck/proto";
 import { Client, credentials } from "@grpc/grpc-js";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startChild } from "../../kit/process/child.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { listeningPort } from "../../kit/process/free-port.js";
 import { startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
 
 const HAS_IPV6 = Object.values(networkInterfaces())
   .flat()
@@ -27,21 +23,11 @@ const HOSTS = HAS_IPV6 ? ["127.0.0.1", "[::1]"] : ["127.0.0.1"];
 const NAMES = "IP:127.0.0.1,IP:::1,DNS:localhost";
 const NO_NAME = new Set([false]);
 
-let ca: TestCa;
-let otherCa: TestCa;
-let certificate: Certificate;
-let authority: Authority;
-
-beforeAll(async () => {
-  [ca, otherCa] = [new TestCa(), new TestCa("another authority")];
-  certificate = ca.issue({ names: NAMES });
-  authority = await createAuthority();
-});
-
-afterAll(async () => {
-  await authority.close();
-  for (const made of [ca, otherCa]) made.remove();
-});
+const suite = suiteDeployment();
+const ca = suite.certificateAuthority();
+const otherCa = suite.certificateAuthority("another authority");
+const certificate = ca.issue({ names: NAMES });
+const authority = await suite.startAuthority();
 
 interface Front {
   readonly target: string;
@@ -72,7 +58,7 @@ async function startFront(
 }
 
 async function createSessionAt(target: string): Promise<unknown> {
-  await using service = createTestClient(target, {
+  const service = deployment.sdk(target, {
     credentials: { rootCertificates: ca.cert },
     deadlineMs: 30_000,
   });
@@ -81,13 +67,12 @@ async function createSessionAt(target: string): Promise<unknown> {
 
 /** Returns the details of the status with which a call of an unknown method ends. */
 async function callWith(target: string, options: Record<string, string> = {}): Promise<string> {
-  const client = new Client(target, omitIpServerName(credentials.createSsl(ca.cert)), {
-    "grpc.enable_http_proxy": 0,
-    ...options,
-  });
-  onTestFinished(() => {
-    client.close();
-  });
+  const client = deployment.use(
+    new Client(target, omitIpServerName(credentials.createSsl(ca.cert)), {
+      "grpc.enable_http_proxy": 0,
+      ...options,
+    }),
+  );
   return await new Promise((resolve) => {
     client.makeUnaryRequest(
       "/a.B/C",
@@ -117,7 +102,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
     const { target, names } = await startFront(host);
     const args = ["--target", target, "--ca", ca.path, "sessions", "list", "acme", "ada"];
 
-    const child = startChild("server/src/cli/coatcheck.ts", { args });
+    const child = deployment.startCli(args);
 
     expect((await child.exited).code, child.stderr).toBe(0);
     expect(names).toEqual(NO_NAME);
@@ -128,7 +113,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
     const { certPath, keyPath } = certificate;
     const env = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
 
-    const child = startChild("server/src/cli/health.ts", { args: ["", target], env });
+    const child = deployment.startChild("server/src/cli/health.ts", { args: ["", target], env });
 
     expect((await child.exited).code, child.stdout + child.stderr).toBe(0);
     expect(names).toEqual(NO_NAME);
@@ -138,7 +123,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
     await using receiver = await startOtlpReceiver("grpc");
     const collector = receiver.env["OTEL_EXPORTER_OTLP_ENDPOINT"];
     const { target, names } = await startFront(host, certificate, collector);
-    const child = startChild("server/src/main.ts", {
+    const child = deployment.startChild("server/src/main.ts", {
       env: {
         ...receiver.env,
         COATCHECK_LISTEN: "127.0.0.1:0",
@@ -149,11 +134,8 @@ describe.each(HOSTS)("TLS to %s", (host) => {
         OTEL_TRACES_SAMPLER: "always_on",
       },
     });
-    onTestFinished(async () => {
-      await child.kill();
-    });
     const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
-    await using service = createTestClient(address, { deadlineMs: 30_000 });
+    const service = deployment.sdk(address, { deadlineMs: 30_000 });
 
     await service.create({ subject: "ada" });
 

@@ -1,6 +1,5 @@
 import { readFileSync } from "node:fs";
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
@@ -10,29 +9,18 @@ import {
   type WatchRevocationsResponse,
 } from "@coatcheck/proto";
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-const open: Authority[] = [];
 const READINESS = ["", "coatcheck.v1.SessionService", "coatcheck.v1.RevocationService"];
-
-async function start(options: AuthorityOptions = {}): Promise<Authority> {
-  const authority = await createAuthority(options);
-  open.push(authority);
-  return authority;
-}
-
-afterEach(async () => {
-  await Promise.all(open.splice(0).map((authority) => authority.close()));
-});
 
 describe("the gRPC health service", () => {
   it("reports SERVING immediately after start-up if the store is reachable", async () => {
-    const { address } = await start();
+    const { address } = await deployment.startAuthority();
 
     for (const name of [...READINESS, "liveness"]) {
       expect(await health(address, name)).toBe("SERVING");
@@ -41,7 +29,7 @@ describe("the gRPC health service", () => {
 
   it("reports NOT_SERVING only while the store is unreachable, and keeps liveness SERVING (S-47)", async () => {
     let isAway = false;
-    const { address } = await start({
+    const { address } = await deployment.startAuthority({
       createStore: (options) => {
         const store = createMemoryStore(options);
         const { log } = store;
@@ -67,7 +55,7 @@ describe("the gRPC health service", () => {
   });
 
   it("returns NOT_FOUND for an unknown service name", async () => {
-    const { address } = await start();
+    const { address } = await deployment.startAuthority();
 
     await expect(health(address, "nosuch")).rejects.toMatchObject({ code: status.NOT_FOUND });
   });
@@ -76,14 +64,16 @@ describe("the gRPC health service", () => {
 describe("starting an authority", () => {
   it("refuses to listen on a non-loopback address with the memory store", async () => {
     await expect(
-      createAuthority({ listen: { host: "0.0.0.0", port: 0 }, dangerousPlaintext: true }),
+      deployment.startAuthority({ listen: { host: "0.0.0.0", port: 0 }, dangerousPlaintext: true }),
     ).rejects.toThrow("with the memory store, only loopback addresses are allowed");
   });
 
   it("explains that the address is in use if the port is taken", async () => {
-    const { port } = await start();
+    const { port } = await deployment.startAuthority();
 
-    await expect(createAuthority({ listen: { host: "127.0.0.1", port } })).rejects.toThrow(
+    await expect(
+      deployment.startAuthority({ listen: { host: "127.0.0.1", port } }),
+    ).rejects.toThrow(
       `Cannot listen on 127.0.0.1:${port}: the address is already in use; stop the other process`,
     );
   });
@@ -91,13 +81,15 @@ describe("starting an authority", () => {
   it("rejects a policy setting that is out of range, and names the policy and the setting", async () => {
     const policies = { mobile: { rotationGraceMs: 600_001 } };
 
-    await expect(createAuthority({ policies })).rejects.toThrow(/"mobile": rotationGraceMs/);
+    await expect(deployment.startAuthority({ policies })).rejects.toThrow(
+      /"mobile": rotationGraceMs/,
+    );
   });
 });
 
 describe("draining an authority", () => {
   it("asks watchers to reconnect, and ends all their streams with UNAVAILABLE", async () => {
-    const authority = await start({ drainReconnectMs: 50 });
+    const authority = await deployment.startAuthority({ drainReconnectMs: 50 });
     const watch = watchAll(authority.address);
     await eventually(() => watch.messages.length > 0);
 
@@ -116,11 +108,11 @@ describe("draining an authority", () => {
     const held = new Promise<void>((resolve) => {
       release = resolve;
     });
-    const authority = await start({
+    const authority = await deployment.startAuthority({
       drainReconnectMs: 10,
       createStore: wrappedStore({ before: (method) => (method === "create" ? held : undefined) }),
     });
-    const api = new SessionApi(authority.address);
+    const { api } = authority;
     const call = api.create();
     await eventually(async () => (await api.stats()).uptime !== undefined);
 
@@ -129,16 +121,14 @@ describe("draining an authority", () => {
 
     expect((await call).token).not.toBe("");
     await drained;
-    const late = new SessionApi(authority.address);
+    const late = deployment.api(authority);
     expect((await failure(late.create({}, { deadline: Date.now() + 500 }))).code).toMatch(
       /UNAVAILABLE|DEADLINE_EXCEEDED/,
     );
-    api.close();
-    late.close();
   });
 
   it("finishes even if a client has a health Watch stream open", async () => {
-    const authority = await start({ drainReconnectMs: 10 });
+    const authority = await deployment.startAuthority({ drainReconnectMs: 10 });
     const client = new Client(authority.address, credentials.createInsecure());
     const ended = new Promise((resolve) => {
       const path = "/grpc.health.v1.Health/Watch";
@@ -157,7 +147,7 @@ describe("draining an authority", () => {
 
 describe("gRPC server reflection", () => {
   it("is off by default (S-30)", async () => {
-    const { address } = await start();
+    const { address } = await deployment.startAuthority();
 
     await expect(reflect(address, { field: 7, text: "" })).rejects.toMatchObject({
       code: status.UNIMPLEMENTED,
@@ -165,7 +155,7 @@ describe("gRPC server reflection", () => {
   });
 
   it("lists the services, health included", async () => {
-    const { address } = await start({ reflection: true });
+    const { address } = await deployment.startAuthority({ reflection: true });
 
     const list = await reflect(address, { field: 7, text: "" });
 
@@ -176,7 +166,7 @@ describe("gRPC server reflection", () => {
   });
 
   it("serves the descriptors that buf generated, including imports and optional fields", async () => {
-    const { address } = await start({ reflection: true });
+    const { address } = await deployment.startAuthority({ reflection: true });
     const all = readFileSync(new URL("../../../proto/descriptors.binpb", import.meta.url));
 
     const reply = await reflect(address, { field: 4, text: "coatcheck.v1.UpdateSessionRequest" });

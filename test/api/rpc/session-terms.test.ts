@@ -3,7 +3,6 @@
 
 import { randomUUID } from "node:crypto";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import {
   BindingMode,
   type CreateSessionRequest,
@@ -15,36 +14,24 @@ import {
   type Timestamp,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-let authority: Authority;
-let api: SessionApi;
 let subject = "";
 
-beforeAll(async () => {
-  authority = await createAuthority({
-    createStore: storeUnderTest.create,
-    policies: {
-      guest: { idleTimeoutMs: MINUTE_MS, absoluteTimeoutMs: 5 * MINUTE_MS },
-      single: { maxSessionsPerDevice: 1, deviceLimitAction: "deny" },
-    },
-  });
-  api = new SessionApi(authority.address);
+const authority = await suiteDeployment().startAuthority({
+  policies: {
+    guest: { idleTimeoutMs: MINUTE_MS, absoluteTimeoutMs: 5 * MINUTE_MS },
+    single: { maxSessionsPerDevice: 1, deviceLimitAction: "deny" },
+  },
 });
-
-afterAll(async () => {
-  api.close();
-  await authority.close();
-});
+const { api } = authority;
 
 beforeEach(() => {
   subject = randomUUID();
@@ -274,7 +261,7 @@ describe("an attribute whose name suggests a secret (S-13)", () => {
 });
 
 it("lets the SDK set a policy and lifetime at creation and at login, and a device at login", async () => {
-  const service = createTestClient(authority.address);
+  const service = deployment.sdk(authority);
   const visitor = await service.create({
     anonymous: true,
     policy: "anonymous",

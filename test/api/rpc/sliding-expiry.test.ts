@@ -5,11 +5,11 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { floorMillis } from "#server/session/codec/convert.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
-import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
+import { beforeEach, expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { warmCache } from "../../kit/clients/sdk.js";
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
 
@@ -23,15 +23,10 @@ let api: SessionApi;
 
 beforeEach(async () => {
   clock = new ManualClock(TEN_O_CLOCK);
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     createStore: (options) => createMemoryStore({ ...options, clock, reapIntervalMs: 0 }),
   });
-  api = new SessionApi(authority.address);
-});
-
-afterEach(async () => {
-  api.close();
-  await authority.close();
+  api = deployment.api(authority);
 });
 
 async function peekAfter(minutes: number, token: string): Promise<ValidationOutcome> {
@@ -49,14 +44,13 @@ it("is no fixed window: logged in at 10:00 and active at 10:29 is logged in at 1
 
 it("lives for four idle timeouts by answers from a cache, and ends in time once they stop", async () => {
   // The service's own time goes on, and jumps whenever the store's does.
-  const service = createTestClient(authority.address, {
+  const service = deployment.sdk(authority, {
     touchFlushMs: 100,
     clock: {
       ...systemClock,
       monotonicMs: () => systemClock.monotonicMs() + clock.wallMs() - TEN_O_CLOCK,
     },
   });
-  onTestFinished(() => service.close());
   const { token, session } = await api.create();
 
   for (let round = 0; round < 3; round += 1) {

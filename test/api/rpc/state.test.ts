@@ -3,7 +3,6 @@
 import { systemClock } from "#server/base/clock.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
-import { createSessionClient } from "@coatcheck/client";
 import {
   ImportOutcome,
   type ReencryptSessionsResponse,
@@ -11,11 +10,12 @@ import {
   TouchMode,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { exchange, importOne } from "../../kit/clients/migration.js";
 import { failure, invoke } from "../../kit/clients/session-api.js";
-import { startKeyedAuthority } from "../../kit/deployment/keyed-authority.js";
+import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 const STATE = {
   "ui_state/theme": "midnight",
@@ -30,28 +30,21 @@ const OTHER_KEY = { ids: ["b"], write: "b" };
 async function start() {
   let aheadMs = 0;
   let store: Store | undefined;
-  const authority = await startKeyedAuthority(
-    { ids: ["a"], write: "a" },
-    {
-      clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
-      createStore: (options) => (store = createMemoryStore(options)),
-    },
-  );
-  onTestFinished(authority.close);
-  const client = createSessionClient({
-    target: authority.address,
-    credentials: "plaintext",
-    tenantId: "acme",
-    clientName: "test",
-    deadlineMs: 20_000,
+  const authority = await deployment.startAuthority({
+    configuration: keyedConfiguration(deployment, { ids: ["a"], write: "a" }),
+    clock: { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs },
+    createStore: (options) => (store = createMemoryStore(options)),
   });
-  onTestFinished(() => client.close());
+  const client = deployment.sdk(authority, { deadlineMs: 20_000 });
   const { session, token, recoveryToken } = await authority.api.create({
     attributes,
     clientId: "web",
   });
   return {
-    ...{ ...authority, client, token, recoveryToken },
+    ...{ api: authority.api, address: authority.address, client, token, recoveryToken },
+    useKeys: (keys: Keys) => {
+      authority.reconfigure(keyedConfiguration(deployment, keys));
+    },
     sessionId: session?.sessionId ?? "",
     idleOut: () => (aheadMs += 1_800_000),
     stored: async (id: string) => (await store?.sessions.read(id))?.data.toString("latin1"),

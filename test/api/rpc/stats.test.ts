@@ -1,14 +1,15 @@
+import { randomUUID } from "node:crypto";
+
 import { ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import type { SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let api: SessionApi;
 let subject = "";
+const { api } = await suiteDeployment().startAuthority();
 
-withAuthority({}, (given) => {
-  ({ api, subject } = given);
+beforeEach(() => {
+  subject = randomUUID();
 });
 
 describe("GetStats", () => {

@@ -23,13 +23,14 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { grpcMessage } from "../../kit/clients/http2-frames.js";
 import { invoke, SessionApi } from "../../kit/clients/session-api.js";
 import { TestValidationStream } from "../../kit/clients/validation-stream.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
-  ConfigurationOnDisk,
+  keyedCaller,
   newServiceKey,
   type TestCaller,
 } from "../../kit/deployment/callers.js";
+import type { InstanceOptions } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
 import { traceService } from "../../kit/telemetry/service-traces.js";
@@ -41,22 +42,17 @@ const STREAM_PATH = SessionServiceService.streamValidations.path;
 const LARGE = new Map([["large", "x".repeat(8000)]]);
 
 function apiAt(address: string, serviceKey?: string): SessionApi {
-  const api = new SessionApi(address, serviceKey === undefined ? {} : { serviceKey });
-  onTestFinished(() => {
-    api.close();
-  });
-  return api;
+  return deployment.api(address, { serviceKey });
 }
 
 /** Starts an authority with one session. `hold` makes validations wait in front of the store. */
-async function start(options: AuthorityOptions = {}, serviceKey?: string) {
+async function start(options: InstanceOptions = {}, serviceKey?: string) {
   const intercept: Intercept = {};
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     createStore: wrappedStore(intercept),
     metricsListen: { host: "127.0.0.1", port: 0 },
     ...options,
   });
-  onTestFinished(() => authority.close());
   const api = apiAt(authority.address, serviceKey);
   const { token } = await api.create();
   function hold(): { count: number; release: () => void } {
@@ -359,32 +355,17 @@ describe("a validation stream", () => {
 });
 
 describe("the caller of a validation stream", () => {
-  const root: TestCaller = {
-    name: "root",
-    roles: ["issuer", "auditor"],
-    tenants: "*",
-    key: newServiceKey(),
-  };
-  const web: TestCaller = {
-    name: "web",
-    roles: ["validator"],
-    tenants: ["acme"],
-    key: newServiceKey(),
-  };
+  const root = keyedCaller("root", ["issuer", "auditor"], "*");
+  const web = keyedCaller("web", ["validator"], ["acme"]);
 
   async function startWithCallers() {
-    const file = new ConfigurationOnDisk(callersSection([root, web]));
-    onTestFinished(() => {
-      file.remove();
-    });
-    const started = await start({ configurationPath: file.path }, root.key);
+    const started = await start({ configuration: callersSection([root, web]) }, root.key);
     const { authority, api } = started;
     return {
       ...started,
       stream: await new TestValidationStream(apiAt(authority.address, web.key)).untilGreeted(),
       configure: (...callers: TestCaller[]) => {
-        file.write(callersSection([root, ...callers]));
-        authority.reload();
+        authority.reconfigure(callersSection([root, ...callers]));
       },
       denials: () =>
         eventually(async () => {

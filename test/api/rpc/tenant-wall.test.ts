@@ -1,35 +1,21 @@
-import type { Authority } from "#server/authority/create-authority.js";
 import type { SessionClient } from "@coatcheck/client";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 
 /*
  * Tests isolation through the SDK. Whatever id or token a client is given, it cannot access another
  * tenant's session. If the call names a subject, it cannot access another subject's session either.
  */
 
-let authority: Authority;
 let acme: SessionClient;
 let globex: SessionClient;
 
-beforeAll(async () => {
-  authority = await createAuthority({ createStore: storeUnderTest.create });
-});
-
-afterAll(async () => {
-  await authority.close();
-});
+const authority = await suiteDeployment().startAuthority();
 
 beforeEach(() => {
-  acme = createTestClient(authority.address);
-  globex = createTestClient(authority.address, { tenantId: "globex" });
-});
-
-afterEach(async () => {
-  await Promise.all([acme.close(), globex.close()]);
+  acme = deployment.sdk(authority);
+  globex = deployment.sdk(authority, { tenantId: "globex" });
 });
 
 /** Summarizes a call's result or error as a short string, such as "found" or "not-found". */

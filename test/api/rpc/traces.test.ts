@@ -3,18 +3,14 @@
 import { createAuthorityContext } from "#server/authority/context.js";
 import { createGrpcServer } from "#server/authority/grpc-server.js";
 import { bind } from "#server/transport/bind.js";
-import { startTestAuthority } from "@coatcheck/server/testing";
 import { ServerCredentials } from "@grpc/grpc-js";
 import { context, INVALID_SPAN_CONTEXT, trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { traceService } from "../../kit/telemetry/service-traces.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { tokenInPartition } from "../../unit/client/support/batching-transport.js";
@@ -23,8 +19,7 @@ const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags
 
 describe("the traces of a client", () => {
   it("have no hit, and nothing of the background work that a request started", async () => {
-    const authority = await startTestAuthority({ maxStalenessMs: 30_000 });
-    onTestFinished(() => authority.close());
+    const authority = await deployment.startAuthority({ maxStalenessMs: 30_000 });
     using traces = traceService();
     // The key is asked for inside each call, where an instrumentation of gRPC would look too.
     const callsInTrace: unknown[] = [];
@@ -36,7 +31,7 @@ describe("the traces of a client", () => {
     const options = { tracerProvider: traces.tracerProvider, serviceKey, deadlineMs: 30_000 };
 
     await using service = await traces.request("start", async () => {
-      const started = createTestClient(authority.address, options);
+      const started = deployment.sdk(authority, options);
       await started.ready();
       await eventually(() => started.status().isStreaming);
       return started;
@@ -61,15 +56,13 @@ describe("the traces of a client", () => {
 
 describe("the span of a streamed validation", () => {
   async function start() {
-    const authority = await startTestAuthority({ maxStalenessMs: 30_000 });
+    const authority = await deployment.startAuthority({ maxStalenessMs: 30_000 });
     const traces = traceService();
-    const { tracerProvider } = traces;
-    const service = createTestClient(authority.address, { tracerProvider, deadlineMs: 30_000 });
-    onTestFinished(async () => {
-      await service.close();
-      await authority.close();
+    deployment.defer(() => {
       traces[Symbol.dispose]();
     });
+    const { tracerProvider } = traces;
+    const service = deployment.sdk(authority, { tracerProvider, deadlineMs: 30_000 });
     let next = 0;
     return { traces, ask: () => service.validate(tokenInPartition(0, next++)) };
   }
@@ -115,7 +108,7 @@ describe("the traces of an authority", () => {
     const { tracerProvider } = traces;
     trace.setGlobalTracerProvider(tracerProvider);
     const key = newServiceKey();
-    const file = new ConfigurationOnDisk(
+    const file = deployment.configurationFile(
       callersSection([{ name: "web", roles: ["issuer"], tenants: ["acme"], key }]),
     );
     const otlp = { hasTraces: true, metrics: undefined, hasOwnDetectors: false };
@@ -127,16 +120,14 @@ describe("the traces of an authority", () => {
     const listen = { host: "127.0.0.1", port: 0 };
     const { address } = await bind(server, listen, ServerCredentials.createInsecure());
     const [stranger, known] = [
-      new SessionApi(address),
-      new SessionApi(address, { serviceKey: key }),
+      deployment.api(address),
+      deployment.api(address, { serviceKey: key }),
     ];
     onTestFinished(() => {
       trace.disable();
-      for (const api of [stranger, known]) api.close();
       server.forceShutdown();
-      file.remove();
     });
-    await using service = createTestClient(address, {
+    const service = deployment.sdk(address, {
       tracerProvider,
       serviceKey: key,
       deadlineMs: 30_000,

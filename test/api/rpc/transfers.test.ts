@@ -18,7 +18,7 @@ import {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import {
   callHeaders,
@@ -31,11 +31,10 @@ import {
   windowUpdate,
 } from "../../kit/clients/http2-frames.js";
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
 const MIB = 1024 * 1024;
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
@@ -44,20 +43,8 @@ const WATCH = "/coatcheck.v1.RevocationService/WatchRevocations";
 const CALM = constants.NGHTTP2_ENHANCE_YOUR_CALM;
 
 // No test waits for this.
-let ca: TestCa;
-const closers: (() => Promise<void> | void)[] = [];
 
-beforeAll(() => {
-  ca = new TestCa();
-});
-
-afterAll(() => {
-  ca.remove();
-});
-
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
+const ca = suiteDeployment().certificateAuthority();
 
 describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
   let authority: Authority;
@@ -69,20 +56,14 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     createStore: AuthorityOptions["createStore"] = storeUnderTest.create,
   ): Promise<void> {
     const { certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1" });
-    authority = await createAuthority({
+    authority = await deployment.startAuthority({
       createStore,
       limits,
       metricsListen: { host: "127.0.0.1", port: 0 },
       ...(transport === "TLS" && { tls: { certPath, keyPath } }),
     });
     const security = transport === "TLS" ? credentials.createSsl(ca.cert) : undefined;
-    api = new SessionApi(authority.address, security && { security });
-    closers.push(
-      () => authority.close(),
-      () => {
-        api.close();
-      },
-    );
+    api = deployment.api(authority, { security });
     const attributes = new Map([["large", "x".repeat(8000)]]);
     ({ token } = await api.create({ attributes }));
   }
@@ -92,7 +73,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     const url = `${transport === "TLS" ? "https" : "http"}://${authority.address}`;
     const connection = connectHttp2(url, { ca: ca.cert, settings: { initialWindowSize } });
     connection.on("error", () => undefined);
-    closers.push(() => {
+    deployment.defer(() => {
       connection.destroy();
     });
     return connection;
@@ -106,7 +87,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
         ? connectTls({ port, host: "127.0.0.1", ca: ca.cert, ALPNProtocols: ["h2"] })
         : connectTcp({ port, host: "127.0.0.1" });
     socket.on("error", () => undefined);
-    closers.push(() => {
+    deployment.defer(() => {
       socket.destroy();
     });
     return socket;

@@ -20,10 +20,10 @@ import {
   WatchRevocationsRequest,
 } from "@coatcheck/proto";
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { failure, readDetails, readFailure, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { SEED } from "../../kit/random/seed.js";
 import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
@@ -49,7 +49,7 @@ beforeEach(async () => {
     },
     after: (method) => intercept.after?.(method),
   });
-  authority = await createAuthority({
+  authority = await deployment.startAuthority({
     createStore: (options) => {
       const store = createStore(options);
       sessions = store.sessions;
@@ -58,12 +58,7 @@ beforeEach(async () => {
     policies: { endless: { maxSessionsPerSubject: 0 } },
     log: createLog("debug", { write: (line: string) => void (logged += line) }),
   });
-  api = new SessionApi(authority.address);
-});
-
-afterEach(async () => {
-  api.close();
-  await authority.close();
+  api = deployment.api(authority);
 });
 
 describe("an error of the store", () => {
@@ -285,7 +280,7 @@ describe("a call that nobody waits for", () => {
     const device = { id: "lost", name: "", ipAddress: "", userAgent: "" };
     const policies = { default: { maxSessionsPerSubject: 0 } };
     let batches = 0;
-    const slow = await createAuthority({
+    const { api: slowApi } = await deployment.startAuthority({
       policies,
       createStore: wrappedStore({
         after: async (method) => {
@@ -295,7 +290,6 @@ describe("a call that nobody waits for", () => {
         },
       }),
     });
-    const slowApi = new SessionApi(slow.address);
     for (let count = 0; count < 15; count += 1) await slowApi.create({ device });
     const scope = { $case: "deviceId", value: "lost" } as const;
     const request = { scope, requestId: "r" };
@@ -307,8 +301,6 @@ describe("a call that nobody waits for", () => {
     expect(late.code).toBe("DEADLINE_EXCEEDED");
     expect(repeat.revokedCountEstimate).toBe(15n);
     expect(batches).toBeLessThanOrEqual(3);
-    slowApi.close();
-    await slow.close();
   });
 });
 

@@ -1,13 +1,15 @@
-import { describe, expect, it } from "vitest";
+import { randomUUID } from "node:crypto";
 
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { beforeEach, describe, expect, it } from "vitest";
 
-let api: SessionApi;
+import { failure } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
+
 let subject = "";
+const { api } = await suiteDeployment().startAuthority();
 
-withAuthority({}, (given) => {
-  ({ api, subject } = given);
+beforeEach(() => {
+  subject = randomUUID();
 });
 
 describe("UpdateSession", () => {

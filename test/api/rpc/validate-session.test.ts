@@ -1,23 +1,22 @@
-import { createHash } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 
 import { BindingMode, TouchMode, ValidationOutcome } from "@coatcheck/proto";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, type SessionApi } from "../../kit/clients/session-api.js";
-import { withAuthority } from "./with-authority.js";
+import { failure } from "../../kit/clients/session-api.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 
-let api: SessionApi;
 let subject = "";
-
-withAuthority(
-  {
+const { api } = await suiteDeployment().startAuthority({
+  policies: {
     endless: { idleTimeoutMs: 0, maxSessionsPerSubject: 0 },
     bound: { binding: { ipAddress: "enforce", userAgent: "warn", deviceId: "off" } },
   },
-  (given) => {
-    ({ api, subject } = given);
-  },
-);
+});
+
+beforeEach(() => {
+  subject = randomUUID();
+});
 
 describe("ValidateSession", () => {
   it("answers with the same session that GetSession reads (splicing loses nothing)", async () => {

@@ -1,8 +1,9 @@
 import { constants } from "node:http2";
 
 import { status as GrpcCode } from "@grpc/grpc-js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
 import { startWatchAuthority, type WatchAuthority } from "./watch-client.js";
@@ -11,10 +12,6 @@ let server: WatchAuthority;
 
 beforeEach(async () => {
   server = await startWatchAuthority({ maxStalenessMs: 1000, watch: { watchersMax: 300 } });
-});
-
-afterEach(async () => {
-  await server.close();
 });
 
 describe("a burst", () => {
@@ -88,7 +85,7 @@ describe("a client that never reads", () => {
 
 describe("a client that never reads, where other replies wait for less than L", () => {
   it("has L all the same, and is told that it was too slow", async () => {
-    await server.close();
+    await deployment.stop();
     server = await startWatchAuthority({
       maxStalenessMs: 2500,
       limits: { transferWaitMaxMs: 1000 },
@@ -184,7 +181,6 @@ describe("a drain", () => {
     await drained;
     await watch.ended;
     expect(watch.refusal).toMatchObject({ code: "UNAVAILABLE", reason: "DRAINING" });
-    await slow.close();
   });
 
   it("that is cut short ends streams from their handlers all the same", async () => {

@@ -1,9 +1,7 @@
 import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { createMemoryStore, type MemoryStore } from "#server/store/memory/memory-store.js";
 import {
-  ErrorInfo,
-  RevocationServiceClient,
-  Status,
+  type RevocationServiceClient,
   type SyncRevocationsRequest,
   SyncRevocationsRequest as SyncRequest,
   type SyncRevocationsResponse,
@@ -11,41 +9,18 @@ import {
   WatchRevocationsRequest as WatchRequest,
   type WatchRevocationsResponse,
 } from "@coatcheck/proto";
-import {
-  type ClientReadableStream,
-  credentials,
-  Metadata,
-  type ServiceError,
-  status as GrpcCode,
-} from "@grpc/grpc-js";
+import type { ClientReadableStream, ServiceError } from "@grpc/grpc-js";
 
+import { type Failure, failure, invoke, readFailure } from "../../kit/clients/session-api.js";
 import { StuckWatch } from "../../kit/clients/stuck-watch.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-
-/** The status of a failed call, with its details. */
-interface Refusal {
-  readonly code: string;
-  readonly reason: string;
-  readonly metadata: ReadonlyMap<string, string>;
-}
-
-/** Reads the details that come with every failed call. */
-function refusalOf(error: ServiceError): Refusal {
-  const [bytes] = error.metadata.get("grpc-status-details-bin");
-  const details = bytes === undefined ? [] : Status.decode(Buffer.from(bytes)).details;
-  const info = details[0] === undefined ? undefined : ErrorInfo.decode(details[0].value);
-  return {
-    code: GrpcCode[error.code],
-    reason: info?.reason ?? "",
-    metadata: info?.metadata ?? new Map<string, string>(),
-  };
-}
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 /** One stream as a client sees it. */
 export class TestWatch {
   readonly messages: WatchRevocationsResponse[] = [];
   readonly call: ClientReadableStream<WatchRevocationsResponse>;
-  refusal: Refusal | undefined;
+  refusal: Failure | undefined;
   #onEnd: () => void = () => undefined;
   readonly ended = new Promise<void>((resolve) => {
     this.#onEnd = resolve;
@@ -54,7 +29,7 @@ export class TestWatch {
   constructor(call: ClientReadableStream<WatchRevocationsResponse>) {
     this.call = call;
     call.on("error", (error: ServiceError) => {
-      this.refusal = refusalOf(error);
+      this.refusal = readFailure(error);
       this.#onEnd();
     });
     call.on("data", (message: WatchRevocationsResponse) => this.messages.push(message));
@@ -75,7 +50,7 @@ export class TestWatch {
 /** An authority over the memory store, the store itself, and a client of the revocation service. */
 export async function startWatchAuthority(options: AuthorityOptions = {}): Promise<WatchAuthority> {
   let store: MemoryStore | undefined;
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     drainReconnectMs: 200,
     ...options,
     createStore: (storeOptions) => {
@@ -87,18 +62,14 @@ export async function startWatchAuthority(options: AuthorityOptions = {}): Promi
   return new WatchAuthority(authority, store);
 }
 
-type RunningAuthority = Awaited<ReturnType<typeof createAuthority>>;
-
 /** See `startWatchAuthority`. */
 export class WatchAuthority {
-  readonly authority: RunningAuthority;
+  readonly authority: Instance;
   readonly store: MemoryStore;
   readonly client: RevocationServiceClient;
-  readonly #clients: RevocationServiceClient[] = [];
-  readonly #stuck: StuckWatch[] = [];
   #events = 0;
 
-  constructor(authority: RunningAuthority, store: MemoryStore) {
+  constructor(authority: Instance, store: MemoryStore) {
     this.authority = authority;
     this.store = store;
     this.client = this.connect();
@@ -106,13 +77,7 @@ export class WatchAuthority {
 
   /** A client with a connection of its own. */
   connect(): RevocationServiceClient {
-    const client = new RevocationServiceClient(
-      this.authority.address,
-      credentials.createInsecure(),
-      { "grpc.use_local_subchannel_pool": 1 },
-    );
-    this.#clients.push(client);
-    return client;
+    return deployment.api(this.authority).revocations;
   }
 
   watch(request: Partial<WatchRevocationsRequest> = {}, { client = this.client } = {}): TestWatch {
@@ -121,25 +86,14 @@ export class WatchAuthority {
   }
 
   async sync(request: Partial<SyncRevocationsRequest> = {}): Promise<SyncRevocationsResponse> {
-    return await new Promise((resolve, reject) => {
-      this.client.syncRevocations(
-        SyncRequest.fromPartial(request),
-        new Metadata(),
-        (error, response) => {
-          if (error === null) resolve(response);
-          else reject(error);
-        },
-      );
-    });
+    return await invoke(
+      this.client.syncRevocations.bind(this.client),
+      SyncRequest.fromPartial(request),
+    );
   }
 
-  async syncRefusal(request: Partial<SyncRevocationsRequest>): Promise<Refusal> {
-    return await this.sync(request).then(
-      () => {
-        throw new Error("It was accepted");
-      },
-      (error: unknown) => refusalOf(error as ServiceError),
-    );
+  async syncRefusal(request: Partial<SyncRevocationsRequest>): Promise<Failure> {
+    return await failure(this.sync(request));
   }
 
   /** Commits one event in a partition, through the store as a revocation would. Returns its id. */
@@ -158,14 +112,6 @@ export class WatchAuthority {
 
   /** A client that never reads. */
   stuckWatch(): StuckWatch {
-    const watch = new StuckWatch(this.authority.address);
-    this.#stuck.push(watch);
-    return watch;
-  }
-
-  async close(): Promise<void> {
-    for (const watch of this.#stuck) watch.close();
-    for (const client of this.#clients) client.close();
-    await this.authority.close();
+    return deployment.use(new StuckWatch(this.authority.address));
   }
 }

@@ -1,7 +1,8 @@
 import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
 import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { SEED } from "../../kit/random/seed.js";
 import { pick, seededRandom } from "../../kit/random/seeded-random.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -15,10 +16,6 @@ let deploymentId: string;
 beforeEach(async () => {
   server = await startWatchAuthority({ maxStalenessMs: 1000 });
   deploymentId = await server.store.deploymentId();
-});
-
-afterEach(async () => {
-  await server.close();
 });
 
 async function headOf(partition: number): Promise<Revision> {
@@ -133,8 +130,8 @@ describe("WatchRevocations", () => {
     await watch.ended;
 
     expect(watch.refusal).toMatchObject({ code: "INVALID_ARGUMENT", reason: "INVALID_FIELD" });
-    expect(watch.refusal?.metadata.get("field")).toBe("position.partition");
-    expect(watch.refusal?.metadata.get("bound")).toBe("below 16");
+    expect(watch.refusal?.metadata["field"]).toBe("position.partition");
+    expect(watch.refusal?.metadata["bound"]).toBe("below 16");
   });
 
   it("sends a watcher of one tenant only its own events, with ranges that cover the others", async () => {
@@ -209,7 +206,7 @@ describe("SyncRevocations", () => {
     const refusal = await server.syncRefusal({ position: [{ ...head, generation }], deploymentId });
 
     expect(refusal).toMatchObject({ code: "INVALID_ARGUMENT", reason: "INVALID_FIELD" });
-    expect(refusal.metadata.get("field")).toBe("position.generation");
+    expect(refusal.metadata["field"]).toBe("position.generation");
   });
 
   it("counts its calls for the statistics", async () => {
@@ -343,7 +340,7 @@ describe("any request", () => {
 describe("a log that has aged out", () => {
   it("resets only the watchers and Syncs that are behind, and sends them no aged event", async () => {
     const clock = new ShiftedClock();
-    await server.close();
+    await deployment.stop();
     server = await startWatchAuthority({
       clock: {
         wallMs: clock.wallMs,

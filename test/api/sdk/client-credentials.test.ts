@@ -1,64 +1,43 @@
 import { inspect } from "node:util";
 
-import type { Authority } from "#server/authority/create-authority.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import {
   callersSection,
-  ConfigurationOnDisk,
   hashOfKey,
+  keyedCaller,
   newServiceKey,
-  type TestCaller,
 } from "../../kit/deployment/callers.js";
-import { TestCa } from "../../kit/tls/certificates.js";
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 // Tests how the SDK authenticates: with a service key (S-49) or a client certificate (S-26).
 
-const service: TestCaller = {
-  name: "service",
-  roles: ["issuer", "validator", "revoker"],
-  tenants: ["acme"],
-  key: newServiceKey(),
-};
+const service = keyedCaller("service", ["issuer", "validator", "revoker"], ["acme"]);
 
-const closing: (() => void | Promise<void>)[] = [];
-let configuration: ConfigurationOnDisk;
-let authority: Authority;
+let authority: Instance;
 
 beforeEach(async () => {
-  configuration = new ConfigurationOnDisk(callersSection([service]));
-  authority = await createAuthority({ configurationPath: configuration.path });
-  closing.push(() => {
-    configuration.remove();
-  });
-  closing.push(() => authority.close());
-});
-
-afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  authority = await deployment.startAuthority({ configuration: callersSection([service]) });
 });
 
 function clientWith(serviceKey: string | (() => string)): SessionClient {
-  const client = createTestClient(authority.address, { serviceKey });
-  closing.push(() => client.close());
-  return client;
+  return deployment.sdk(authority, { serviceKey });
 }
 
 /** Reconfigures the authority to accept exactly these service keys for the caller. */
 function accept(...keys: string[]): void {
   const section = callersSection([service]) as { callers: { service_key_hashes: string[] }[] };
   for (const caller of section.callers) caller.service_key_hashes = keys.map(hashOfKey);
-  configuration.write(section);
-  authority.reload();
+  authority.reconfigure(section);
 }
 
 describe("the SDK's service key", () => {
   it("can be rotated while the service runs, without a failed call", async () => {
     const successor = newServiceKey();
-    let current = String(service.key);
+    let current = service.key;
     const client = clientWith(() => current);
     const { token } = await client.create({ subject: "alice" });
 
@@ -76,7 +55,7 @@ describe("the SDK's service key", () => {
   it.each([
     ["is unknown", () => newServiceKey()],
     ["contains a line break", () => "x\r\nauthorization: Bearer y"],
-    ["is returned as a promise", () => Promise.resolve(String(service.key)) as never],
+    ["is returned as a promise", () => Promise.resolve(service.key) as never],
     [
       "is returned as a rejected promise",
       () => Promise.reject(new Error("the vault is sealed")) as never,
@@ -88,7 +67,7 @@ describe("the SDK's service key", () => {
       },
     ],
   ])("that %s makes validation return unavailable, not invalid", async (_, key) => {
-    const { token } = await clientWith(String(service.key)).create({ subject: "alice" });
+    const { token } = await clientWith(service.key).create({ subject: "alice" });
 
     expect(await validationOutcome(clientWith(key), token.reveal())).toBe("unavailable");
   });
@@ -98,7 +77,7 @@ describe("the SDK's service key", () => {
     (serviceKey) => {
       let message = "";
       try {
-        createTestClient(authority.address, { serviceKey });
+        deployment.sdk(authority, { serviceKey });
       } catch (error) {
         message = error instanceof TypeError ? error.message : "another error";
       }
@@ -119,7 +98,7 @@ describe("the SDK's service key", () => {
     ["a byte-order mark and CRLF", "\ufeff", "\r\n"],
     ["spaces and a tab", "  ", " \t"],
   ])("is trimmed of %s, as a string and as the result of a function", async (_, before, after) => {
-    const read = before + String(service.key) + after;
+    const read = before + service.key + after;
 
     for (const client of [clientWith(read), clientWith(() => read)]) {
       expect((await client.create({ subject: "alice" })).session.subject).toBe("alice");
@@ -139,7 +118,7 @@ describe("the SDK's service key", () => {
   ])(
     "never appears in errors or logs if the serviceKey function %s, and the error names that function",
     async (_, read) => {
-      const key = String(service.key);
+      const key = service.key;
       const logged: unknown[] = [];
       function log(...line: unknown[]): void {
         logged.push(line);
@@ -165,7 +144,7 @@ describe("the SDK's service key", () => {
   );
 
   it("does not appear in client.status() or in the client's JSON (S-46)", async () => {
-    const key = String(service.key);
+    const key = service.key;
     const client = clientWith(key);
     await client.create({ subject: "alice" });
 
@@ -176,10 +155,7 @@ describe("the SDK's service key", () => {
 
 describe("the SDK's client certificate", () => {
   it("makes createSessionClient throw if only the certificate or only the private key is given", () => {
-    const ca = new TestCa();
-    closing.push(() => {
-      ca.remove();
-    });
+    const ca = deployment.certificateAuthority();
     const own = ca.issue({ names: "DNS:service.example" });
 
     for (const half of [{ privateKey: own.key }, { certificateChain: own.cert }]) {

@@ -1,26 +1,18 @@
 // Reads the metrics of a service that links the SDK, through OpenTelemetry as it would use it.
 
 import { INSTRUMENTS } from "#client/telemetry/instruments.js";
-import { startTestAuthority, type TestAuthority } from "@coatcheck/server/testing";
 import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { readMetricTable } from "../../kit/docs/metric-table.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { declaredMetrics, metricValue, parseSeries } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-let authority: TestAuthority;
-
-beforeAll(async () => {
-  authority = await startTestAuthority();
-});
-
-afterAll(async () => {
-  await authority.close();
-});
+const authority = await suiteDeployment().startAuthority();
 
 /** A provider, and what it would show to Prometheus. */
 function createMeters(): { provider: MeterProvider; read: () => Promise<string> } {
@@ -39,7 +31,7 @@ function createMeters(): { provider: MeterProvider; read: () => Promise<string> 
 describe("a client's metrics", () => {
   it("are the same in the code, in the manual and when collected", async () => {
     const { provider, read } = createMeters();
-    await using service = createTestClient(authority.address, { meterProvider: provider });
+    const service = deployment.sdk(authority, { meterProvider: provider });
     await service.create({ anonymous: true });
 
     const text = await read();
@@ -67,7 +59,7 @@ describe("a client's metrics", () => {
 
   it("count hits and misses, and say how old the feed is", async () => {
     const { provider, read } = createMeters();
-    await using service = createTestClient(authority.address, { meterProvider: provider });
+    const service = deployment.sdk(authority, { meterProvider: provider });
     const { token } = await service.create({ anonymous: true });
     await service.ready();
     await warmCache(service, token.reveal());
@@ -94,7 +86,7 @@ describe("a client's metrics", () => {
 
   it("have no session, token, subject, tenant or client in a label (S-46)", async () => {
     const { provider, read } = createMeters();
-    await using service = createTestClient(authority.address, {
+    const service = deployment.sdk(authority, {
       meterProvider: provider,
       clientName: "canary-client",
     });
@@ -111,8 +103,8 @@ describe("a client's metrics", () => {
   it("add up over the clients of a process, and take the greatest of ages", async () => {
     const { provider, read } = createMeters();
     const away = `127.0.0.1:${await freePort()}`;
-    await using first = createTestClient(authority.address, { meterProvider: provider });
-    await using second = createTestClient(away, { tenantId: "other", meterProvider: provider });
+    const first = deployment.sdk(authority, { meterProvider: provider });
+    const second = deployment.sdk(away, { tenantId: "other", meterProvider: provider });
     const { token } = await first.create({ anonymous: true });
     await first.ready();
     await first.validate(token);
@@ -128,8 +120,8 @@ describe("a client's metrics", () => {
 
   it("end with the client: a provider that outlives it does not hold it", async () => {
     const { provider, read } = createMeters();
-    const first = createTestClient(authority.address, { meterProvider: provider });
-    await using second = createTestClient(authority.address, { meterProvider: provider });
+    const first = deployment.sdk(authority, { meterProvider: provider });
+    const second = deployment.sdk(authority, { meterProvider: provider });
     await first.ready();
     await second.ready();
     expect(metricValue(await read(), "coatcheck_client_state", { state: "fresh" })).toBe(2);

@@ -1,11 +1,11 @@
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 
 /*
@@ -19,6 +19,8 @@ const BUILD_MS = 120_000;
 
 let consumer: string;
 
+const suite = suiteDeployment();
+
 beforeAll(async () => {
   await run(
     process.execPath,
@@ -27,16 +29,12 @@ beforeAll(async () => {
       cwd: ROOT,
     },
   );
-  consumer = mkdtempSync(join(tmpdir(), "coatcheck-commonjs-"));
+  consumer = suite.folder();
   mkdirSync(join(consumer, "node_modules/@coatcheck"), { recursive: true });
   mkdirSync(join(consumer, "node_modules/@types"));
   symlinkSync(join(ROOT, "client"), join(consumer, "node_modules/@coatcheck/client"));
   symlinkSync(join(ROOT, "node_modules/@types/node"), join(consumer, "node_modules/@types/node"));
 }, BUILD_MS);
-
-afterAll(() => {
-  rmSync(consumer, { recursive: true, force: true });
-});
 
 describe("a CommonJS consumer", () => {
   it(`requires the client on Node ${process.versions.node}`, async () => {

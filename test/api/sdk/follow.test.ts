@@ -1,6 +1,6 @@
 // A service with the role of a validator alone follows sessions, as its SDK does and as a raw caller.
 
-import { createSessionClient, type SessionClient } from "#client/session-client.js";
+import type { SessionClient } from "#client/session-client.js";
 import type { Authority } from "#server/authority/create-authority.js";
 import {
   type FollowedSession,
@@ -12,65 +12,34 @@ import {
   type ValidateSessionResponse,
   ValidationOutcome,
 } from "@coatcheck/proto";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-  type TestCaller,
-} from "../../kit/deployment/callers.js";
-import { storeUnderTest } from "../../kit/store/wrapped-store.js";
+import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-const ISSUER = caller("issuer", ["issuer", "revoker", "auditor"], "*");
-const EDGE = caller("edge", ["validator"], ["acme"]);
-const OTHER = caller("other", ["validator"], ["globex"]);
+const ISSUER = keyedCaller("issuer", ["issuer", "revoker", "auditor"], "*");
+const EDGE = keyedCaller("edge", ["validator"], ["acme"]);
+const OTHER = keyedCaller("other", ["validator"], ["globex"]);
 
-let configuration: ConfigurationOnDisk;
 let authority: Authority;
 let issuer: SessionApi;
 let edge: SessionApi;
 let sdk: SessionClient;
 
 beforeEach(async () => {
-  configuration = new ConfigurationOnDisk({
-    ...callersSection([ISSUER, EDGE, OTHER]),
-    policies: { default: { rotation_grace: "0s" } },
-  });
-  authority = await createAuthority({
-    configurationPath: configuration.path,
-    createStore: storeUnderTest.create,
+  authority = await deployment.startAuthority({
+    configuration: {
+      ...callersSection([ISSUER, EDGE, OTHER]),
+      policies: { default: { rotation_grace: "0s" } },
+    },
     limits: { missesPerSessionMax: 3, missesPerCallerMax: 10 },
   });
-  issuer = new SessionApi(authority.address, { serviceKey: ISSUER.key ?? "" });
-  edge = new SessionApi(authority.address, { serviceKey: EDGE.key ?? "" });
-  sdk = createSessionClient({
-    target: authority.address,
-    credentials: "plaintext",
-    serviceKey: EDGE.key ?? "",
-    tenantId: "acme",
-    clientName: "edge",
-  });
+  issuer = deployment.api(authority, { serviceKey: ISSUER.key });
+  edge = deployment.api(authority, { serviceKey: EDGE.key });
+  sdk = deployment.sdk(authority, { serviceKey: EDGE.key, clientName: "edge" });
 });
-
-afterEach(async () => {
-  await sdk.close();
-  issuer.close();
-  edge.close();
-  await authority.close();
-  configuration.remove();
-});
-
-function caller(
-  name: string,
-  roles: TestCaller["roles"],
-  tenants: TestCaller["tenants"],
-): TestCaller {
-  return { name, roles, tenants, key: newServiceKey() };
-}
 
 async function rotate(token: string, trigger: RotationTrigger, times = 1): Promise<string> {
   let current = token;
@@ -178,7 +147,7 @@ describe("a question about a followed session", () => {
   it("knows no session of another tenant, and no caller of one (S-28)", async () => {
     const followed = await createFollowed();
     const own = await failure(ask(edge, followed, { tenantId: "globex" }));
-    const globex = new SessionApi(authority.address, { serviceKey: OTHER.key ?? "" });
+    const globex = deployment.api(authority, { serviceKey: OTHER.key });
     const foreign = await ask(globex, followed, { tenantId: "globex" });
     globex.close();
 

@@ -1,9 +1,7 @@
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
-import { startChild } from "../../kit/process/child.js";
+import { Deployment } from "../../kit/deployment/deployment.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import type { ContextReport } from "./sdk-context-process.js";
 
@@ -12,29 +10,24 @@ const CALL = "grpc.coatcheck.v1.SessionService";
 let report: ContextReport;
 
 beforeAll(async () => {
-  const authority = await createAuthority({
+  await using own = new Deployment();
+  const authority = await own.startAuthority({
     createStore: wrappedStore({
       before: (method) => {
         if (method === "list") throw new StoreUnavailableError("one partition", "no");
       },
     }),
   });
-  const proxy = await startTcpProxy({ targetPort: authority.port });
-  const child = startChild("test/api/sdk/sdk-context-process.ts", {
+  const proxy = await own.startProxy(authority);
+  const child = own.startChild("test/api/sdk/sdk-context-process.ts", {
     // A host name, so that the client also looks it up.
     args: [`localhost:${proxy.port}`],
     nodeArgs: ["--expose-gc"],
   });
-  try {
-    await child.waitForLine(/^idle$/);
-    proxy.cut();
-    proxy.heal();
-    report = JSON.parse((await child.waitForLine(/^\{.*/))[0]) as ContextReport;
-  } finally {
-    await child.kill();
-    await proxy.close();
-    await authority.close();
-  }
+  await child.waitForLine(/^idle$/);
+  proxy.cut();
+  proxy.heal();
+  report = JSON.parse((await child.waitForLine(/^\{.*/))[0]) as ContextReport;
 });
 
 describe("a client that is loaded, created and first used inside requests", () => {

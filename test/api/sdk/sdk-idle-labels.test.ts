@@ -9,10 +9,10 @@ import type {
   SessionLookup,
   TokenLike,
 } from "@coatcheck/client";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -29,19 +29,15 @@ async function start(intercept: Intercept = {}) {
     monotonicMs: () => systemClock.monotonicMs() + aheadMs,
   };
   const policy = { idleTimeoutMs: HOUR_MS, maxSessionsPerSubject: 0 };
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     clock: { ...systemClock, wallMs: clock.wallMs },
     createStore: wrappedStore(intercept),
     maxStalenessMs: 30_000,
     drainReconnectMs: 100,
     policies: { default: policy, lenient: { ...policy, recoveryWindowMs: HOUR_MS } },
   });
-  const sessions = createTestClient(authority.address, { clock, deadlineMs: 30_000 });
-  const other = createTestClient(authority.address, { clock, deadlineMs: 30_000 });
-  onTestFinished(async () => {
-    await Promise.all([sessions.close(), other.close()]);
-    await authority.close();
-  });
+  const sessions = deployment.sdk(authority, { clock, deadlineMs: 30_000 });
+  const other = deployment.sdk(authority, { clock, deadlineMs: 30_000 });
   function advance(ms: number): void {
     aheadMs += ms;
   }
@@ -147,7 +143,7 @@ describe("the idle timeout", () => {
     const { sessions, address, advance } = await start();
     const { token, session } = await sessions.create();
     const delays: number[] = [];
-    const other = createTestClient(address, {
+    const other = deployment.sdk(address, {
       clock: {
         ...systemClock,
         setTimer: (delayMs, run) => {
@@ -156,7 +152,6 @@ describe("the idle timeout", () => {
         },
       },
     });
-    onTestFinished(() => other.close());
     other.onEnded(() => undefined);
     const { signal } = other.follow(token);
     await warmCache(other, token.reveal());

@@ -5,44 +5,22 @@ import type { AddressInfo } from "node:net";
 import { systemClock } from "#client/base/clock.js";
 import { directChannel, toChannelCredentials } from "#client/transport/channel-options.js";
 import { probeInstances } from "#client/transport/store-probe.js";
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { silentLog } from "#server/base/log.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { StoreBehindError, StoreUnavailableError } from "#server/store/store-error.js";
 import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { Client, credentials } from "@grpc/grpc-js";
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
-
-const cleanUps: (() => unknown)[] = [];
-
-afterEach(async () => {
-  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
-});
-
-function closing<Part extends { close(): unknown }>(part: Part): Part {
-  cleanUps.push(() => part.close());
-  return part;
-}
-
-async function start(options: AuthorityOptions = {}): Promise<Authority> {
-  return closing(await createAuthority(options));
-}
 
 function open(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
-  return closing(createTestClient(target, { deadlineMs: 60_000, ...options }));
+  return deployment.sdk(target, { deadlineMs: 60_000, ...options });
 }
 
 describe("the SDK keeps its connections (P-118)", () => {
@@ -50,7 +28,7 @@ describe("the SDK keeps its connections (P-118)", () => {
     { reason: "store-unavailable", error: new StoreUnavailableError("one partition", "no") },
     { reason: "behind", error: new StoreBehindError("behind") },
   ])("if calls fail with $reason while one partition is down", async ({ reason, error }) => {
-    const authority = await start({
+    const authority = await deployment.startAuthority({
       createStore: (options) => {
         const store = createMemoryStore(options);
         const { log } = store;
@@ -66,8 +44,10 @@ describe("the SDK keeps its connections (P-118)", () => {
         };
       },
     });
-    const health = closing(new HealthClient(authority.address, credentials.createInsecure()));
-    const proxy = closing(await startTcpProxy({ targetPort: authority.port }));
+    const health = deployment.use(
+      new HealthClient(authority.address, credentials.createInsecure()),
+    );
+    const proxy = await deployment.startProxy(authority);
     const service = open(proxy.address);
 
     for (const untilMs = performance.now() + 1_000; performance.now() < untilMs;) {
@@ -90,7 +70,7 @@ describe("the SDK keeps its connections (P-118)", () => {
         paths.push(headers[":path"]);
         stream.on("error", () => undefined).close(constants.NGHTTP2_REFUSED_STREAM);
       });
-    await new Promise<void>((resolve) => closing(server).listen(0, "127.0.0.1", resolve));
+    await new Promise<void>((resolve) => deployment.use(server).listen(0, "127.0.0.1", resolve));
     const service = open(`127.0.0.1:${(server.address() as AddressInfo).port}`);
 
     for (let call = 0; call < 10; call += 1) {
@@ -112,13 +92,14 @@ describe("a direct connection to one address of a target (P-118)", () => {
     { target: "ipv6:[::2]:7443,[::3]:7443", isAccepted: true },
     { target: "dns:///other.example:7443", isAccepted: false },
   ])("verifies the certificate against the name in $target", async ({ target, isAccepted }) => {
-    const ca = new TestCa();
-    cleanUps.push(ca.remove.bind(ca));
+    const ca = deployment.certificateAuthority();
     const { certPath, keyPath } = ca.issue({ names: "DNS:authority.example,IP:::2,IP:127.0.0.1" });
-    const { port } = await start({ tls: { certPath, keyPath } });
+    const { port } = await deployment.startAuthority({ tls: { certPath, keyPath } });
     const trust = toChannelCredentials({ rootCertificates: readFileSync(ca.path) });
     // The target is only a name here. The connection goes to loopback.
-    const client = closing(new Client(`dns:///127.0.0.1:${port}`, trust, directChannel(target)));
+    const client = deployment.use(
+      new Client(`dns:///127.0.0.1:${port}`, trust, directChannel(target)),
+    );
 
     if (isAccepted)
       await eventually(async () => (await probeInstances(client, systemClock)).healthy.length > 0);
@@ -133,7 +114,7 @@ describe("the SDK's revocations (P-119)", () => {
   ])("pass a saturated calls connection, with the stream at $watch", async ({ isSeparate }) => {
     const held: (() => void)[] = [];
     let isHolding = false;
-    const authority = await start({
+    const authority = await deployment.startAuthority({
       limits: { streamsPerConnectionMax: 2 },
       createStore: wrappedStore({
         before: async (method) => {
@@ -143,7 +124,7 @@ describe("the SDK's revocations (P-119)", () => {
         },
       }),
     });
-    const proxy = closing(await startTcpProxy({ targetPort: authority.port }));
+    const proxy = await deployment.startProxy(authority);
     const service = open(proxy.address, isSeparate ? { watchTarget: authority.address } : {});
     await service.ready();
     const { session } = await service.create({ subject: "ada" });
@@ -166,16 +147,13 @@ describe("the SDK's revocations (P-119)", () => {
 describe("SDK clients of one caller at one address", () => {
   async function startFleet(count: number, limits: AuthorityOptions["limits"] = {}) {
     const serviceKey = newServiceKey();
-    const file = new ConfigurationOnDisk(
-      callersSection([{ name: "shop", roles: ["validator"], tenants: "*", key: serviceKey }]),
-    );
-    cleanUps.push(() => {
-      file.remove();
-    });
+    const configuration = callersSection([
+      { name: "shop", roles: ["validator"], tenants: "*", key: serviceKey },
+    ]);
     const authorityLines: object[] = [];
     const sdkLines: object[] = [];
-    const { address } = await start({
-      configurationPath: file.path,
+    const { address } = await deployment.startAuthority({
+      configuration,
       limits,
       log: { ...silentLog, warn: (fields, message) => authorityLines.push({ ...fields, message }) },
     });

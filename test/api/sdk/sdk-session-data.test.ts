@@ -1,12 +1,12 @@
 // Tests how the SDK sends attributes, private attributes and provider logins to a real authority.
 
 import type { ProviderLogin, Rotation, SessionClient } from "@coatcheck/client";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { onNode } from "../../adapters/web/frameworks/http.js";
 import { Browser, connect, startApplication } from "../../adapters/web/site.js";
-import { createTestClient, validationOutcome } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { validationOutcome } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { FakeTransport } from "../../unit/client/support/fake-transport.js";
 
 const CART = new Map([
@@ -25,12 +25,11 @@ const provider: ProviderLogin = {
 
 async function start(): Promise<{ sessions: SessionClient; browser: Browser }> {
   const limits = { maxAttributeBytes: 100, maxPrivateAttributeBytes: 100 };
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     maxStalenessMs: 30_000,
     drainReconnectMs: 100,
     policies: { default: limits, single: { maxSessionsPerSubject: 1 } },
   });
-  onTestFinished(() => authority.close());
   const sessions = connect(authority.address);
   return { sessions, browser: new Browser([await startApplication(onNode, sessions, {})]) };
 }
@@ -202,8 +201,7 @@ describe("importSession", () => {
 });
 
 it("rejects the methods that a custom transport lacks with not-implemented", async () => {
-  const sessions = createTestClient("", { transport: new FakeTransport() });
-  onTestFinished(() => sessions.close());
+  const sessions = deployment.sdk("", { transport: new FakeTransport() });
   const { issuer, clientId } = provider;
 
   const results = await Promise.allSettled([

@@ -2,17 +2,11 @@
 
 import { partitionOf } from "#server/session/partition.js";
 import type { ValidateCommand } from "#server/store/commands/validate-session.js";
-import { createSessionClient, type Validation } from "@coatcheck/client";
-import { describe, expect, it, onTestFinished } from "vitest";
+import type { Validation } from "@coatcheck/client";
+import { describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { wrappedStore, type Intercept } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
@@ -24,25 +18,14 @@ const PARTITIONS = Array.from({ length: 16 }, (_, partition) => partition);
 /** Starts an authority, and a client whose clock stands still and lets no deadline pass. */
 async function start(limits: object = {}) {
   const intercept: Intercept = {};
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     createStore: wrappedStore(intercept),
     metricsListen: { host: "127.0.0.1", port: 0 },
     limits: { missesPerCallerMax: 0, ...limits },
   });
-  const proxy = await startTcpProxy({ targetPort: Number(authority.address.split(":").at(-1)) });
+  const proxy = await deployment.startProxy(authority);
   const clock = new ManualClock(Date.now() + 600_000);
-  const client = createSessionClient({
-    target: proxy.address,
-    credentials: "plaintext",
-    tenantIds: ["acme", "other"],
-    clientName: "test",
-    clock,
-  });
-  onTestFinished(async () => {
-    await client.close();
-    await proxy.close();
-    await authority.close();
-  });
+  const client = deployment.sdk(proxy, { tenantIds: ["acme", "other"], clock });
   /** Validates tokens that nobody made. Returns the different answers. */
   async function ask(partitions: readonly number[], each: number): Promise<string[]> {
     const tokens = partitions.flatMap((partition) =>
@@ -118,20 +101,12 @@ describe("a rotated service key (P-115)", () => {
     function callers(): object {
       return callersSection([{ name: "web", roles: ["validator"], tenants: ["acme"], key }]);
     }
-    const file = new ConfigurationOnDisk(callers());
-    const authority = await createAuthority({
+    const file = deployment.configurationFile(callers());
+    const authority = await deployment.startAuthority({
       configurationPath: file.path,
       maxStalenessMs: 60_000,
     });
-    const client = createTestClient(authority.address, {
-      serviceKey: () => key,
-      deadlineMs: 30_000,
-    });
-    onTestFinished(async () => {
-      await client.close();
-      await authority.close();
-      file.remove();
-    });
+    const client = deployment.sdk(authority, { serviceKey: () => key, deadlineMs: 30_000 });
     await client.ready();
     expect(wordOf(await client.validate(tokenInPartition(0, 0)))).toBe("not-found");
 

@@ -1,9 +1,8 @@
 // Tests the SDK's `watch` against a real authority.
 
-import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
+import type { Authority } from "#server/authority/create-authority.js";
 import {
   checkpointRevision,
-  createSessionClient,
   effectOnSession,
   type Session,
   type SessionClient,
@@ -11,33 +10,22 @@ import {
   type Token,
   type WatchEvent,
 } from "@coatcheck/client";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import type { InstanceOptions } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 type Watch = AsyncIterableIterator<WatchEvent>;
 
-async function start(options: AuthorityOptions = {}): Promise<Authority> {
-  const authority = await createAuthority({ drainReconnectMs: 100, ...options });
-  onTestFinished(() => authority.close());
-  return authority;
+async function start(options: InstanceOptions = {}): Promise<Authority> {
+  return await deployment.startAuthority({ drainReconnectMs: 100, ...options });
 }
 
 function connect(target: string, options: Partial<SessionClientOptions> = {}): SessionClient {
-  const client = createSessionClient({
-    ...{ target, credentials: "plaintext", clientName: "test", deadlineMs: 60_000 },
-    ...{ tenantIds: ["acme"], ...options },
-  });
-  onTestFinished(() => client.close());
-  return client;
+  return deployment.sdk(target, { deadlineMs: 60_000, tenantIds: ["acme"], ...options });
 }
 
 /** Returns the next event that is not `progress`. */
@@ -142,8 +130,7 @@ it("loses nothing for a stalled consumer, and does not hold up the cache", async
 
 it("reports an outage, and then delivers the events that happened during it", async () => {
   const { address, port } = await start();
-  const network = await startTcpProxy({ targetPort: port });
-  onTestFinished(() => network.close());
+  const network = await deployment.startProxy({ port });
   const watch = connect(network.address).watch();
   await next(watch);
 
@@ -157,8 +144,7 @@ it("reports an outage, and then delivers the events that happened during it", as
 
 it("leaves a dead connection together with the cache's stream", async () => {
   const { address, port } = await start({ maxStalenessMs: 1_000 });
-  const network = await startTcpProxy({ targetPort: port });
-  onTestFinished(() => network.close());
+  const network = await deployment.startProxy({ port });
   const client = connect(network.address);
   await client.ready();
   await eventually(() => client.status().isStreaming);
@@ -196,11 +182,10 @@ it("ends when its signal aborts or the client closes, and closes its stream", as
 
 it("throws for an unknown caller and for a tenant that is denied", async () => {
   const key = newServiceKey();
-  const file = new ConfigurationOnDisk(
-    callersSection([{ name: "gateway", roles: ["validator"], tenants: ["other"], key }]),
-  );
-  onTestFinished(file.remove.bind(file));
-  const { address } = await start({ configurationPath: file.path });
+  const configuration = callersSection([
+    { name: "gateway", roles: ["validator"], tenants: ["other"], key },
+  ]);
+  const { address } = await start({ configuration });
 
   for (const [serviceKey, reason] of [
     [newServiceKey(), "caller-unknown"],

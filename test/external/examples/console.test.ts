@@ -2,7 +2,12 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type Browser, chromium } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { KEYS, startConsole, startDeployment, SUPPORT_URI } from "../../api/console/deployment.js";
+import {
+  KEYS,
+  startConsole,
+  startConsoleAuthority,
+  SUPPORT_URI,
+} from "../../api/console/deployment.js";
 import { SessionApi } from "../../kit/clients/session-api.js";
 import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
@@ -45,16 +50,16 @@ async function proxyTo({ port }: { port: number }): Promise<TcpProxy> {
 }
 
 async function startOnRedis(): Promise<
-  Awaited<ReturnType<typeof startDeployment>> & { redis: RedisServer }
+  Awaited<ReturnType<typeof startConsoleAuthority>> & { redis: RedisServer }
 > {
   const redis = await startRedisServer();
   onTestFinished(() => redis.close());
-  const deployment = await startDeployment({
+  const backend = await startConsoleAuthority({
     createStore: (options) =>
       createRedisStore({ ...options, url: redis.url, dangerousRedis: true }),
   });
-  await eventually(() => deployment.authority.isReady);
-  return { ...deployment, redis };
+  await eventually(() => backend.authority.isReady);
+  return { ...backend, redis };
 }
 
 describe("the console", () => {
@@ -63,14 +68,11 @@ describe("the console", () => {
     onTestFinished(ca.remove.bind(ca));
     const own = ca.issue({ names: `URI:${SUPPORT_URI}` });
     const tls = { ...ca.issue({ names: "IP:127.0.0.1" }), clientCaPath: ca.path };
-    const deployment = await startDeployment({ tls });
+    const backend = await startConsoleAuthority({ tls });
     const { cert: certificateChain, key: privateKey } = ca.issue({ names: "DNS:shop.example" });
     const credentials = { rootCertificates: ca.cert, certificateChain, privateKey };
-    const shop = deployment.service("shop", { credentials });
-    const services = [
-      shop,
-      ...["cart", "pay"].map((to) => deployment.service(to, { credentials })),
-    ];
+    const shop = backend.service("shop", { credentials });
+    const services = [shop, ...["cart", "pay"].map((to) => backend.service(to, { credentials }))];
     const phone = await shop.create({
       ...{ subject: "ada", device: PHONE },
       attributes: { cart: "attribute-value" },
@@ -85,7 +87,7 @@ describe("the console", () => {
     }
     const files = ["--ca", ca.path, "--cert", own.certPath, "--key", own.keyPath];
     const { link, secret } = await startConsole(
-      ["--target", deployment.authority.address, ...files],
+      ["--target", backend.authority.address, ...files],
       {},
     );
     const tab = await ConsoleTab.open(browser, link);
@@ -121,14 +123,14 @@ describe("the console", () => {
   });
 
   it("shows users' text as text, and passes axe-core in every view during an incident", async () => {
-    const deployment = await startDeployment();
+    const backend = await startConsoleAuthority();
     const subject = `<img src=x onerror=alert(1)>&#${"w".repeat(200)}`;
     const userAgent = "<script>alert(1)</script>";
-    const shop = deployment.service("<b>shop</b>");
+    const shop = backend.service("<b>shop</b>");
     await shop.ready();
     const device = { userAgent, name: `evil\u202egnp.${"W".repeat(200)}` };
     await shop.create({ subject, device });
-    const tab = await openConsole(deployment.authority);
+    const tab = await openConsole(backend.authority);
     await tab.go("Incident mode");
     await tab.click("Set incident mode");
     await tab.sees("Choose at least one restriction");
@@ -172,10 +174,10 @@ describe("the console", () => {
   });
 
   it("works by keyboard alone", async () => {
-    const deployment = await startDeployment();
-    const shop = deployment.service("shop");
+    const backend = await startConsoleAuthority();
+    const shop = backend.service("shop");
     for (let count = 0; count < 20; count += 1) await shop.create({ subject: "ada" });
-    const tab = await openConsole(deployment.authority);
+    const tab = await openConsole(backend.authority);
     const { session } = await shop.create({ subject: "ada", device: PHONE });
     const { keyboard } = tab.page;
     await tab.sees("Search for a user");
@@ -209,10 +211,10 @@ describe("the console", () => {
 
   it("says that it cannot tell after a lost confirmation, and its retry revokes only once", async () => {
     const intercept: Intercept = {};
-    const deployment = await startDeployment({ createStore: wrappedStore(intercept) });
-    const shop = deployment.service("shop");
+    const backend = await startConsoleAuthority({ createStore: wrappedStore(intercept) });
+    const shop = backend.service("shop");
     await shop.create({ subject: "ada" });
-    const network = await proxyTo(deployment.authority);
+    const network = await proxyTo(backend.authority);
     const tab = await openConsole(network);
     await tab.search("ada");
     await tab.click("Revoke all");
@@ -240,7 +242,7 @@ describe("the console", () => {
   });
 
   it("shows the loading, empty and disconnected states of each view, and recovers", async () => {
-    const { authority } = await startDeployment();
+    const { authority } = await startConsoleAuthority();
     const network = await proxyTo(authority);
     const tab = await openConsole(network);
     await tab.page.getByText("Connected", { exact: true }).waitFor();
@@ -270,10 +272,10 @@ describe("the console", () => {
   });
 
   it("names the missing role, serves a caller's own tenant, and recovers after a grant", async () => {
-    const deployment = await startDeployment();
-    deployment.grant({ roles: ["auditor"], tenants: ["acme"] });
-    await deployment.service("shop").create({ subject: "ada" });
-    const tab = await openConsole(deployment.authority);
+    const backend = await startConsoleAuthority();
+    backend.grant({ roles: ["auditor"], tenants: ["acme"] });
+    await backend.service("shop").create({ subject: "ada" });
+    const tab = await openConsole(backend.authority);
 
     await tab.search("ada", "globex");
     await tab.sees("needs the role auditor, revoker, issuer or admin, with access to this tenant");
@@ -297,14 +299,14 @@ describe("the console", () => {
     }
     await tab.page.getByText("cannot see whether incident mode is on").waitFor();
 
-    deployment.grant({ roles: ["admin"], tenants: ["acme"] });
+    backend.grant({ roles: ["admin"], tenants: ["acme"] });
     await tab.sees(/^Live$/);
     await tab.sees("Revocations may be missing here");
   });
 
   it("lists each instance's services with their lag, fails over, and shows a gap", async () => {
     // Their stores differ, so the second cannot continue the first one's log.
-    const [spare, first] = [await startDeployment(), await startDeployment()];
+    const [spare, first] = [await startConsoleAuthority(), await startConsoleAuthority()];
     const network = await proxyTo(first.authority);
     const tab = await openConsole({
       address: `ipv4:${spare.authority.address},${network.address}`,
@@ -333,7 +335,7 @@ describe("the console", () => {
   });
 
   it("needs an unused link, works through a tunnel after a reload, and notices a restart", async () => {
-    const { authority } = await startDeployment();
+    const { authority } = await startConsoleAuthority();
     const args = ["--target", authority.address, "--tenant", "acme"];
     const running = await startConsole(args);
     const tunnel = await proxyTo(running);
@@ -371,9 +373,9 @@ describe("the console", () => {
 
 describe("what the console reports", () => {
   it("shows in every view that the authority has lost Redis, and recovers", async () => {
-    const deployment = await startOnRedis();
-    const shop = deployment.service("shop");
-    const tab = await openConsole(deployment.authority);
+    const backend = await startOnRedis();
+    const shop = backend.service("shop");
+    const tab = await openConsole(backend.authority);
     const status = tab.page.getByRole("banner").getByRole("status");
     await tab.go("Revocations");
     await tab.sees(/^Live$/);
@@ -381,7 +383,7 @@ describe("what the console reports", () => {
     await shop.revoke({ token });
     await tab.sees(session.sessionId);
 
-    await deployment.redis.kill();
+    await backend.redis.kill();
 
     await status.getByText("Authority unavailable").waitFor();
     await tab.sees("The data below may be outdated");
@@ -392,14 +394,14 @@ describe("what the console reports", () => {
       await tab.sees("Authority unavailable");
       expect(await tab.page.getByText(/^(Live|Connected|Disconnected)$/).count(), view).toBe(0);
     }
-    await deployment.redis.start();
+    await backend.redis.start();
     await status.getByText("Connected", { exact: true }).waitFor();
     await tab.go("Revocations");
     await tab.sees(/^Live$/);
   });
 
   it("reports the end of incident mode, and withdraws a report that another tab outdates", async () => {
-    const { authority } = await startDeployment();
+    const { authority } = await startConsoleAuthority();
     const [tab, other] = await Promise.all([openConsole(authority), openConsole(authority)]);
     async function turnOn(): Promise<void> {
       await tab.page.getByLabel("Block new logins").check();
@@ -429,11 +431,11 @@ describe("what the console reports", () => {
   });
 
   it("shortens long text in titles and dialogs, and explains an empty list", async () => {
-    const deployment = await startDeployment();
+    const backend = await startConsoleAuthority();
     const subject = "W".repeat(200);
     const device = { userAgent: "W".repeat(500), name: "W".repeat(128) };
-    await deployment.service("shop").create({ subject, device });
-    const tab = await openConsole(deployment.authority);
+    await backend.service("shop").create({ subject, device });
+    const tab = await openConsole(backend.authority);
     await tab.search("bob ");
     await tab.page.getByRole("heading", { name: "bob␣" }).waitFor();
     await tab.sees("begins or ends with a space");
@@ -463,17 +465,17 @@ describe("what the console reports", () => {
   });
 
   it.each([
-    ["memory", startDeployment],
+    ["memory", startConsoleAuthority],
     ["Redis", startOnRedis],
   ])(
     "shows an eviction as a revocation, apart from its login, on the %s store",
     async (_store, start) => {
-      const deployment = await start();
-      const shop = deployment.service("shop");
+      const backend = await start();
+      const shop = backend.service("shop");
       await shop.create({ subject: "ada", policy: "single" });
       const visitor = await shop.create({ policy: "single" });
       await shop.rotate(visitor.token, { trigger: "login", bindSubject: "ada", policy: "single" });
-      const tab = await openConsole(deployment.authority);
+      const tab = await openConsole(backend.authority);
 
       await tab.go("Audit trail");
       await tab.sees("via RotateSession");
@@ -487,11 +489,11 @@ describe("what the console reports", () => {
   );
 
   it("drops a paused revocation from the page within an hour", async () => {
-    const deployment = await startDeployment();
-    const tab = await openConsole(deployment.authority);
+    const backend = await startConsoleAuthority();
+    const tab = await openConsole(backend.authority);
     await tab.go("Revocations");
     await tab.sees(/^Live$/);
-    const shop = deployment.service("shop");
+    const shop = backend.service("shop");
     const { token, session } = await shop.create({ subject: "ada" });
     await shop.revoke({ token });
     await tab.sees(session.sessionId);

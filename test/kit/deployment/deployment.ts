@@ -157,6 +157,11 @@ export class Deployment implements AsyncDisposable {
     return this.adopt(startChild(entry, options));
   }
 
+  /** Starts the `coatcheck` command. */
+  startCli(args: readonly string[], env: ChildOptions["env"] = {}): Child {
+    return this.startChild("server/src/cli/coatcheck.ts", { args, env });
+  }
+
   /** Creates a gRPC client with its own connection. */
   api(target: Target, options?: ApiOptions): SessionApi {
     return this.use(new SessionApi(addressOf(target), options));
