@@ -13,10 +13,9 @@ import type * as ForGrpc from "@coatcheck/client/grpc";
 import type { RequestSession } from "@coatcheck/client/http";
 import * as grpc from "@grpc/grpc-js";
 import express, { type Request } from "express";
-import type {} from "express-session";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
-import type { AuthorityProcess } from "../kit/deployment/authority-process.js";
+import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { type Application, SITES } from "./support/applications.js";
 import { Build, CURRENT } from "./support/build.js";
 import { releasesSince } from "./support/releases.js";
@@ -64,15 +63,7 @@ const CORRECTED = [
 type Results = Map<string, object>;
 type HeaderValues = Record<string, string>;
 
-let authority: AuthorityProcess;
-
-beforeAll(async () => {
-  authority = await CURRENT.serve();
-});
-
-afterAll(async () => {
-  await authority.child.kill();
-});
+const authority = await CURRENT.serve(suiteDeployment());
 
 describe.each([
   ...Object.keys(SITES).map((name) => ({ name, since: "ae8e04c9", run: visitSite })),

@@ -1,56 +1,28 @@
 // Released instances keep serving beside a current one that has aged the log down to nothing.
 
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
-import { createSessionClient, type SessionClient } from "@coatcheck/client";
+import type { SessionClient } from "@coatcheck/client";
 import { Redis } from "ioredis";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../kit/deployment/deployment.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { runCli } from "../kit/process/run-cli.js";
-import { type RedisServer, startRedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
 
-const directory = mkdtempSync(join(tmpdir(), "coatcheck-aged-"));
-const configuration = join(directory, "coatcheck.yaml");
+const configuration = {
+  limits: { log_retention: "1s", event_loop_delay_max: "0s", store_wait_max: "10s" },
+};
 
-let server: RedisServer;
-let redis: Redis;
+const suite = suiteDeployment();
+const { url } = await suite.startRedis({ config: { appendonly: "yes" } });
+const redis = new Redis(url);
+suite.defer(redis.disconnect.bind(redis));
 
-beforeAll(async () => {
-  const limits = { log_retention: "1s", event_loop_delay_max: "0s", store_wait_max: "10s" };
-  writeFileSync(configuration, JSON.stringify({ limits }));
-  server = await startRedisServer({ config: { appendonly: "yes" } });
-  redis = new Redis(server.url);
-});
-
-afterAll(async () => {
-  redis.disconnect();
-  await server.close();
-  rmSync(directory, { recursive: true });
-});
-
-async function running(starting: Promise<AuthorityProcess>): Promise<AuthorityProcess> {
-  const instance = await starting;
-  onTestFinished(async () => {
-    await instance.child.kill();
-  });
-  return instance;
-}
-
-async function connect({ address: target }: AuthorityProcess): Promise<SessionClient> {
-  const options = { target, tenantId: "acme", clientName: "test", deadlineMs: 60_000 };
-  const client = createSessionClient({ ...options, credentials: "plaintext" });
-  onTestFinished(() => client.close());
+async function connect(instance: AuthorityProcess): Promise<SessionClient> {
+  const client = deployment.sdk(instance, { deadlineMs: 60_000 });
   await client.ready({ signal: AbortSignal.timeout(60_000) });
   return client;
 }
@@ -67,17 +39,10 @@ async function revokeCached(client: SessionClient, other: SessionClient): Promis
 
 describe.each(RELEASES)("release $name", ({ name }) => {
   it("runs, starts and revokes on a log that has aged out", async () => {
-    const namespace = freshNamespace();
-    const env = { COATCHECK_REDIS_URL: server.url, COATCHECK_NAMESPACE: namespace };
+    const { namespace } = deployment;
     const [older, current] = await Promise.all([
-      running(new Build(name).serve(env)),
-      running(
-        startAuthorityProcess({
-          redisUrl: server.url,
-          namespace,
-          env: { COATCHECK_CONFIG: configuration },
-        }),
-      ),
+      new Build(name).serveRedis(deployment, url),
+      deployment.startAuthorityProcess({ redisUrl: url, configuration }),
     ]);
     const [atOlder, atCurrent] = [await connect(older), await connect(current)];
     const token = await revokeCached(atCurrent, atOlder);
@@ -89,7 +54,7 @@ describe.each(RELEASES)("release $name", ({ name }) => {
     await eventually(async () => (await redis.exists(log)) === 0, { timeoutMs: 60_000 });
 
     expect(await redis.hmget(head, "gen", "seq")).toEqual(revision);
-    const atStarted = await connect(await running(new Build(name).serve(env)));
+    const atStarted = await connect(await new Build(name).serveRedis(deployment, url));
     expect(await validationOutcome(atStarted, token)).toBe("revoked");
     await revokeCached(atOlder, atStarted);
     await revokeCached(atStarted, atCurrent);
@@ -101,7 +66,7 @@ describe.each(RELEASES)("release $name", ({ name }) => {
 });
 
 it("coatcheck sessions find filters by subject although release ae8e04c9 does not", async () => {
-  const authority = await running(new Build("ae8e04c9").serve());
+  const authority = await new Build("ae8e04c9").serve(deployment);
   const client = await connect(authority);
   await client.create({ subject: "bob" });
   const { sessionId } = (await client.create({ subject: "ada" })).session;

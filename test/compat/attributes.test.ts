@@ -3,17 +3,14 @@
 
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { inspect } from "node:util";
 
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type CreateSessionRequest, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { failure, SessionApi } from "../kit/clients/session-api.js";
-import { freshNamespace } from "../kit/deployment/authority-process.js";
-import { createAuthority } from "../kit/deployment/authority.js";
-import { ConfigurationOnDisk } from "../kit/deployment/callers.js";
-import { startRedisServer } from "../kit/redis/start-redis.js";
+import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 
@@ -21,53 +18,27 @@ const privateAttributes = new Map([["refresh_token", "canary"]]);
 const set = new Map([["cart", "7"]]);
 
 describe.each(["plaintext", "encrypted"])("release ae8e04c9 with %s attributes", (storage) => {
-  const closers: (() => unknown)[] = [];
+  const suite = suiteDeployment();
   let older: SessionApi;
   let current: SessionApi;
 
   beforeAll(async () => {
-    const redis = await startRedisServer({ config: { appendonly: "yes" } });
-    const namespace = freshNamespace();
-    const [olderFile, currentFile] = [new ConfigurationOnDisk({}), new ConfigurationOnDisk({})];
-    const keys = [{ id: "a", file: `${olderFile.path}.key` }];
-    writeFileSync(`${olderFile.path}.key`, randomBytes(32).toString("base64"));
+    const { url } = await suite.startRedis({ config: { appendonly: "yes" } });
+    const file = join(suite.folder(), "key");
+    const keys = [{ id: "a", file }];
+    writeFileSync(file, randomBytes(32).toString("base64"));
     const encryption = { keys, write_key: storage === "encrypted" ? "a" : undefined };
     const limits = { store_wait_max: "10s", event_loop_delay_max: "0s" };
-    olderFile.write({ encryption, limits });
+    const env = { COATCHECK_CONFIG: suite.configurationFile({ encryption, limits }).path };
     const policy = {
       max_private_attribute_bytes: 100,
       max_attribute_bytes: 24_576,
       max_sessions_per_subject: 0,
     };
-    currentFile.write({ encryption, policies: { default: policy } });
-    const { child, address } = await new Build("ae8e04c9").serve({
-      COATCHECK_REDIS_URL: redis.url,
-      COATCHECK_NAMESPACE: namespace,
-      COATCHECK_CONFIG: olderFile.path,
-    });
-    const authority = await createAuthority({
-      configurationPath: currentFile.path,
-      createStore: (options) => createRedisStore({ ...options, url: redis.url, namespace }),
-    });
-    [older, current] = [new SessionApi(address), new SessionApi(authority.address)];
-    closers.push(
-      () => authority.close(),
-      () => child.kill(),
-      () => redis.close(),
-    );
-    for (const file of [olderFile, currentFile]) closers.push(file.remove.bind(file));
-    await eventually(() =>
-      older.list().then(
-        () => true,
-        () => false,
-      ),
-    );
-  });
-
-  afterAll(async () => {
-    older.close();
-    current.close();
-    for (const close of closers) await close();
+    const configuration = { encryption, policies: { default: policy } };
+    older = (await new Build("ae8e04c9").serveRedis(suite, url, env)).api;
+    current = (await suite.startAuthority({ configuration, redis: { url } })).api;
+    await eventually(() => older.list());
   });
 
   async function create(request: Partial<CreateSessionRequest>) {

@@ -4,9 +4,10 @@
 import { cpSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import type { AuthorityProcess } from "../kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../kit/deployment/deployment.js";
+import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { startProcess } from "../kit/process/child.js";
 import { compile } from "../kit/process/compile.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
@@ -15,16 +16,13 @@ import { createProgram, typeErrors } from "./support/type-check.js";
 
 describe.each(RELEASES)("a program written against release $name", ({ name }) => {
   const builds = [new Build(name), CURRENT];
+  const suite = suiteDeployment();
   const authorities = new Map<Build, AuthorityProcess>();
 
   beforeAll(async () => {
     for (const build of builds) {
-      authorities.set(build, await build.serve());
+      authorities.set(build, await build.serve(suite));
     }
-  });
-
-  afterAll(async () => {
-    for (const { child } of authorities.values()) await child.kill();
   });
 
   describe.each(builds)("with the packages of $name", (packages) => {

@@ -1,15 +1,9 @@
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import { createSessionClient } from "@coatcheck/client";
 import { ValidationOutcome } from "@coatcheck/proto";
 import { Redis } from "ioredis";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
 import { erase, exportAll } from "../kit/clients/privacy-calls.js";
-import { SessionApi } from "../kit/clients/session-api.js";
-import { freshNamespace } from "../kit/deployment/authority-process.js";
-import { createAuthority } from "../kit/deployment/authority.js";
-import { ROOT } from "../kit/process/child.js";
-import { startRedisServer } from "../kit/redis/start-redis.js";
+import { deployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
@@ -17,25 +11,12 @@ import { RELEASES } from "./support/releases.js";
 it.each(RELEASES.map(({ name }) => name))(
   "erases the sessions that release %s stored, and that release's clients drop them",
   async (release) => {
-    const server = await startRedisServer({ config: { appendonly: "yes" } });
-    const [redis, namespace] = [new Redis(server.url), freshNamespace()];
-    const { child, address } = await new Build(release).serve({
-      COATCHECK_REDIS_URL: server.url,
-      COATCHECK_NAMESPACE: namespace,
-      COATCHECK_CONFIG: `${ROOT}test/compat/support/patient.yaml`,
-    });
-    const authority = await createAuthority({
-      createStore: (options) => createRedisStore({ ...options, url: server.url, namespace }),
-    });
-    const [older, current] = [new SessionApi(address), new SessionApi(authority.address)];
-    const options = { credentials: "plaintext", tenantId: "acme", clientName: "shop" } as const;
-    const client = createSessionClient({ target: address, ...options });
-    onTestFinished(async () => {
-      for (const api of [older, current]) api.close();
-      redis.disconnect();
-      await Promise.all([client.close(), authority.close(), child.kill()]);
-      await server.close();
-    });
+    const { url } = await deployment.startRedis({ config: { appendonly: "yes" } });
+    const redis = new Redis(url);
+    deployment.defer(redis.disconnect.bind(redis));
+    const { api: older, address } = await new Build(release).serveRedis(deployment, url);
+    const { api: current } = await deployment.startAuthority({ redis: { url } });
+    const client = deployment.sdk(address);
     await client.ready();
     const [live, ended] = [await older.create(), await older.create()];
     await older.revoke({ target: { $case: "token", value: ended.token } });

@@ -7,16 +7,14 @@ import { expect, it, onTestFinished } from "vitest";
 import { startApplication } from "../adapters/express-session/application.js";
 import { changing, collectWarnings } from "../adapters/express-session/shop.js";
 import { Visitor } from "../adapters/express-session/visitor.js";
+import { deployment } from "../kit/deployment/vitest.js";
 import { Build, CURRENT } from "./support/build.js";
 
 const HOUR_MS = 3_600_000;
 const RELEASE = new Build("88e20c3d");
 
 async function deploy(authority: Build, options: Replacement.SessionOptions = {}) {
-  const { address: target, child } = await authority.serve();
-  onTestFinished(async () => {
-    await child.kill();
-  });
+  const { address: target } = await authority.serve(deployment);
   return async (build: Build) => {
     const { createSessionClient } = await build.loadSdk();
     const names = { tenantId: "acme", clientName: "shop", deadlineMs: 30_000 };

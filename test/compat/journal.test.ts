@@ -5,12 +5,12 @@ import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { Redis } from "ioredis";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../kit/clients/sdk.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { createTemporaryFolder } from "../kit/process/compile.js";
 import { backUp } from "../kit/redis/snapshots.js";
-import { type RedisServer, startRedisServer } from "../kit/redis/start-redis.js";
+import type { RedisServer } from "../kit/redis/start-redis.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT, outputOf } from "./support/build.js";
 import { releasesSince } from "./support/releases.js";
@@ -18,6 +18,7 @@ import { releasesSince } from "./support/releases.js";
 const OPTIONS = { deadlineMs: 60_000 };
 
 describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name }) => {
+  const suite = suiteDeployment();
   const release = new Build(name);
   const folder = createTemporaryFolder("journals");
   const tokens = new Map<string, string>();
@@ -25,10 +26,10 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   let restoreBackup: () => Promise<void>;
 
   beforeAll(async () => {
-    server = await startRedisServer();
+    server = await suite.startRedis();
     const env = { COATCHECK_REDIS_URL: server.url, COATCHECK_JOURNAL_DIR: join(folder, "written") };
-    const { child, address } = await release.serve(env);
-    await using client = createTestClient(address, OPTIONS);
+    const { child, address } = await release.serve(suite, env);
+    await using client = suite.sdk(address, OPTIONS);
     await client.ready();
     for (const subject of ["session", "rotation", "subject", "client", "untouched"]) {
       tokens.set(subject, (await client.create({ subject, clientId: subject })).token.reveal());
@@ -44,10 +45,6 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     await child.kill("SIGTERM");
   });
 
-  afterAll(async () => {
-    await server.close();
-  });
-
   /** Restores the backup, and returns the variables for a copy of the journal. */
   async function goBack() {
     await restoreBackup();
@@ -57,11 +54,8 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   }
 
   async function expectReplayed(env: Record<string, string>): Promise<void> {
-    const { child, address } = await CURRENT.serve(env);
-    onTestFinished(async () => {
-      await child.kill();
-    });
-    await using client = createTestClient(address, OPTIONS);
+    const { address } = await CURRENT.serve(deployment, env);
+    await using client = deployment.sdk(address, OPTIONS);
     await client.ready();
 
     for (const [subject, token] of tokens) {
@@ -95,11 +89,8 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
   it("may share its directory with imports, which the release skips", async () => {
     const env = await goBack();
     const oldId = "an-id-from-the-old-store";
-    const { child, address } = await CURRENT.serve(env);
-    onTestFinished(async () => {
-      await child.kill();
-    });
-    await using client = createTestClient(address, OPTIONS);
+    const { child, address } = await CURRENT.serve(deployment, env);
+    await using client = deployment.sdk(address, OPTIONS);
     await client.ready();
     await outputOf(CURRENT.start(["--target", address, "incident", "end"]));
     // An instance learns of the end from each partition's log, shortly after the command.
@@ -112,11 +103,8 @@ describe.each(releasesSince("88e20c3d"))("the journal of release $name", ({ name
     await outputOf(release.start(["restore"], env));
     await outputOf(CURRENT.start(["restore"], env));
 
-    const older = await release.serve(env);
-    onTestFinished(async () => {
-      await older.child.kill();
-    });
-    await using olderClient = createTestClient(older.address, OPTIONS);
+    const older = await release.serve(deployment, env);
+    const olderClient = deployment.sdk(older, OPTIONS);
     await olderClient.ready();
     expect(await olderClient.importSession(oldId, { subject: "ada" })).toBe("ended");
   });

@@ -9,9 +9,9 @@ import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { warmCache } from "../kit/clients/sdk.js";
-import { type Child, ROOT } from "../kit/process/child.js";
+import { Deployment } from "../kit/deployment/deployment.js";
+import { ROOT } from "../kit/process/child.js";
 import { freePort } from "../kit/process/free-port.js";
-import { startRedisServer } from "../kit/redis/start-redis.js";
 import { declaredMetrics, parseSeries, scrape } from "../kit/telemetry/prometheus.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
@@ -88,44 +88,33 @@ async function listedBy({ root }: Build): Promise<string[]> {
 
 /** Runs each program of a build that has metrics, and returns a description of its scrape. */
 async function exposedBy(build: Build): Promise<Map<string, string[]>> {
-  const redis = await startRedisServer({ config: { appendonly: "yes" } });
-  const children: Child[] = [];
-  try {
-    const metrics = await freeAddress();
-    const env = { COATCHECK_REDIS_URL: redis.url, COATCHECK_METRICS_LISTEN: metrics };
-    const { child, address } = await build.serve(env);
-    children.push(child);
-    const scrapes = new Map([["SDK", await useSdk(build, address)]]);
-    scrapes.set("authority", await scrapeWith(metrics, "coatcheck_sessions_active"));
+  await using own = new Deployment();
+  const redis = await own.startRedis({ config: { appendonly: "yes" } });
+  const metrics = await freeAddress();
+  const env = { COATCHECK_REDIS_URL: redis.url, COATCHECK_METRICS_LISTEN: metrics };
+  const { address } = await build.serve(own, env);
+  const scrapes = new Map([["SDK", await useSdk(build, address)]]);
+  scrapes.set("authority", await scrapeWith(metrics, "coatcheck_sessions_active"));
 
-    if (build.name !== "12c9e9ef") {
-      const [http, ofEdge, ofProbe] = [
-        await freeAddress(),
-        await freeAddress(),
-        await freeAddress(),
-      ];
-      const edge = ["edge", `${ROOT}server/edge/edge.yaml`, "--http", http, "--metrics", ofEdge];
-      const probe = ["probe", "--instances", "1", "--interval", "1s", "--keep-going"];
-      const edgeProcess = build.start(["--target", address, ...edge]);
-      children.push(
-        edgeProcess,
-        build.start(["--target", address, ...probe, "--metrics", ofProbe]),
-      );
-      await edgeProcess.waitForLine(/listens/);
-      for (const rule of ["public", "user"]) {
-        await fetch(`http://${http}/v1/auth/${rule}`, { headers: { "x-forwarded-method": "GET" } });
-      }
-      scrapes.set("edge", await scrapeWith(ofEdge, "coatcheck_edge_decisions_total"));
-      scrapes.set(
-        "probe",
-        await scrapeWith(ofProbe, 'coatcheck_probe_rounds_total.*"within".* [1-9]'),
-      );
+  if (build.name !== "12c9e9ef") {
+    const [http, ofEdge, ofProbe] = [await freeAddress(), await freeAddress(), await freeAddress()];
+    const edge = ["edge", `${ROOT}server/edge/edge.yaml`, "--http", http, "--metrics", ofEdge];
+    const probe = ["probe", "--instances", "1", "--interval", "1s", "--keep-going"];
+    const edgeProcess = own.adopt(build.start(["--target", address, ...edge]));
+    const probeProcess = build.start(["--target", address, ...probe, "--metrics", ofProbe]);
+    // SIGTERM lets the probe stop its SDK processes.
+    own.defer(() => probeProcess.kill("SIGTERM"));
+    await edgeProcess.waitForLine(/listens/);
+    for (const rule of ["public", "user"]) {
+      await fetch(`http://${http}/v1/auth/${rule}`, { headers: { "x-forwarded-method": "GET" } });
     }
-    return new Map([...scrapes].map(([source, text]) => [source, describeScrape(text)]));
-  } finally {
-    for (const child of children.reverse()) await child.kill("SIGTERM");
-    await redis.close();
+    scrapes.set("edge", await scrapeWith(ofEdge, "coatcheck_edge_decisions_total"));
+    scrapes.set(
+      "probe",
+      await scrapeWith(ofProbe, 'coatcheck_probe_rounds_total.*"within".* [1-9]'),
+    );
   }
+  return new Map([...scrapes].map(([source, text]) => [source, describeScrape(text)]));
 }
 
 /** Creates, caches and revokes a session, and returns the SDK's metrics. */

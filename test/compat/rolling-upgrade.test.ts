@@ -1,65 +1,34 @@
 // During a rolling upgrade, two builds share one Redis and serve each other's SDKs (F-28, J-32).
 
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import * as currentSdk from "@coatcheck/client";
 import type { SessionClient } from "@coatcheck/client";
 import { RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { msUntilDropped, validationOutcome, warmCache } from "../kit/clients/sdk.js";
-import { failure, SessionApi } from "../kit/clients/session-api.js";
-import {
-  type AuthorityProcess,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../kit/deployment/authority-process.js";
-import { startKeyedAuthority } from "../kit/deployment/keyed-authority.js";
-import { startRedisServer, type RedisServer } from "../kit/redis/start-redis.js";
+import { failure } from "../kit/clients/session-api.js";
+import { keyedConfiguration } from "../kit/deployment/encryption-keys.js";
+import { deployment, suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 import { RELEASES } from "./support/releases.js";
 
 const L_MS = 3_000;
 
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer({ config: { appendonly: "yes" } });
-});
-
-afterAll(async () => {
-  await redis.close();
-});
+const redis = await suiteDeployment().startRedis({ config: { appendonly: "yes" } });
 
 function connect(sdk: typeof currentSdk, target: string, tenantId = "acme"): SessionClient {
   const options = { target, tenantId, clientName: "test", credentials: "plaintext" } as const;
-  const client = sdk.createSessionClient({ ...options, deadlineMs: 60_000 });
-  onTestFinished(() => client.close());
-  return client;
-}
-
-async function serveRedis(release: Build, namespace: string): Promise<AuthorityProcess> {
-  const instance = await release.serve({
-    COATCHECK_REDIS_URL: redis.url,
-    COATCHECK_NAMESPACE: namespace,
-  });
-  onTestFinished(async () => {
-    await instance.child.kill();
-  });
-  return instance;
+  return deployment.use(sdk.createSessionClient({ ...options, deadlineMs: 60_000 }));
 }
 
 describe.each(RELEASES)("release $name beside the current build on one Redis", ({ name }) => {
   it("serves and revokes the other's sessions, whichever SDK calls", async () => {
     const release = new Build(name);
-    const namespace = freshNamespace();
     const [older, current] = await Promise.all([
-      serveRedis(release, namespace),
-      startAuthorityProcess({ redisUrl: redis.url, namespace }),
+      release.serveRedis(deployment, redis.url),
+      deployment.startAuthorityProcess({ redisUrl: redis.url }),
     ]);
-    onTestFinished(async () => {
-      await current.child.kill();
-    });
     const atOlder = connect(currentSdk, older.address);
     const atCurrent = connect(await release.loadSdk(), current.address);
 
@@ -75,16 +44,8 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
   });
 });
 
-describe("the current SDK at an authority of release 12c9e9ef", () => {
-  let authority: AuthorityProcess;
-
-  beforeAll(async () => {
-    authority = await new Build("12c9e9ef").serve();
-  });
-
-  afterAll(async () => {
-    await authority.child.kill();
-  });
+describe("the current SDK at an authority of release 12c9e9ef", async () => {
+  const authority = await new Build("12c9e9ef").serve(suiteDeployment());
 
   it("filters attributes itself, and reports that history is not implemented", async () => {
     const client = connect(currentSdk, authority.address);
@@ -147,15 +108,10 @@ describe("the current SDK at an authority of release 12c9e9ef", () => {
 
 describe("an authority of release 12c9e9ef, which has no encryption (S-58)", () => {
   it("neither shows nor changes an encrypted session, and revokes it", async () => {
-    const namespace = freshNamespace();
-    const { api, close } = await startKeyedAuthority(
-      { ids: ["a"], write: "a" },
-      {
-        createStore: (options) =>
-          createRedisStore({ ...options, url: redis.url, namespace, commandTimeoutMs: 10_000 }),
-      },
-    );
-    onTestFinished(close);
+    const { api } = await deployment.startAuthority({
+      configuration: keyedConfiguration(deployment, { ids: ["a"], write: "a" }),
+      redis: { url: redis.url, commandTimeoutMs: 10_000 },
+    });
     const set = new Map([["restricted", "yes"]]);
     const [created, updated, bare] = [
       await api.create({ attributes: set }),
@@ -169,10 +125,7 @@ describe("an authority of release 12c9e9ef, which has no encryption (S-58)", () 
       trigger: RotationTrigger.LOGIN,
       aal: 2,
     });
-    const old = new SessionApi((await serveRedis(new Build("12c9e9ef"), namespace)).address);
-    onTestFinished(() => {
-      old.close();
-    });
+    const { api: old } = await new Build("12c9e9ef").serveRedis(deployment, redis.url);
     expect((await old.validate(bare.token)).outcome).toBe(ValidationOutcome.VALID);
 
     for (const { token, session } of [created, updated, raised]) {

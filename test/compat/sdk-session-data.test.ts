@@ -1,12 +1,8 @@
 // Release ae8e04c9 ignores the request fields for newer session data. The SDK must notice that.
 
-import type { SessionClient } from "@coatcheck/client";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { expect, it } from "vitest";
 
-import { createTestClient } from "../kit/clients/sdk.js";
-import { freshNamespace } from "../kit/deployment/authority-process.js";
-import { ConfigurationOnDisk } from "../kit/deployment/callers.js";
-import { startRedisServer } from "../kit/redis/start-redis.js";
+import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";
 
@@ -14,36 +10,12 @@ const NOT_IMPLEMENTED = { name: "SessionAuthorityError", reason: "not-implemente
 const privateAttributes = { refresh_token: "canary" };
 const provider = { issuer: "i", clientId: "c", subject: "s", issuedAtMs: Date.now() };
 
-const closers: (() => unknown)[] = [];
-let sessions: SessionClient;
-
-beforeAll(async () => {
-  const redis = await startRedisServer({ config: { appendonly: "yes" } });
-  const file = new ConfigurationOnDisk({
-    limits: { store_wait_max: "10s", event_loop_delay_max: "0s" },
-  });
-  closers.push(() => redis.close(), file.remove.bind(file));
-  const { child, address } = await new Build("ae8e04c9").serve({
-    COATCHECK_REDIS_URL: redis.url,
-    COATCHECK_NAMESPACE: freshNamespace(),
-    COATCHECK_CONFIG: file.path,
-  });
-  sessions = createTestClient(address, { deadlineMs: 30_000 });
-  closers.unshift(
-    () => sessions.close(),
-    () => child.kill(),
-  );
-  await eventually(() =>
-    sessions.list("nobody").then(
-      () => true,
-      () => false,
-    ),
-  );
+const suite = suiteDeployment();
+const { url } = await suite.startRedis({ config: { appendonly: "yes" } });
+const sessions = suite.sdk(await new Build("ae8e04c9").serveRedis(suite, url), {
+  deadlineMs: 30_000,
 });
-
-afterAll(async () => {
-  for (const close of closers) await close();
-});
+await eventually(() => sessions.list("nobody"));
 
 it.for(Object.entries({ provider, privateAttributes }))(
   "discards a created session whose %s the release ignored",

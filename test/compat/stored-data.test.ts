@@ -5,11 +5,12 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Redis } from "ioredis";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
+import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build, CURRENT } from "./support/build.js";
-import { deploy, type Deployment, type Instance } from "./support/deployment.js";
+import { deploy, type Installation, type Instance } from "./support/deployment.js";
 import { loadFixture, type Fixture, type Steps } from "./support/fixture.js";
 import { RELEASES } from "./support/releases.js";
 
@@ -22,23 +23,20 @@ const INCIDENTAL = /^head (?:asked|witnessed|waited|scan|claim|exported|told)$/;
 
 describe.each(RELEASES)("a deployment of release $name", { timeout: 600_000 }, ({ name }) => {
   const release = new Build(name);
+  const suite = suiteDeployment();
   let fixture: Fixture;
-  let deployment: Deployment;
+  let installation: Installation;
   let steps: Steps;
   let written: Awaited<ReturnType<typeof inventory>>;
 
   beforeAll(async () => {
     fixture = await loadFixture(name);
-    deployment = await deploy(release, fixture);
-    steps = await deployment.withInstance(release, "write", write);
-    const { redis } = deployment;
+    installation = await deploy(suite, release, fixture);
+    steps = await installation.withInstance(release, "write", write);
+    const { redis } = installation;
     written = await inventory(redis);
     for (const key of await redis.keys("*")) await redis.copy(key, key, "DB", COPY);
   }, 600_000);
-
-  afterAll(async () => {
-    await deployment.remove();
-  });
 
   it("holds keys of every type that the release can write", () => {
     const { keys } = written;
@@ -52,9 +50,9 @@ describe.each(RELEASES)("a deployment of release $name", { timeout: 600_000 }, (
   });
 
   it("gives the same results after the upgrade, with the same files, variables and commands", async () => {
-    const before = await deployment.withInstance(release, "before", runSteps);
-    await deployment.redis.swapdb(0, COPY);
-    const after = await deployment.withInstance(CURRENT, "after", runSteps);
+    const before = await installation.withInstance(release, "before", runSteps);
+    await installation.redis.swapdb(0, COPY);
+    const after = await installation.withInstance(CURRENT, "after", runSteps);
 
     for (const [step, result] of before) {
       expect.soft({ result: after.get(step) }, step).toMatchObject({ result });
@@ -62,9 +60,9 @@ describe.each(RELEASES)("a deployment of release $name", { timeout: 600_000 }, (
   });
 
   it("uses no stored field that the current build has renamed or dropped", async () => {
-    await deployment.redis.flushdb();
-    await deployment.withInstance(CURRENT, "write", write);
-    const { fields } = await inventory(deployment.redis);
+    await installation.redis.flushdb();
+    await installation.withInstance(CURRENT, "write", write);
+    const { fields } = await inventory(installation.redis);
 
     const dropped = written.fields.filter((field) => !fields.includes(field));
     expect(written.fields).toContain("s: token");

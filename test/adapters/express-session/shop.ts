@@ -2,11 +2,11 @@ import { promisify } from "node:util";
 
 import { sessionIdOf } from "@coatcheck/client";
 import { session, SessionStore, type SessionOptions } from "@coatcheck/client/express-session";
-import { startTestAuthority } from "@coatcheck/server/testing";
 import type { Request, RequestHandler } from "express";
 import expressSession from "express-session";
 import { onTestFinished, vi } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { connect } from "../web/site.js";
 import { type Routes, startApplication } from "./application.js";
@@ -15,14 +15,12 @@ import { Visitor } from "./visitor.js";
 /** Starts an authority and two instances of the application, each with its own client. */
 export async function openShop(options: SessionOptions = {}, routes?: Routes) {
   const clock = new ShiftedClock();
-  const authority = await startTestAuthority({
+  const authority = await deployment.startAuthority({
     clock,
     // With a short bound, a busy machine would make responses too old to be used.
     maxStalenessMs: 30_000,
-    limits: { eventLoopDelayMaxMs: 0 },
     policies: { bound: { binding: { deviceId: "enforce" } }, strong: { minAal: 2 } },
   });
-  onTestFinished(() => authority.close());
   /** Starts a further instance, such as one of a later deployment. */
   async function start(more: SessionOptions = {}, own = connect(authority.address, clock)) {
     const middleware = session(own, { saveUninitialized: false, clock, ...options, ...more });

@@ -2,8 +2,6 @@ import { createPublicKey, generateKeyPairSync, type KeyObject, randomUUID } from
 import { once } from "node:events";
 import { type RequestListener, request as httpRequest } from "node:http";
 
-import type { Authority } from "#server/authority/create-authority.js";
-import type { SessionClient } from "@coatcheck/client";
 import { coatcheck as forExpress } from "@coatcheck/client/express";
 import { coatcheck as forFastify } from "@coatcheck/client/fastify";
 import { coatcheck as forFetch } from "@coatcheck/client/fetch";
@@ -16,11 +14,10 @@ import {
 import express from "express";
 import Fastify from "fastify";
 import { SignJWT, UnsecuredJWT } from "jose";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { listen, OIDC_CLIENT, startProvider, type TestProvider } from "./provider.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { listen, OIDC_CLIENT, startProvider } from "./provider.js";
 
 type Claims = Record<string, unknown>;
 
@@ -29,23 +26,16 @@ const FORM = "application/x-www-form-urlencoded";
 const CSRF = { csrf: { secrets: ["a secret of at least thirty-two bytes"] } };
 const OTHER_KEY = generateKeyPairSync("rsa", { modulusLength: 2_048 }).privateKey;
 
-let authority: Authority;
-let sessions: SessionClient;
-let provider: TestProvider;
 let idToken: Claims & { iat: number };
 let token: string;
 let logged: unknown[];
 
-beforeAll(async () => {
-  authority = await createAuthority();
-  sessions = createTestClient(authority.address);
-  provider = await startProvider({ redirect_uris: ["https://shop.example.com/callback"] });
-});
-
-afterAll(async () => {
-  await Promise.all([sessions.close(), provider.close()]);
-  await authority.close();
-});
+const suite = suiteDeployment();
+const authority = await suite.startAuthority();
+const sessions = suite.sdk(authority);
+const provider = suite.use(
+  await startProvider({ redirect_uris: ["https://shop.example.com/callback"] }),
+);
 
 beforeEach(async () => {
   const iat = Math.floor(Date.now() / 1_000) - 10;
@@ -113,9 +103,7 @@ function post(logoutToken: string, url = "http://127.0.0.1/"): Request {
 }
 
 async function serve(listener: RequestListener): Promise<string> {
-  const server = await listen(listener);
-  onTestFinished(() => server.close());
-  return server.url;
+  return deployment.use(await listen(listener)).url;
 }
 
 function jwksOf(key: KeyObject, kid: string) {
@@ -282,9 +270,8 @@ describe("the provider's keys", () => {
 
 describe("the logout handler", () => {
   it("responds with 503 while the authority is unreachable", async () => {
-    const stopped = await createAuthority();
-    const client = createTestClient(stopped.address);
-    onTestFinished(() => client.close());
+    const stopped = await deployment.startAuthority();
+    const client = deployment.sdk(stopped);
     await stopped.close();
 
     const response = await handler({}, client).fetch(post(await sign()));

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createTestClient, warmCache } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
+import { warmCache } from "../../kit/clients/sdk.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { application } from "./application.js";
 import { Browser, listen, startProvider } from "./provider.js";
 
@@ -11,7 +11,7 @@ const BOUND_MS = 1_000;
 
 /** Starts an authority, a provider and two application instances. The first receives logouts. */
 async function start({ sendsSid }: { sendsSid: boolean }) {
-  const authority = await createAuthority({ maxStalenessMs: BOUND_MS });
+  const authority = await deployment.startAuthority({ maxStalenessMs: BOUND_MS });
   const [first, second] = await Promise.all([listen(), listen()]);
   const provider = await startProvider({
     redirect_uris: [`${first.url}/callback`, `${second.url}/callback`],
@@ -19,14 +19,11 @@ async function start({ sendsSid }: { sendsSid: boolean }) {
     backchannel_logout_session_required: sendsSid,
   });
   const clients = [first, second].map((instance) => {
-    const sessions = createTestClient(authority.address);
+    const sessions = deployment.sdk(authority);
     instance.serve(application(sessions, provider.config, instance.url));
     return sessions;
   });
-  onTestFinished(async () => {
-    await Promise.all([first, second, provider, ...clients].map((part) => part.close()));
-    await authority.close();
-  });
+  for (const part of [first, second, provider]) deployment.use(part);
 
   /** Logs a new browser in at the second instance, and waits until both have cached its session. */
   async function logIn(user: string): Promise<Browser> {

@@ -1,33 +1,23 @@
-import { startTestAuthority } from "@coatcheck/server/testing";
 import { expect, it, onTestFinished, vi } from "vitest";
 
-import {
-  callersSection,
-  ConfigurationOnDisk,
-  newServiceKey,
-} from "../../kit/deployment/callers.js";
+import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import { onNode } from "./frameworks/http.js";
 import { Browser, connect, startApplication } from "./site.js";
 
 it("emits one process warning per operation if a service without a logger lacks the role to rotate or exchange tokens", async () => {
   const [reader, writer] = [newServiceKey(), newServiceKey()];
-  const file = new ConfigurationOnDisk(
-    callersSection([
+  const authority = await deployment.startAuthority({
+    configuration: callersSection([
       { name: "reader", roles: ["validator"], tenants: "*", key: reader },
       { name: "writer", roles: ["issuer"], tenants: "*", key: writer },
     ]),
-  );
-  const authority = await startTestAuthority({
-    configurationPath: file.path,
     maxStalenessMs: 30_000,
-    limits: { eventLoopDelayMaxMs: 0 },
   });
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-  onTestFinished(async () => {
+  onTestFinished(() => {
     warn.mockRestore();
-    await authority.close();
-    file.remove();
   });
   const { token } = await connect(authority.address, undefined, writer).create({ subject: "ada" });
   const sessions = connect(authority.address, undefined, reader);

@@ -1,16 +1,12 @@
 import { randomUUID } from "node:crypto";
 
-import {
-  createSessionClient,
-  type Session,
-  type SessionClient,
-  systemClock,
-} from "@coatcheck/client";
+import { type Session, type SessionClient, systemClock } from "@coatcheck/client";
 import type { GateOptions, LoginOptions, RequestSession } from "@coatcheck/client/http";
-import { startTestAuthority } from "@coatcheck/server/testing";
 import { CookieJar } from "tough-cookie";
 import { expect, onTestFinished } from "vitest";
 
+import type { Instance } from "../../kit/deployment/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import {
   type Begun,
@@ -32,7 +28,7 @@ const handlers = new Map<unknown, Handler>();
 
 /** An authority and an application with a browser in front. All end with the test. */
 export interface Site {
-  readonly authority: Awaited<ReturnType<typeof startTestAuthority>>;
+  readonly authority: Instance;
   readonly clock: ShiftedClock;
   readonly sessions: SessionClient;
   readonly browser: Browser;
@@ -43,35 +39,28 @@ export async function openSite(
   options: GateOptions<unknown> = {},
 ): Promise<Site> {
   const clock = new ShiftedClock();
-  const authority = await startTestAuthority({
+  const authority = await deployment.startAuthority({
     clock,
     // With a short bound, a busy machine would make answers too old to be used.
     maxStalenessMs: 30_000,
-    limits: { eventLoopDelayMaxMs: 0 },
     policies: {
       default: { rotationGraceMs: 60_000 },
       bound: { binding: { ipAddress: "enforce", userAgent: "enforce", deviceId: "enforce" } },
       recoverable: { recoveryWindowMs: 3_600_000 },
     },
   });
-  onTestFinished(() => authority.close());
   const sessions = connect(authority.address, clock);
   const served = await startApplication(framework, sessions, { clock, ...options });
   return { authority, clock, sessions, browser: new Browser([served]) };
 }
 
 export function connect(target: string, clock = systemClock, serviceKey?: string): SessionClient {
-  const names = { tenantId: "acme", clientName: "shop" };
-  const sessions = createSessionClient({
-    target,
-    credentials: "plaintext",
-    ...names,
+  return deployment.sdk(target, {
+    clientName: "shop",
     clock,
     deadlineMs: 30_000,
     ...(serviceKey !== undefined && { serviceKey }),
   });
-  onTestFinished(() => sessions.close());
-  return sessions;
 }
 
 /** Serves an application that runs the handler of each request, and then tells the subject. */

@@ -4,9 +4,8 @@ import type * as Sdk from "@coatcheck/client";
 import type * as Proto from "@coatcheck/proto";
 import { inject } from "vitest";
 
-import type { AuthorityProcess } from "../../kit/deployment/authority-process.js";
+import type { AuthorityProcess, Deployment } from "../../kit/deployment/deployment.js";
 import { ROOT, startProcess, type Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -46,17 +45,24 @@ export class Build {
   }
 
   /** Starts `coatcheck serve`, on the memory store unless `env` names a Redis. */
-  async serve(env: Environment = {}): Promise<AuthorityProcess> {
-    const port = await freePort();
-    const address = `127.0.0.1:${port}`;
-    const patient = this.name === "12c9e9ef" ? "test/compat/support" : "test/kit/deployment";
-    const child = this.start(["serve"], {
-      COATCHECK_LISTEN: address,
-      COATCHECK_CONFIG: `${ROOT}${patient}/patient.yaml`,
+  async serve(owner: Deployment, env: Environment = {}): Promise<AuthorityProcess> {
+    const isFirst = this.name === "12c9e9ef";
+    return await owner.startAuthorityProcess({
+      spawn: (options) => this.start(["serve"], options.env),
+      env: {
+        ...(isFirst && { COATCHECK_CONFIG: `${ROOT}test/compat/support/patient.yaml` }),
+        ...env,
+      },
+    });
+  }
+
+  /** Starts `coatcheck serve` in the deployment's namespace, without `COATCHECK_DANGEROUS_REDIS`. */
+  async serveRedis(owner: Deployment, url: string, env?: Environment): Promise<AuthorityProcess> {
+    return await this.serve(owner, {
+      COATCHECK_REDIS_URL: url,
+      COATCHECK_NAMESPACE: owner.namespace,
       ...env,
     });
-    await child.waitForLine(/listens on/);
-    return { child, port, address };
   }
 }
 

@@ -9,11 +9,10 @@ import { parseDocument } from "yaml";
 
 import { HealthClient } from "../../kit/clients/health.js";
 import { bearer, hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
+import type { Deployment } from "../../kit/deployment/deployment.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 import { CURRENT, outputOf, type Build } from "./build.js";
 import type { Fixture } from "./fixture.js";
 import { fixtureFolder } from "./releases.js";
@@ -39,14 +38,14 @@ export interface Instance {
   readonly run: (args: readonly string[], input?: string) => Promise<string>;
 }
 
-export type Deployment = Awaited<ReturnType<typeof deploy>>;
+export type Installation = Awaited<ReturnType<typeof deploy>>;
 
 /**
  * Sets up what an operator of a release had: its configuration files and variables, mutual TLS, a
  * service key, and a Redis without persistence that is reached over TLS as a restricted user.
  */
-export async function deploy(release: Build, fixture: Fixture) {
-  const ca = new TestCa();
+export async function deploy(owner: Deployment, release: Build, fixture: Fixture) {
+  const ca = owner.certificateAuthority();
   const { folder } = ca;
   const { cert, key, certPath, keyPath } = ca.issue({ names: "IP:127.0.0.1,DNS:localhost" });
   const serviceKey = newServiceKey();
@@ -54,7 +53,7 @@ export async function deploy(release: Build, fixture: Fixture) {
   writeFiles(release.name, folder, { serviceKey, password });
 
   const tlsPort = await freePort();
-  const server = await startRedisServer({
+  const server = await owner.startRedis({
     config: {
       "tls-port": String(tlsPort),
       "tls-cert-file": certPath,
@@ -63,6 +62,7 @@ export async function deploy(release: Build, fixture: Fixture) {
     },
   });
   const redis = new Redis(server.url);
+  owner.defer(redis.disconnect.bind(redis));
   const rights = [
     "on",
     `>${password}`,
@@ -100,7 +100,7 @@ export async function deploy(release: Build, fixture: Fixture) {
   ): Promise<T> {
     const environment = { ...shared, ...fixture.environment(folder, phase) };
     if (build === CURRENT) environment.COATCHECK_CONFIG = withPatience(shared.COATCHECK_CONFIG);
-    const { child, port } = await build.serve(environment);
+    const { child, port } = await build.serve(owner, environment);
     const address = `localhost:${port}`;
     const security = credentials.createSsl(ca.cert, key, cert);
     const metadata = bearer(serviceKey);
@@ -130,13 +130,7 @@ export async function deploy(release: Build, fixture: Fixture) {
     }
   }
 
-  async function remove(): Promise<void> {
-    redis.disconnect();
-    await server.close();
-    ca.remove();
-  }
-
-  return { redis, withInstance, remove };
+  return { redis, withInstance };
 }
 
 /** Copies a configuration file, and lets Redis take longer than the default on a busy machine. */

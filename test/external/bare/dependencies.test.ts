@@ -2,7 +2,7 @@ import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from 
 
 import { describe, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { Clone } from "./clone.js";
@@ -32,7 +32,7 @@ describe("the dependencies of a fresh clone", { timeout: INSTALL_MS }, () => {
     await clone.run("npm run test:quick -- manifests", env);
 
     expect(statSync(inUse)).toMatchObject({ ino, ctimeMs });
-    const api = new SessionApi(address);
+    const api = deployment.api(address);
     expect((await api.create()).token).not.toBe("");
     api.close();
     await clone.run("npm ls --all");

@@ -2,14 +2,13 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 
 import { SERVER_VERSION } from "#server/base/version.js";
-import { createSessionClient } from "@coatcheck/client";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { REDIS_PROGRAM } from "../../kit/redis/program.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { type ImageConfig, LocalImage } from "./local-image.js";
 import { outputOf } from "./output.js";
@@ -55,8 +54,7 @@ it("serves with Compose's settings, and passes both health checks", async () => 
     unknown
   >;
   const { environment, healthcheck } = compose["x-authority"] as ComposeService;
-  const redis = await startRedisServer();
-  onTestFinished(() => redis.close());
+  const redis = await deployment.startRedis();
   const target = `127.0.0.1:${await freePort()}`;
   const flags = environmentFlags({
     ...environment,
@@ -71,13 +69,7 @@ it("serves with Compose's settings, and passes both health checks", async () => 
   for (const [, ...command] of [healthcheck.test, config.Healthcheck.Test]) {
     await eventually(() => outputOf(image.run(command, flags)), { intervalMs: 200 });
   }
-  const sessions = createSessionClient({
-    target,
-    credentials: "plaintext",
-    tenantId: "acme",
-    clientName: "login",
-  });
-  onTestFinished(() => sessions.close());
+  const sessions = deployment.sdk(target, { clientName: "login" });
   const { token } = await sessions.create({ subject: "ada" });
 
   expect(await sessions.validate(token)).toMatchObject({ kind: "valid" });
@@ -100,10 +92,7 @@ it("runs the systemd unit's command on the files of init, with the manual's perm
   execFileSync("sh", ["-ec", permissions.replaceAll(" coatcheck ", " 1000 ")], { cwd: setup });
   const paths = ["--dir", `${setup}/data/redis`, "--aclfile", `${setup}/secrets/users.acl`];
   const conf = readFileSync(`${setup}/redis.conf`, "utf8").replaceAll(/^(dir|aclfile) .*$/gm, "");
-  const redis = startProcess(REDIS_PROGRAM, ["-", ...paths], { input: conf });
-  onTestFinished(async () => {
-    await redis.kill();
-  });
+  const redis = deployment.adopt(startProcess(REDIS_PROGRAM, ["-", ...paths], { input: conf }));
   await redis.waitForLine(/Ready to accept/);
   const variables = readFileSync(image.root + String(settings.get("EnvironmentFile")), "utf8");
   const flags = variables.match(/^\w+=.*/gm)?.map((line) => `--env=${line}`) ?? [];

@@ -1,10 +1,10 @@
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 import { parseAllDocuments, stringify } from "yaml";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
 import { ROOT, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
@@ -14,10 +14,7 @@ import { helm } from "./programs.js";
 
 /** Runs the manual's commands that check the rendered files, after an edit of its values. */
 async function checkRendered(edit: (values: string) => string): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-values-"));
-  onTestFinished(() => {
-    rmSync(folder, { recursive: true });
-  });
+  const folder = deployment.folder();
   writeFileSync(join(folder, "values.yaml"), edit(stringify(manualValues())));
   for (const name of ["deploy", "node_modules"]) symlinkSync(ROOT + name, join(folder, name));
   const node = `"${process.execPath}" --conditions=@coatcheck/source --import=tsx`;

@@ -4,18 +4,13 @@ import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps, type RequestOptions } from "node:https";
 import { TLSSocket } from "node:tls";
 
-import {
-  createSessionClient,
-  type SessionClient,
-  type SessionClientOptions,
-} from "@coatcheck/client";
+import type { SessionClient, SessionClientOptions } from "@coatcheck/client";
 import { describe, expect, it, onTestFinished } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
 import { backUp } from "../../kit/redis/snapshots.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 import { find, render } from "./chart.js";
 import { LocalCluster, type LocalPod } from "./local-cluster.js";
 import { outputOf } from "./output.js";
@@ -89,8 +84,7 @@ describe("the manual's values", () => {
 });
 
 it("admits only the certificates of a separate proxy CA to the edge", async () => {
-  const proxyCa = new TestCa("proxies");
-  onTestFinished(proxyCa.remove.bind(proxyCa));
+  const proxyCa = deployment.certificateAuthority("proxies");
   const { cluster } = await install({ "edge.proxyCaSecret.name": "proxy-ca" });
   cluster.secrets.set("proxy-ca", { "ca.crt": proxyCa.cert });
   const [, , edge] = await startPods(cluster);
@@ -106,12 +100,9 @@ it("admits only the certificates of a separate proxy CA to the edge", async () =
 });
 
 it("repeats a lost revocation in a restore pod, from the journal of a removed instance", async () => {
-  const redis = await startRedisServer();
+  const redis = await deployment.startRedis();
   const cluster = new LocalCluster();
-  onTestFinished(async () => {
-    await cluster.stop();
-    await redis.close();
-  });
+  deployment.defer(() => cluster.stop());
   const values = { "redis.url": redis.url, "redis.passwordSecret.name": "" };
   cluster.apply(await render(values));
   const [first, second] = await Promise.all([cluster.startAuthority(0), cluster.startAuthority(1)]);
@@ -210,14 +201,11 @@ async function connect(
   options: Partial<Pick<SessionClientOptions, "target" | "credentials" | "serviceKey">> = {},
 ): Promise<SessionClient> {
   const { cert, key } = ca.issue({ names: "DNS:login.auth.svc" });
-  const sessions = createSessionClient({
-    target: `${String(authorityIps[0])}:7443`,
+  const sessions = deployment.sdk(`${String(authorityIps[0])}:7443`, {
     credentials: { rootCertificates: ca.cert, certificateChain: cert, privateKey: key },
-    tenantId: "acme",
     clientName: "login",
     ...options,
   });
-  onTestFinished(() => sessions.close());
   await sessions.ready();
   return sessions;
 }

@@ -1,6 +1,5 @@
-import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { type Browser, chromium } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import {
   KEYS,
@@ -8,12 +7,10 @@ import {
   startConsoleAuthority,
   SUPPORT_URI,
 } from "../../api/console/deployment.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 import { ConsoleTab } from "./console-tab.js";
 
 const PHONE = {
@@ -43,29 +40,18 @@ async function openConsole(...targets: { address: string }[]): Promise<ConsoleTa
   return await ConsoleTab.open(browser, link);
 }
 
-async function proxyTo({ port }: { port: number }): Promise<TcpProxy> {
-  const proxy = await startTcpProxy({ targetPort: port });
-  onTestFinished(() => proxy.close());
-  return proxy;
-}
-
 async function startOnRedis(): Promise<
   Awaited<ReturnType<typeof startConsoleAuthority>> & { redis: RedisServer }
 > {
-  const redis = await startRedisServer();
-  onTestFinished(() => redis.close());
-  const backend = await startConsoleAuthority({
-    createStore: (options) =>
-      createRedisStore({ ...options, url: redis.url, dangerousRedis: true }),
-  });
+  const redis = await deployment.startRedis();
+  const backend = await startConsoleAuthority({ redis: { url: redis.url } });
   await eventually(() => backend.authority.isReady);
   return { ...backend, redis };
 }
 
 describe("the console", () => {
   it("revokes with a click in every SDK, as the caller of its certificate, and gets no secret", async () => {
-    const ca = new TestCa();
-    onTestFinished(ca.remove.bind(ca));
+    const ca = deployment.certificateAuthority();
     const own = ca.issue({ names: `URI:${SUPPORT_URI}` });
     const tls = { ...ca.issue({ names: "IP:127.0.0.1" }), clientCaPath: ca.path };
     const backend = await startConsoleAuthority({ tls });
@@ -214,7 +200,7 @@ describe("the console", () => {
     const backend = await startConsoleAuthority({ createStore: wrappedStore(intercept) });
     const shop = backend.service("shop");
     await shop.create({ subject: "ada" });
-    const network = await proxyTo(backend.authority);
+    const network = await deployment.startProxy(backend.authority);
     const tab = await openConsole(network);
     await tab.search("ada");
     await tab.click("Revoke all");
@@ -243,7 +229,7 @@ describe("the console", () => {
 
   it("shows the loading, empty and disconnected states of each view, and recovers", async () => {
     const { authority } = await startConsoleAuthority();
-    const network = await proxyTo(authority);
+    const network = await deployment.startProxy(authority);
     const tab = await openConsole(network);
     await tab.page.getByText("Connected", { exact: true }).waitFor();
     network.stall("both");
@@ -307,14 +293,13 @@ describe("the console", () => {
   it("lists each instance's services with their lag, fails over, and shows a gap", async () => {
     // Their stores differ, so the second cannot continue the first one's log.
     const [spare, first] = [await startConsoleAuthority(), await startConsoleAuthority()];
-    const network = await proxyTo(first.authority);
+    const network = await deployment.startProxy(first.authority);
     const tab = await openConsole({
       address: `ipv4:${spare.authority.address},${network.address}`,
     });
     const shop = first.service("shop");
     await shop.ready();
-    const api = new SessionApi(spare.authority.address, { serviceKey: KEYS.shop });
-    onTestFinished(api.close.bind(api));
+    const api = deployment.api(spare.authority, { serviceKey: KEYS.shop });
     const { heads, deploymentId } = await api.sync({ clientName: "laggard", instanceId: "1" });
     await api.revoke({ target: { $case: "token", value: (await api.create()).token } });
 
@@ -338,7 +323,7 @@ describe("the console", () => {
     const { authority } = await startConsoleAuthority();
     const args = ["--target", authority.address, "--tenant", "acme"];
     const running = await startConsole(args);
-    const tunnel = await proxyTo(running);
+    const tunnel = await deployment.startProxy(running);
     const origin = `http://localhost:${tunnel.port}`;
     const tab = await ConsoleTab.open(browser, `${origin}/#secret=${running.secret}`);
     await tab.search("ada");

@@ -9,7 +9,7 @@ import { chromium } from "playwright-core";
 import { expect, it, onTestFinished } from "vitest";
 
 import { openMigration } from "../../adapters/express-session/shop.js";
-import { TestCa } from "../../kit/tls/certificates.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { serve } from "./two-shops.js";
 
 it("keeps a moved session through plain-HTTP visits and a cross-site POST", async () => {
@@ -32,7 +32,10 @@ it("keeps a moved session through plain-HTTP visits and a cross-site POST", asyn
     if (request.url === "/favicon.ico") response.end();
     else running.emit("request", request, response);
   };
-  const tls = createServer(new TestCa().issue({ names: "DNS:shop.test" }), route);
+  const tls = createServer(
+    deployment.certificateAuthority().issue({ names: "DNS:shop.test" }),
+    route,
+  );
   await once(tls.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => {
     tls.close().closeAllConnections();
@@ -43,11 +46,12 @@ it("keeps a moved session through plain-HTTP visits and a cross-site POST", asyn
     response.setHeader("content-type", "text/html");
     response.end(`<form method="post" action="${https}/who"><button>Go</button></form>`);
   });
-  const browser = await chromium.launch({
-    executablePath: process.env["COATCHECK_TEST_CHROMIUM"] ?? "/usr/bin/chromium",
-    args: ["--host-resolver-rules=MAP *.test 127.0.0.1", "--no-proxy-server"],
-  });
-  onTestFinished(() => browser.close());
+  const browser = deployment.use(
+    await chromium.launch({
+      executablePath: process.env["COATCHECK_TEST_CHROMIUM"] ?? "/usr/bin/chromium",
+      args: ["--host-resolver-rules=MAP *.test 127.0.0.1", "--no-proxy-server"],
+    }),
+  );
   const tab = await browser.newPage({ ignoreHTTPSErrors: true });
   async function who(origin: string) {
     await tab.goto(`${origin}/who`);

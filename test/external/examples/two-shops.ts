@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 
-import { createSessionClient, type SessionClient } from "@coatcheck/client";
-import { startTestAuthority } from "@coatcheck/server/testing";
+import type { SessionClient } from "@coatcheck/client";
 import type { TOTP } from "otpauth";
 import { onTestFinished } from "vitest";
 
 import { createShop } from "../../../examples/shop/app.js";
 import { Users } from "../../../examples/shop/users.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { PASSWORD } from "./shopper.js";
 
 interface TwoShops {
@@ -26,10 +26,8 @@ interface TwoShops {
 
 /** Starts an authority and two instances, each with its own cache, until the test ends. */
 export async function startTwoShops(users = new Users()): Promise<TwoShops> {
-  const authority = await startTestAuthority();
-  onTestFinished(() => authority.close());
-  const network = await startTcpProxy({ targetPort: authority.port });
-  onTestFinished(() => network.close());
+  const authority = await deployment.startAuthority();
+  const network = await deployment.startProxy(authority);
   const secret = randomBytes(32).toString("hex");
 
   async function startShop(): Promise<string> {
@@ -57,13 +55,5 @@ export async function serve(listener: RequestListener): Promise<number> {
 }
 
 function connect(target: string): SessionClient {
-  const sessions = createSessionClient({
-    target,
-    credentials: "plaintext",
-    tenantId: "acme",
-    clientName: "shop",
-    deadlineMs: 20_000,
-  });
-  onTestFinished(() => sessions.close());
-  return sessions;
+  return deployment.sdk(target, { clientName: "shop", deadlineMs: 20_000 });
 }

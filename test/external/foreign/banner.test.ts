@@ -1,6 +1,7 @@
-import { afterEach, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { startChild, startProcess, type Child } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import { startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 
 /*
@@ -8,25 +9,18 @@ import { freePort } from "../../kit/process/free-port.js";
  * shell, in the folder where they cloned the repository.
  */
 
-const running: Child[] = [];
-
-afterEach(async () => {
-  await Promise.all(running.splice(0).map((child) => child.kill()));
-});
-
 describe("the grpcurl call of the banner", () => {
   it.for([
     { schema: "the .proto files", reflection: "0" },
     { schema: "reflection", reflection: "1" },
   ])("creates a session, with $schema", async ({ reflection }) => {
-    const authority = startChild("server/src/main.ts", {
+    const authority = deployment.startChild("server/src/main.ts", {
       fromSource: true,
       env: {
         COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
         COATCHECK_REFLECTION: reflection,
       },
     });
-    running.push(authority);
     await authority.waitForLine(/^import /);
     const call = /^grpcurl [\s\S]*?CreateSession$/m.exec(authority.stdout)?.[0] ?? "";
 

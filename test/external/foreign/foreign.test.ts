@@ -1,9 +1,10 @@
 import { execFile, spawn } from "node:child_process";
 import { promisify } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
+import { beforeAll, describe, expect, inject, it } from "vitest";
 
-import { ROOT, startChild, type Child } from "../../kit/process/child.js";
+import { suiteDeployment } from "../../kit/deployment/vitest.js";
+import { ROOT, type Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { pythonWith } from "../../kit/reverse-proxies/programs.js";
 
@@ -18,9 +19,11 @@ const TEST_MS = 120_000;
 let authority: Child;
 let address: string;
 
+const suite = suiteDeployment();
+
 beforeAll(async () => {
   address = `127.0.0.1:${String(await freePort())}`;
-  authority = startChild("server/src/main.ts", {
+  authority = suite.startChild("server/src/main.ts", {
     env: {
       COATCHECK_LISTEN: address,
       COATCHECK_REFLECTION: "1",
@@ -30,10 +33,6 @@ beforeAll(async () => {
   });
   await authority.waitForLine(/127\.0\.0\.1/);
 }, TEST_MS);
-
-afterAll(async () => {
-  await authority.kill();
-});
 
 describe("a Python client", () => {
   // Installed during collection, so that a slow download does not time the test out.

@@ -1,28 +1,18 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
 import { RotationTrigger, SetIncidentModeRequest } from "@coatcheck/proto";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { ROOT, startProcess } from "../../kit/process/child.js";
 import { eventually } from "../../kit/time/eventually.js";
 
@@ -40,17 +30,12 @@ const VALID = 'valid: "alice"';
 const REVOKED = "invalid: VALIDATION_OUTCOME_REVOKED";
 const NOT_FOUND = "invalid: VALIDATION_OUTCOME_NOT_FOUND";
 
-let folder: string;
+const folder = suiteDeployment().folder();
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-go-"));
   await run("go", ["generate"]);
   await run("go", ["build", "-o", join(folder, "client"), "."]);
 }, BUILD_MS);
-
-afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
-});
 
 describe("the source of the Go example", () => {
   it("passes gofmt and go vet", { timeout: BUILD_MS }, async () => {
@@ -104,10 +89,8 @@ it("the Go example sends a service key from a file or a variable", async () => {
   ]);
   writeFileSync(configurationPath, JSON.stringify(callers));
   writeFileSync(keyFile, `${key}\n`);
-  const authority = await createAuthority({ configurationPath });
-  onTestFinished(() => authority.close());
-  const issuer = createTestClient(authority.address, { serviceKey: issuerKey, deadlineMs: 30_000 });
-  onTestFinished(() => issuer.close());
+  const authority = await deployment.startAuthority({ configurationPath });
+  const issuer = deployment.sdk(authority, { serviceKey: issuerKey, deadlineMs: 30_000 });
   const input = `acme ${(await issuer.create({ subject: "alice" })).token.reveal()}\n`;
   async function outputWith(env: Record<string, string>): Promise<string> {
     const args = [`-address=${authority.address}`, "-timeout=30s"];
@@ -283,14 +266,13 @@ async function start({
   watch = false,
   flags = [] as readonly string[],
 } = {}): Promise<Scene> {
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     maxStalenessMs: boundMs,
     policies: { brief: { idleTimeoutMs: 0, absoluteTimeoutMs: 2000 } },
   });
-  const targetPort = Number(authority.address.split(":")[1]);
-  const api = new SessionApi(authority.address);
-  const proxy = await startTcpProxy({ targetPort });
-  const watchProxy = await startTcpProxy({ targetPort });
+  const { api } = authority;
+  const proxy = await deployment.startProxy(authority);
+  const watchProxy = await deployment.startProxy(authority);
   const watchFlags = watch ? [`-watch=${watchProxy.address}`] : [];
   const args = [`-address=${proxy.address}`, "-timeout=30s", ...watchFlags, ...flags];
   const program = spawn(join(folder, "client"), args, { stdio: ["pipe", "pipe", "inherit"] });
@@ -298,8 +280,6 @@ async function start({
   onTestFinished(async () => {
     program.kill();
     await closed;
-    api.close();
-    await Promise.all([proxy.close(), watchProxy.close(), authority.close()]);
   });
 
   const { token } = await api.create({ clientId: "web" });

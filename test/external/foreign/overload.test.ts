@@ -6,8 +6,9 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { SessionServiceService, ValidateSessionRequest } from "@coatcheck/proto";
-import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { type Child, ROOT, startProcess } from "../../kit/process/child.js";
 import { compiledEntry, compileTree, createTemporaryFolder } from "../../kit/process/compile.js";
 import { freePort } from "../../kit/process/free-port.js";
@@ -107,9 +108,7 @@ async function startEdge(node: string): Promise<Server> {
 }
 
 async function whenListening(server: Server): Promise<Server> {
-  onTestFinished(async () => {
-    await server.child.kill();
-  });
+  deployment.adopt(server.child);
   await server.child.waitForLine(new RegExp(server.address));
   return server;
 }

@@ -5,16 +5,13 @@ import { PrometheusExporter } from "@opentelemetry/exporter-prometheus";
 import { MeterProvider } from "@opentelemetry/sdk-metrics";
 import { Redis } from "ioredis";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { freshNamespace, startAuthorityProcess } from "../../kit/deployment/authority-process.js";
-import { ConfigurationOnDisk } from "../../kit/deployment/callers.js";
+import type { Deployment } from "../../kit/deployment/deployment.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 
 /** A Redis, an authority whose certificate expires soon, and services that generate load. */
-export interface Deployment extends AsyncDisposable {
+export interface LoadedSystem {
   readonly redis: RedisServer;
   readonly issuer: SessionClient;
   /** A token that was rotated at the start. Presenting it more than 30 s later counts as reuse. */
@@ -30,21 +27,19 @@ const VALIDATORS = 4;
 const USERS = 20;
 const ROUND_MS = 100;
 
-/** Starts a deployment and its load. */
-export async function startDeployment(): Promise<Deployment> {
-  const redis = await startRedisServer({ config: { maxmemory: "16mb" } });
-  const ca = new TestCa();
+/** Starts the system and its load. */
+export async function startLoadedSystem(owner: Deployment): Promise<LoadedSystem> {
+  const redis = await owner.startRedis({ config: { maxmemory: "16mb" } });
+  const ca = owner.certificateAuthority();
   const { certPath, keyPath } = ca.issue({ names: "DNS:localhost", days: 5 });
-  const file = new ConfigurationOnDisk({
-    policies: { default: { rotation_grace: "0s" } },
-    limits: { event_loop_delay_max: "0s" },
-  });
   const coatcheck = `127.0.0.1:${await freePort()}`;
-  const replica = await startAuthorityProcess({
+  const instance = await owner.startAuthorityProcess({
     redisUrl: redis.url,
-    namespace: freshNamespace(),
+    configuration: {
+      policies: { default: { rotation_grace: "0s" } },
+      limits: { event_loop_delay_max: "0s" },
+    },
     env: {
-      COATCHECK_CONFIG: file.path,
       COATCHECK_METRICS_LISTEN: coatcheck,
       COATCHECK_TLS_CERT: certPath,
       COATCHECK_TLS_KEY: keyPath,
@@ -54,9 +49,10 @@ export async function startDeployment(): Promise<Deployment> {
   const meterProvider = new MeterProvider({
     readers: [new PrometheusExporter({ host: "127.0.0.1", port })],
   });
+  owner.defer(() => meterProvider.shutdown());
   function connect(): SessionClient {
     const credentials = { rootCertificates: ca.cert };
-    return createTestClient(`localhost:${replica.port}`, { credentials, meterProvider });
+    return owner.sdk(`localhost:${instance.port}`, { credentials, meterProvider });
   }
   const issuer = connect();
   await issuer.ready();
@@ -68,6 +64,10 @@ export async function startDeployment(): Promise<Deployment> {
   const validators = Array.from({ length: VALIDATORS }, connect);
   const stop = new AbortController();
   const load = serveUsers(issuer, validators, stop.signal);
+  owner.defer(async () => {
+    stop.abort();
+    await load;
+  });
   return {
     redis,
     issuer,
@@ -82,14 +82,6 @@ export async function startDeployment(): Promise<Deployment> {
       await client.call(command, ...args).finally(() => {
         client.disconnect();
       });
-    },
-    [Symbol.asyncDispose]: async () => {
-      stop.abort();
-      await load;
-      await Promise.all([issuer, ...validators].map((client) => client.close()));
-      await Promise.all([meterProvider.shutdown(), replica.child.kill(), redis.close()]);
-      ca.remove();
-      file.remove();
     },
   };
 }

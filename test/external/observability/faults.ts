@@ -1,13 +1,13 @@
 import { eventually } from "../../kit/time/eventually.js";
-import type { Deployment } from "./deployment.js";
+import type { LoadedSystem } from "./deployment.js";
 
 /** A fault to inject. It lasts until the conditions of its alerts have been met. */
 interface Fault {
   readonly title: string;
-  readonly prepare?: (deployment: Deployment) => unknown;
-  readonly begin: (deployment: Deployment) => unknown;
+  readonly prepare?: (system: LoadedSystem) => unknown;
+  readonly begin: (system: LoadedSystem) => unknown;
   readonly alerts: readonly string[];
-  readonly end?: (deployment: Deployment) => unknown;
+  readonly end?: (system: LoadedSystem) => unknown;
   /** The alerts whose conditions must be met after the fault has ended. */
   readonly alertsAfter?: readonly string[];
 }

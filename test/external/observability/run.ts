@@ -13,10 +13,11 @@ import { parse } from "yaml";
 
 import { type Panel, ROWS } from "../../../scripts/dashboard-panels.js";
 import { DASHBOARD_PATH, renderDashboard } from "../../../scripts/dashboard.js";
+import { Deployment } from "../../kit/deployment/deployment.js";
 import { ROOT } from "../../kit/process/child.js";
 import { print } from "../../kit/process/print.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { type Deployment, startDeployment } from "./deployment.js";
+import { type LoadedSystem, startLoadedSystem } from "./deployment.js";
 import { drawPanels, type Episode, type Point } from "./draw-panels.js";
 import { listFaults } from "./faults.js";
 import { type Line, nowSeconds, type Prometheus, startPrometheus } from "./prometheus-server.js";
@@ -65,10 +66,11 @@ async function checkFiles(): Promise<void> {
 }
 
 async function checkRun(): Promise<void> {
-  await using deployment = await startDeployment();
-  await using prometheus = await startPrometheus(deployment.jobs);
+  await using owner = new Deployment();
+  const system = await startLoadedSystem(owner);
+  await using prometheus = await startPrometheus(system.jobs);
   const run = { prometheus, start: nowSeconds() };
-  const episodes = await playFaults(run, deployment);
+  const episodes = await playFaults(run, system);
 
   const selectors = new Set(
     rules.flatMap(
@@ -87,7 +89,7 @@ async function checkRun(): Promise<void> {
   print(`ok  every query of the ${panels.size} panels returns data and is drawn`);
 }
 
-async function playFaults({ prometheus, start }: Run, deployment: Deployment): Promise<Episode[]> {
+async function playFaults({ prometheus, start }: Run, system: LoadedSystem): Promise<Episode[]> {
   async function untilMet(names: readonly string[], since: number): Promise<void> {
     for (const name of names) {
       const rule = rules.find(({ alert }) => alert === `Coatcheck${name}`);
@@ -107,12 +109,12 @@ async function playFaults({ prometheus, start }: Run, deployment: Deployment): P
   const episodes: Episode[] = [];
   await sleep(CALM_MS);
   for (const { title, prepare, begin, alerts, end, alertsAfter = [] } of listFaults()) {
-    await eventually(deployment.isWarm, { intervalMs: 250 });
-    await prepare?.(deployment);
+    await eventually(system.isWarm, { intervalMs: 250 });
+    await prepare?.(system);
     const since = nowSeconds();
-    await begin(deployment);
+    await begin(system);
     await untilMet(alerts, since);
-    await end?.(deployment);
+    await end?.(system);
     episodes.push({ title, from: since - start, to: nowSeconds() + 1 - start });
     await Promise.all([untilMet(alertsAfter, since), sleep(CALM_MS)]);
     print(`ok  ${title}: ${[...alerts, ...alertsAfter].join(", ")}`);

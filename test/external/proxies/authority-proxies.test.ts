@@ -1,20 +1,15 @@
 // The SDK's validation stream through real gRPC proxies with their default settings (P-120).
 
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import type { Authority } from "#server/authority/create-authority.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { createTestClient } from "../../kit/clients/sdk.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
 import { launch } from "../../kit/reverse-proxies/start-proxy.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -77,15 +72,13 @@ function envoyAddress(port: number): string {
 }
 
 async function startInstance(url: string, port = 0): Promise<Authority> {
-  const authority = await createAuthority({
+  const authority = await deployment.startAuthority({
     listen: { host: HOST, port },
     metricsListen: { host: HOST, port: 0 },
     drainReconnectMs: 100,
     maxStalenessMs: PATIENCE_MS,
-    createStore: (options) =>
-      createRedisStore({ ...options, url, dangerousRedis: true, commandTimeoutMs: PATIENCE_MS }),
+    redis: { url, commandTimeoutMs: PATIENCE_MS },
   });
-  onTestFinished(() => authority.close());
   await eventually(() => authority.isReady);
   return authority;
 }
@@ -96,15 +89,11 @@ async function startProxy(
   instances: readonly Authority[],
 ): Promise<string> {
   const port = await freePort();
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-proxies-"));
+  const folder = deployment.folder();
   const file = join(folder, name === "Envoy" ? "envoy.yaml" : "nginx.conf");
   const upstreams = instances.map((instance) => instance.port);
   writeFileSync(file, CONFIGURATIONS[name](port, upstreams));
-  const child = launch(name, file, port);
-  onTestFinished(async () => {
-    await child.kill();
-    rmSync(folder, { recursive: true });
-  });
+  const child = deployment.adopt(launch(name, file, port));
   await eventually(async () => {
     if (child.hasEnded) return true;
     const socket = connect(port, HOST);
@@ -129,12 +118,10 @@ async function callsOf(method: string, ...instances: readonly Authority[]): Prom
 describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
   /** Starts two instances behind the proxy, and an SDK that validates without pause. */
   async function startLoad() {
-    const redis = await startRedisServer();
-    onTestFinished(() => redis.close());
+    const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
     const options = { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 };
-    const service = createTestClient(await startProxy(name, instances), options);
-    onTestFinished(() => service.close());
+    const service = deployment.sdk(await startProxy(name, instances), options);
     const sessions = await Promise.all(
       Array.from({ length: CONCURRENCY }, (_, user) => service.create({ subject: `user-${user}` })),
     );
@@ -188,10 +175,8 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
 
 describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
   it("is served while one of two instances has lost Redis (P-118)", async () => {
-    const redis = await startRedisServer();
-    onTestFinished(() => redis.close());
-    const path = await startTcpProxy({ targetPort: redis.port });
-    onTestFinished(() => path.close());
+    const redis = await deployment.startRedis();
+    const path = await deployment.startProxy(redis);
     const sick = await startInstance(`redis://${HOST}:${path.port}`);
     const address = await startProxy(name, [sick, await startInstance(redis.url)]);
     await path.close();
@@ -199,8 +184,7 @@ describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
 
     // Each client opens its own stream, so some of them start on the instance without Redis.
     for (let client = 0; client < 4; client += 1) {
-      const service = createTestClient(address, { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 });
-      onTestFinished(() => service.close());
+      const service = deployment.sdk(address, { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 });
       for (let user = 0; user < 10; user += 1) {
         const { token } = await service.create({ subject: `user-${client}-${user}` });
         expect(await service.validate(token)).toMatchObject({ kind: "valid" });

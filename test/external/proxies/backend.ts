@@ -1,6 +1,6 @@
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import {
   createServer,
   type IncomingHttpHeaders,
@@ -9,19 +9,18 @@ import {
   request,
   type RequestListener,
 } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 
 import { sign } from "#client/web/signatures.js";
 import { call, connect } from "#server/cli/common/connection.js";
-import { type CreateOptions, createSessionClient, type SessionClient } from "@coatcheck/client";
+import type { CreateOptions, SessionClient } from "@coatcheck/client";
 import { ImportSessionsRequest } from "@coatcheck/proto";
-import { startTestAuthority } from "@coatcheck/server/testing";
 import { onTestFinished } from "vitest";
 import { parseDocument } from "yaml";
 
-import { startTcpProxy, type TcpProxy } from "../../kit/network/tcp-proxy.js";
+import type { Deployment } from "../../kit/deployment/deployment.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
 import { listeningPort } from "../../kit/process/free-port.js";
 import { python, traefik } from "../../kit/reverse-proxies/programs.js";
@@ -51,25 +50,14 @@ export interface Site extends Scope {
   readonly logIn: (options?: CreateOptions) => Promise<string>;
 }
 
-export async function startSite(defer: Scope["defer"]): Promise<Site> {
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-proxies-"));
-  const authority = await startTestAuthority({
+export async function startSite(owner: Deployment): Promise<Site> {
+  const [folder, defer] = [owner.folder(), owner.defer.bind(owner)];
+  const authority = await owner.startAuthority({
     maxStalenessMs: BOUND_MS,
-    limits: { eventLoopDelayMaxMs: 0 },
     policies: { bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } } },
   });
-  const line = await startTcpProxy({ targetPort: authority.port });
-  const sessions = createSessionClient({
-    target: authority.address,
-    credentials: "plaintext",
-    deadlineMs: 30_000,
-    tenantId: "acme",
-    clientName: "login",
-  });
-  defer(async () => {
-    await Promise.all([sessions.close(), line.close(), authority.close()]);
-    rmSync(folder, { recursive: true });
-  });
+  const line = await owner.startProxy(authority);
+  const sessions = owner.sdk(authority, { deadlineMs: 30_000, clientName: "login" });
   const { http, grpc } = await startEdgeProcess({ defer, line }, writeRules(folder));
   const keys = `http://127.0.0.1:${http}/.well-known/jwks.json`;
   const service = startProcess(python(), ["test/external/proxies/service.py", keys], {

@@ -2,9 +2,9 @@ import { execFileSync } from "node:child_process";
 import type { RequestListener } from "node:http";
 
 import type { TlsFiles } from "#server/transport/certificate-files.js";
-import { onTestFinished } from "vitest";
 
 import { startWorld, type World } from "../../api/edge/deployment.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { type ProxyName, startProxy } from "../../kit/reverse-proxies/start-proxy.js";
 import { ownServer } from "./backend.js";
@@ -40,11 +40,7 @@ export async function deploy(
   const listen = { http: any, grpc: any, metrics: any };
   const world = await startWorld({ rules: RULES, ...keys }, { listen, tls });
   const { http = "", grpc = "" } = world.edge.addresses;
-  function defer(cleanUp: () => unknown): void {
-    onTestFinished(async () => {
-      await cleanUp();
-    });
-  }
+  const defer = deployment.defer.bind(deployment);
   const { port } = await startProxy({ folder: world.folder, defer }, name, {
     http: Number(http.split(":")[1]),
     grpc: Number(grpc.split(":")[1]),

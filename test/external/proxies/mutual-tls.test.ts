@@ -1,10 +1,10 @@
 import { copyFileSync } from "node:fs";
 
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
+import { deployment } from "../../kit/deployment/vitest.js";
 import { docsCodeBlock } from "../../kit/docs/code-blocks.js";
 import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
-import { TestCa } from "../../kit/tls/certificates.js";
 import { send } from "./backend.js";
 import { deploy, type Deployment } from "./deployment.js";
 
@@ -26,10 +26,10 @@ function withTls(name: Name, sample: string): string {
 }
 
 async function deployWithTls(name: Name, edgeName: string): Promise<Deployment> {
-  const [edgeCa, proxyCa] = [new TestCa("edge"), new TestCa("proxy")];
-  onTestFinished(() => {
-    for (const ca of [edgeCa, proxyCa]) ca.remove();
-  });
+  const [edgeCa, proxyCa] = [
+    deployment.certificateAuthority("edge"),
+    deployment.certificateAuthority("proxy"),
+  ];
   const { certPath, keyPath } = proxyCa.issue({ names: "DNS:proxy" });
   copyFileSync(certPath, `${proxyCa.folder}/proxy.pem`);
   copyFileSync(keyPath, `${proxyCa.folder}/proxy.key`);

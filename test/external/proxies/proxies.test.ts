@@ -4,9 +4,10 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage, request } from "node:http";
 
 import { identityHeaders } from "#server/edge/identity.js";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 
+import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
 import { listeningPort } from "../../kit/process/free-port.js";
 import { print } from "../../kit/process/print.js";
@@ -25,7 +26,6 @@ import {
   ownServer,
   send,
   type Sent,
-  type Site,
   startEdgeProcess,
   startSite,
 } from "./backend.js";
@@ -42,12 +42,7 @@ const EVIL = "https://evil.example";
 /** A port on which nothing listens. */
 const DEAD = 1;
 
-const cleanUps: (() => unknown)[] = [];
-let site: Site;
-
-beforeAll(async () => {
-  site = await startSite((step) => cleanUps.unshift(step));
-});
+const site = await startSite(suiteDeployment());
 beforeEach(async () => {
   site.line.heal();
   const token = await site.logIn();
@@ -55,16 +50,11 @@ beforeEach(async () => {
     async () => (await send(site.ports.http, "/v1/me/user", { token })).verdict === "200",
   );
 });
-afterAll(async () => {
-  for (const step of cleanUps) await step();
-});
 
 /** Starts a proxy that ends with the test, and returns its port. */
 async function ownProxy(name: ProxyName, ports: Partial<Ports> = {}): Promise<number> {
   const { port, child } = await startProxy(site, name, { ...site.ports, ...ports });
-  onTestFinished(async () => {
-    await child.kill();
-  });
+  deployment.adopt(child);
   return port;
 }
 

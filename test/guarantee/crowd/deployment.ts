@@ -1,14 +1,13 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import {
-  type AuthorityProcess,
-  type AuthorityProcessOptions,
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../kit/deployment/authority-process.js";
-import { type Child, startChild } from "../../kit/process/child.js";
-import { type RedisServer, startRedisServer } from "../../kit/redis/start-redis.js";
+import type {
+  AuthorityProcess,
+  Deployment,
+  ProcessOptions,
+} from "../../kit/deployment/deployment.js";
+import type { Child } from "../../kit/process/child.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import type { Finding } from "../../kit/scenario.js";
 import { type FleetOptions, ServiceFleet } from "../../kit/services/service-fleet.js";
 
@@ -38,16 +37,17 @@ interface StageOptions {
 export class Stage {
   readonly redis: RedisServer;
   readonly options: StageOptions;
-  readonly #namespace = freshNamespace();
+  readonly #owner: Deployment;
   readonly #children = new Map<string, Child>();
 
-  private constructor(redis: RedisServer, options: StageOptions) {
+  private constructor(owner: Deployment, redis: RedisServer, options: StageOptions) {
+    this.#owner = owner;
     this.redis = redis;
     this.options = options;
   }
 
-  static async open(options: StageOptions): Promise<Stage> {
-    return new Stage(await startRedisServer(), options);
+  static async open(owner: Deployment, options: StageOptions): Promise<Stage> {
+    return new Stage(owner, await owner.startRedis(), options);
   }
 
   /** Returns the share of a number that plays along. */
@@ -57,12 +57,11 @@ export class Stage {
 
   /** Starts a replica, also anew at a port where one has ended. */
   async startReplica(
-    options: Pick<AuthorityProcessOptions, "port" | "env" | "nodeArgs"> = {},
+    options: Pick<ProcessOptions, "port" | "env" | "nodeArgs"> = {},
   ): Promise<AuthorityProcess> {
-    const replica = await startAuthorityProcess({
+    const replica = await this.#owner.startAuthorityProcess({
       ...options,
       redisUrl: this.redis.url,
-      namespace: this.#namespace,
       env: { COATCHECK_MAX_STALENESS: String(BOUND_MS), ...options.env },
     });
     this.#add("replica", replica.child);
@@ -90,7 +89,7 @@ export class Stage {
 
   /** Starts another process, with its orders as JSON. */
   startChild(name: string, entry: string, orders: object): Child {
-    const child = startChild(entry, { args: [JSON.stringify(orders)] });
+    const child = this.#owner.startChild(entry, { args: [JSON.stringify(orders)] });
     this.#add(name, child);
     return child;
   }
@@ -102,12 +101,6 @@ export class Stage {
       writeFileSync(join(folder, `${name}.out`), stdout);
       writeFileSync(join(folder, `${name}.err`), stderr);
     }
-  }
-
-  /** Ends every process. */
-  async close(): Promise<void> {
-    await Promise.all([...this.#children.values()].map(async (child) => await child.kill()));
-    await this.redis.close();
   }
 
   #add(name: string, child: Child): void {

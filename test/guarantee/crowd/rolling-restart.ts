@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { AuthorityProcess } from "../../kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
 import type { Finding } from "../../kit/scenario.js";
 import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
 import type { Play, Stage } from "./deployment.js";

@@ -12,6 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
+import { Deployment } from "../../kit/deployment/deployment.js";
 import { chooseScenarios, type Finding, formatFindings } from "../../kit/scenario.js";
 import { formatSeconds } from "../../kit/services/service-fleet.js";
 import { AUTHORITY_AWAY } from "./authority-outage.js";
@@ -69,7 +70,8 @@ function positive(name: keyof typeof values): number {
 
 /** Plays one scenario. A failure of the play itself is a finding, too. */
 async function perform(play: Play): Promise<readonly Finding[]> {
-  const stage = await Stage.open(options);
+  await using owner = new Deployment();
+  const stage = await Stage.open(owner, options);
   const folder = join(tmpdir(), `coatcheck-${play.name}-${String(process.pid)}`);
   try {
     const findings = await play.play(stage);
@@ -80,8 +82,6 @@ async function perform(play: Play): Promise<readonly Finding[]> {
     stage.save(folder);
     writeFileSync(join(folder, "error"), String(error));
     return [{ name: "ended early", value: `see ${folder}`, isWithin: false }];
-  } finally {
-    await stage.close();
   }
 }
 

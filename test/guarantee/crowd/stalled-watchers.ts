@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
 import { SessionApi } from "../../kit/clients/session-api.js";
-import type { AuthorityProcess } from "../../kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import type { Finding } from "../../kit/scenario.js";

@@ -1,10 +1,8 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { SessionApi } from "../../kit/clients/session-api.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { startChild } from "../../kit/process/child.js";
+import { Deployment } from "../../kit/deployment/deployment.js";
 import { Canaries } from "./canaries.js";
 
 /** The findings in a heap snapshot of a service. */
@@ -32,38 +30,26 @@ export async function searchHeap(options: {
   /** True: the service keeps a token, so that it is seen to be found. @default false */
   readonly isPlanted?: boolean;
 }): Promise<HeapFindings> {
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-heap-"));
-  const authority = await createAuthority();
-  const api = new SessionApi(authority.address);
-  try {
-    const { secrets, sessionIds, disguised } = await createTokens(api, options.sessions);
-    const tokensFile = join(folder, "tokens");
-    writeFileSync(tokensFile, disguised, { mode: 0o600 });
-    const snapshotFile = join(folder, "service.heapsnapshot");
-    const plant = options.isPlanted === true ? ["planted"] : [];
-    const args = [
-      authority.address,
-      tokensFile,
-      snapshotFile,
-      String(options.validations),
-      ...plant,
-    ];
-    const child = startChild("test/guarantee/leaks/sdk-process.ts", { args });
-    const [line] = await child.waitForLine(/^\{.*\}$/, PROCESS_MS);
-    await child.exited;
-    const snapshot = readFileSync(snapshotFile);
-    const text = snapshot.toString("latin1");
-    return {
-      bytes: snapshot.length,
-      secrets: secrets.findInBytes(snapshot),
-      sessionIds: sessionIds.filter((id) => text.includes(id)).length,
-      ...(JSON.parse(line) as Pick<HeapFindings, "kinds" | "hits" | "entries">),
-    };
-  } finally {
-    api.close();
-    await authority.close();
-    rmSync(folder, { recursive: true, force: true });
-  }
+  await using own = new Deployment();
+  const folder = own.folder();
+  const authority = await own.startAuthority();
+  const { secrets, sessionIds, disguised } = await createTokens(authority.api, options.sessions);
+  const tokensFile = join(folder, "tokens");
+  writeFileSync(tokensFile, disguised, { mode: 0o600 });
+  const snapshotFile = join(folder, "service.heapsnapshot");
+  const plant = options.isPlanted === true ? ["planted"] : [];
+  const args = [authority.address, tokensFile, snapshotFile, String(options.validations), ...plant];
+  const child = own.startChild("test/guarantee/leaks/sdk-process.ts", { args });
+  const [line] = await child.waitForLine(/^\{.*\}$/, PROCESS_MS);
+  await child.exited;
+  const snapshot = readFileSync(snapshotFile);
+  const text = snapshot.toString("latin1");
+  return {
+    bytes: snapshot.length,
+    secrets: secrets.findInBytes(snapshot),
+    sessionIds: sessionIds.filter((id) => text.includes(id)).length,
+    ...(JSON.parse(line) as Pick<HeapFindings, "kinds" | "hits" | "entries">),
+  };
 }
 
 interface Tokens {

@@ -1,6 +1,5 @@
-import { createWriteStream, readdirSync, readFileSync, rmSync, mkdtempSync } from "node:fs";
+import { createWriteStream, readdirSync, readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/session/token.js";
@@ -8,9 +7,10 @@ import { ListAuditEventsRequest } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 
 import { invoke, SessionApi } from "../../kit/clients/session-api.js";
-import { type Child, startChild } from "../../kit/process/child.js";
+import { Deployment } from "../../kit/deployment/deployment.js";
+import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { startRedisServer, type RedisServer } from "../../kit/redis/start-redis.js";
+import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { type OtlpReceiver, startOtlpReceiver } from "../../kit/telemetry/otlp-receiver.js";
 import { scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -66,34 +66,28 @@ const REDIS_CONFIG = {
 /** Hunts, and returns what was found. */
 export async function leakScan(options: ScanOptions): Promise<ScanResult> {
   const { requests, hasTokenInMetadata = true, env = {}, isPlanted = false } = options;
-  const redis = await startRedisServer({ config: REDIS_CONFIG });
-  const folder = mkdtempSync(join(tmpdir(), "coatcheck-hunt-"));
   await using receiver = await startOtlpReceiver();
-  const ground = new Ground(redis, folder, receiver);
-  try {
-    const planted = isPlanted ? formatToken(mintSessionId(0), randomSecret()) : undefined;
-    await ground.open(env, planted);
-    const traces: Traces = {
-      secrets: new Canaries(),
-      digests: new Canaries(),
-      answers: [],
-      hasTokenInMetadata,
-      requests: 0,
-      failures: 0,
-    };
-    await ground.liveUntil(traces, requests);
-    if (planted !== undefined) await ground.plant(traces, planted);
-    const places = await ground.search(traces);
-    const { requests: made, failures, secrets } = traces;
-    return { requests: made, failures, secrets: secrets.size, places };
-  } finally {
-    await ground.close();
-    await redis.close();
-    rmSync(folder, { recursive: true, force: true });
-  }
+  await using own = new Deployment();
+  const ground = own.use(new Ground(own, await own.startRedis({ config: REDIS_CONFIG }), receiver));
+  const planted = isPlanted ? formatToken(mintSessionId(0), randomSecret()) : undefined;
+  await ground.open(env, planted);
+  const traces: Traces = {
+    secrets: new Canaries(),
+    digests: new Canaries(),
+    answers: [],
+    hasTokenInMetadata,
+    requests: 0,
+    failures: 0,
+  };
+  await ground.liveUntil(traces, requests);
+  if (planted !== undefined) await ground.plant(traces, planted);
+  const places = await ground.search(traces);
+  const { requests: made, failures, secrets } = traces;
+  return { requests: made, failures, secrets: secrets.size, places };
 }
 
 class Ground {
+  readonly #owner: Deployment;
   readonly #redis: RedisServer;
   readonly #client: Redis;
   readonly #receiver: OtlpReceiver;
@@ -106,7 +100,9 @@ class Ground {
   #slowlog = "";
   #metrics = "";
 
-  constructor(redis: RedisServer, folder: string, receiver: OtlpReceiver) {
+  constructor(owner: Deployment, redis: RedisServer, receiver: OtlpReceiver) {
+    const folder = owner.folder();
+    this.#owner = owner;
     this.#receiver = receiver;
     this.#redis = redis;
     this.#client = new Redis(redis.url);
@@ -116,14 +112,11 @@ class Ground {
 
   async open(env: Readonly<Record<string, string>>, planted: string | undefined): Promise<void> {
     await this.#startMonitor();
-    const address = `127.0.0.1:${await freePort()}`;
     this.#metricsAddress = `127.0.0.1:${await freePort()}`;
-    this.#authority = startChild("server/src/main.ts", {
+    const { child, api } = await this.#owner.startAuthorityProcess({
+      redisUrl: this.#redis.url,
       env: {
-        COATCHECK_LISTEN: address,
         COATCHECK_METRICS_LISTEN: this.#metricsAddress,
-        COATCHECK_REDIS_URL: this.#redis.url,
-        COATCHECK_DANGEROUS_REDIS: "1",
         COATCHECK_LOG_LEVEL: "debug",
         COATCHECK_AUDIT_FILE: this.#auditFile,
         ...this.#receiver.env,
@@ -136,8 +129,7 @@ class Ground {
       nodeArgs:
         planted === undefined ? [] : ["--import=tsx", "--import=./test/guarantee/leaks/plant.ts"],
     });
-    await this.#authority.waitForLine(/listens on/);
-    this.#api = new SessionApi(address);
+    [this.#authority, this.#api] = [child, api];
   }
 
   async liveUntil(traces: Traces, requests: number): Promise<void> {
@@ -215,11 +207,9 @@ class Ground {
     ];
   }
 
-  async close(): Promise<void> {
-    this.#api?.close();
+  close(): void {
     this.#monitor?.destroy();
     this.#client.disconnect();
-    await this.#authority?.kill();
   }
 
   async #readAudit(): Promise<string> {

@@ -1,5 +1,5 @@
-import { startAuthorityProcess } from "../../../kit/deployment/authority-process.js";
-import { startTcpProxy, type TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import type { Deployment } from "../../../kit/deployment/deployment.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { ROOT } from "../../../kit/process/child.js";
 import { freePort } from "../../../kit/process/free-port.js";
 import { parseSeries } from "../../../kit/telemetry/prometheus.js";
@@ -8,7 +8,7 @@ import { SiteProcess } from "./restartable-process.js";
 
 interface AuthorityOptions {
   readonly name: string;
-  readonly namespace: string;
+  readonly owner: Deployment;
   readonly redisUrl: string;
   readonly maxStalenessMs: number;
   readonly clock: WallClock;
@@ -37,7 +37,9 @@ export class AuthorityInstance extends SiteProcess {
   }
 
   static async open(options: AuthorityOptions): Promise<AuthorityInstance> {
-    const redisLink = await startTcpProxy({ targetPort: Number(new URL(options.redisUrl).port) });
+    const redisLink = await options.owner.startProxy({
+      port: Number(new URL(options.redisUrl).port),
+    });
     const ports = [await freePort(), await freePort()] as const;
     const authority = new AuthorityInstance(options, ports, redisLink);
     await authority.start();
@@ -46,10 +48,9 @@ export class AuthorityInstance extends SiteProcess {
 
   /** Starts it on its port, also again after a kill. */
   override async start(): Promise<void> {
-    const { namespace, maxStalenessMs } = this.#options;
-    const { child } = await startAuthorityProcess({
+    const { owner, maxStalenessMs } = this.#options;
+    const { child } = await owner.startAuthorityProcess({
       redisUrl: `redis://${this.redisLink.address}`,
-      namespace,
       port: this.port,
       env: {
         ...this.clock.env,

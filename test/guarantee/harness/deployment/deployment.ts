@@ -1,8 +1,8 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 
-import { freshNamespace } from "../../../kit/deployment/authority-process.js";
-import { startTcpProxy, type TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import { Deployment } from "../../../kit/deployment/deployment.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { ReplicatedRedis } from "../../../kit/redis/replicated.js";
 import { WallClock } from "../../../kit/time/wall-clock.js";
 import { AuthorityInstance } from "./authority-instance.js";
@@ -28,14 +28,14 @@ const REDIS_CONFIG = {
 
 type SiteParts = Pick<
   Site,
-  "redis" | "redisClocks" | "namespace" | "authorities" | "services" | "listener"
+  "owner" | "redis" | "redisClocks" | "authorities" | "services" | "listener"
 >;
 
 /** The system under test: Redis, replicas of the authority and services, each a process, with a proxy between any two. */
 export class Site {
+  readonly owner: Deployment;
   readonly redis: ReplicatedRedis;
   readonly redisClocks: readonly WallClock[];
-  readonly namespace: string;
   readonly authorities: readonly AuthorityInstance[];
   readonly services: readonly ServiceProcess[];
   readonly listener: ListenerProcess;
@@ -43,7 +43,7 @@ export class Site {
   private constructor(parts: SiteParts) {
     this.redis = parts.redis;
     this.redisClocks = parts.redisClocks;
-    this.namespace = parts.namespace;
+    this.owner = parts.owner;
     this.authorities = parts.authorities;
     this.services = parts.services;
     this.listener = parts.listener;
@@ -61,13 +61,14 @@ export class Site {
       envs: redisClocks.map(({ env }) => env),
     });
     await redis.reset();
-    const namespace = freshNamespace();
+    const owner = new Deployment();
+    owner.use(redis);
     const authorities = await Promise.all(
       AUTHORITIES.map(
         async (name) =>
           await AuthorityInstance.open({
             name,
-            namespace,
+            owner,
             redisUrl: redis.url,
             maxStalenessMs: L_MS,
             clock: clockOf(name),
@@ -77,9 +78,9 @@ export class Site {
     const services: ServiceProcess[] = [];
     for (const [at, name] of SERVICES.entries()) {
       const links = await Promise.all(
-        authorities.map(async ({ port }) => ({
-          calls: await startTcpProxy({ targetPort: port }),
-          stream: await startTcpProxy({ targetPort: port }),
+        authorities.map(async (authority) => ({
+          calls: await owner.startProxy(authority),
+          stream: await owner.startProxy(authority),
         })),
       );
       services.push(
@@ -100,9 +101,10 @@ export class Site {
         await service.start();
       }),
     );
-    const ports = authorities.map(({ port }) => port);
-    const listener = await ListenerProcess.open(clockOf("listener"), ports, folder);
-    return new Site({ redis, redisClocks, namespace, authorities, services, listener });
+    const links = await Promise.all(authorities.map((authority) => owner.startProxy(authority)));
+    const listener = new ListenerProcess(clockOf("listener"), links, folder);
+    await listener.start();
+    return new Site({ owner, redis, redisClocks, authorities, services, listener });
   }
 
   /** Every proxy in front of a replica of the authority. */
@@ -134,12 +136,6 @@ export class Site {
   /** Stops the services, which write what they have not written yet, and ends the rest. */
   async stop(): Promise<void> {
     for (const process of this.processes) await process.stop();
-    const links = [...this.callerLinks, ...this.authorities.map(({ redisLink }) => redisLink)];
-    await Promise.all(
-      links.map(async (link) => {
-        await link.close();
-      }),
-    );
-    await this.redis.close();
+    await this.owner.stop();
   }
 }

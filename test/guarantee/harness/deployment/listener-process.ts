@@ -1,4 +1,4 @@
-import { startTcpProxy, type TcpProxy } from "../../../kit/network/tcp-proxy.js";
+import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { startChild } from "../../../kit/process/child.js";
 import type { WallClock } from "../../../kit/time/wall-clock.js";
 import type { ListenerOptions } from "../traffic/messages.js";
@@ -9,21 +9,10 @@ export class ListenerProcess extends SiteProcess {
   readonly links: readonly TcpProxy[];
   readonly #folder: string;
 
-  private constructor(clock: WallClock, links: readonly TcpProxy[], folder: string) {
+  constructor(clock: WallClock, links: readonly TcpProxy[], folder: string) {
     super("listener", clock);
     this.links = links;
     this.#folder = folder;
-  }
-
-  static async open(
-    clock: WallClock,
-    ports: readonly number[],
-    folder: string,
-  ): Promise<ListenerProcess> {
-    const links = await Promise.all(ports.map((targetPort) => startTcpProxy({ targetPort })));
-    const listener = new ListenerProcess(clock, links, folder);
-    await listener.start();
-    return listener;
   }
 
   override start(): Promise<void> {

@@ -262,7 +262,7 @@ export const REDIS_FAULTS = [
     name: "the log trimmed while a service is cut off",
     rows: "F-15, J-17",
     stopsTime: true,
-    begin: async ({ authorities, namespace, redis, services }, random) => {
+    begin: async ({ authorities, owner: { namespace }, redis, services }, random) => {
       const service = pick(random, services);
       const links = service.links.flatMap(({ calls, stream }) => [calls, stream]);
       for (const link of links) link.cut();
