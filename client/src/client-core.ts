@@ -5,7 +5,7 @@ import { AwaitedEnds, type EndedSession } from "./follow/expiry-tracker.js";
 import { Followers } from "./follow/followers.js";
 import type { FollowerState } from "./follow/session-check.js";
 import { Mutations } from "./mutations/mutations.js";
-import type { LearnedWait } from "./mutations/revocations.js";
+import type { ObservedDelay } from "./mutations/revocations.js";
 import { OwnCalls } from "./mutations/tenant-calls.js";
 import {
   INITIAL_STALENESS_MS,
@@ -36,7 +36,7 @@ export class ClientCore {
   readonly followers: Followers;
   readonly watchers: Watchers;
   readonly revocationListeners: RevocationListeners;
-  readonly learnedWait: LearnedWait = { effectiveWithinMs: 0 };
+  readonly observedDelay: ObservedDelay = { effectiveWithinMs: 0 };
   readonly #options: ResolvedOptions;
   readonly #transport: Transport;
   readonly #cache: ValidationCache;
@@ -71,23 +71,23 @@ export class ClientCore {
         this.followers.onSynced();
       },
     });
-    const parts = { transport: this.#transport, cache: this.#cache, counters: this.#counters };
-    const reporting = { ...parts, clock, flushMs: options.touchFlushMs, deadlineMs };
-    this.#touches = new TouchReporter({ ...reporting, randomness, usesMax: options.touchesMax });
+    const context = { transport: this.#transport, cache: this.#cache, counters: this.#counters };
+    const reporting = { ...context, clock, flushMs: options.touchFlushMs, deadlineMs };
+    this.#touches = new TouchReporter({ ...reporting, randomness, touchesMax: options.touchesMax });
     this.#refusals = new TenantRefusals(reporting);
     this.#ends = this.#createEnds();
     const identity = { clientName, instanceId, sdkVersion: SDK_VERSION };
     const transport = this.#transport;
     this.watchers = new Watchers({ transport, clock, randomness, identity }, this.#cache);
     this.validator = new Validator({
-      ...parts,
+      ...context,
       options,
       watch: this.watch,
       touches: this.#touches,
       refusals: this.#refusals,
-      onAnswer: (request, reply) => {
-        this.#ends.onAnswer(request, reply);
-        this.watchers.onAnswer(reply);
+      onResponse: (request, reply) => {
+        this.#ends.onResponse(request, reply);
+        this.watchers.onResponse(reply);
       },
     });
     this.followers = this.#createFollowers();
@@ -170,10 +170,11 @@ export class ClientCore {
       followersMax: options.followersMax,
       unprovenMaxMs: options.followUnprovenMaxMs,
       queries: {
-        recall: (follower) => validator.recall(follower.token, peekOf(follower), scope),
-        ask: async (follower) => await validator.answer(follower.token, peekOf(follower), scope),
-        askFollowed: async (followed, minRevision) =>
-          await validator.answerFollowed(followed, minRevision),
+        fromCache: (follower) => validator.validateCached(follower.token, peekOf(follower), scope),
+        fromAuthority: async (follower) =>
+          await validator.validate(follower.token, peekOf(follower), scope),
+        validateFollowed: async (followed, minRevision) =>
+          await validator.validateFollowed(followed, minRevision),
         read: async ({ tenantId, sessionId }) =>
           await new Mutations(this.callsOf(tenantId)).get(sessionId, {}),
       },

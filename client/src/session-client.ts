@@ -327,7 +327,7 @@ class AuthorityClient implements SessionClient {
   }
 
   get #revocations(): Revocations {
-    return new Revocations(this.#calls, this.#core.learnedWait);
+    return new Revocations(this.#calls, this.#core.observedDelay);
   }
 
   tenant(tenantId: string): TenantSessions {
@@ -341,9 +341,9 @@ class AuthorityClient implements SessionClient {
   ): Promise<Validation> {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
     this.#core.watch.start();
-    const answered = this.#core.validator.answer(token, options, this.#scope);
+    const result = this.#core.validator.validate(token, options, this.#scope);
     // Not `instanceof`: a service may have replaced the global Promise, as zone.js does.
-    return ("validation" in answered ? answered : await answered).validation;
+    return ("validation" in result ? result : await result).validation;
   }
 
   async validateAnyTenant(
@@ -354,13 +354,13 @@ class AuthorityClient implements SessionClient {
     this.#core.watch.start();
     const { tenantIds } = this.#scope;
     const scope = { tenantIds, isAny: tenantIds.length !== 1 };
-    return (await this.#core.validator.answer(token, options, scope)).validation;
+    return (await this.#core.validator.validate(token, options, scope)).validation;
   }
 
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
     this.#core.watch.start();
-    return this.#core.validator.recall(token, options, this.#scope)?.validation;
+    return this.#core.validator.validateCached(token, options, this.#scope)?.validation;
   }
 
   async create(options: WithMaps<CreateOptions> = {}): Promise<CreatedSession> {
@@ -442,8 +442,8 @@ class AuthorityClient implements SessionClient {
     return this.#core.followers.follow(Token.charactersOf(token) ?? token, tenantId);
   }
 
-  async ready(given: ReadyOptions = {}): Promise<void> {
-    const options = readOptions(given, READY);
+  async ready(input: ReadyOptions = {}): Promise<void> {
+    const options = readOptions(input, READY);
     await this.#open(async () => {
       await this.#core.watch.ready(options.signal);
     });
@@ -461,8 +461,8 @@ class AuthorityClient implements SessionClient {
     const { onGap } = readOptions(options, ON_REVOKED);
     this.#core.watch.start();
     return this.#core.revocationListeners.add((event) => {
-      const isMeant = event.tenantId === "" || isServed(this.#scope.tenantIds, event.tenantId);
-      return isMeant ? listener(event) : undefined;
+      const isInScope = event.tenantId === "" || isServed(this.#scope.tenantIds, event.tenantId);
+      return isInScope ? listener(event) : undefined;
     }, onGap);
   }
 

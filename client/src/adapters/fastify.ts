@@ -45,7 +45,7 @@ export function coatcheck(
 ): FastifySessions {
   const gate = new SessionGate(sessions, options);
   const visits = new WeakMap<FastifyRequest, Visit>();
-  const rulesMet = new WeakMap<FastifyRequest, readonly Rule[]>();
+  const passedRules = new WeakMap<FastifyRequest, readonly Rule[]>();
 
   async function open(request: FastifyRequest, reply: FastifyReply): Promise<Visit> {
     const visit = await gate.open({
@@ -65,11 +65,11 @@ export function coatcheck(
       const visit = visits.get(request) ?? (await open(request, reply));
       request.coatcheck = visit.coatcheck;
       await enforce(visit, rule);
-      const met = rulesMet.get(request) ?? [];
+      const passed = passedRules.get(request) ?? [];
       // Recheck earlier rules after the body is read, because a sender can delay it past a
       // revocation.
-      if (rule === undefined) for (const early of met) await enforce(visit, early);
-      else rulesMet.set(request, [...met, rule]);
+      if (rule === undefined) for (const early of passed) await enforce(visit, early);
+      else passedRules.set(request, [...passed, rule]);
     };
   }
 

@@ -76,23 +76,23 @@ export interface FetchSessions extends Middleware {
  * Creates the adapter for Hono and the Fetch API. Throws an `InvalidArgumentError` for an unknown
  * or invalid option.
  */
-export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
+export function coatcheck(sessions: SessionClient, input: FetchOptions = {}): FetchSessions {
   const {
     onRefusal = (refusal: SessionRefusal) => refusal.getResponse(),
     onError = (error: unknown) => thrownResponse(error) ?? logAndFail(error),
     ...options
-  } = given;
+  } = input;
   const gate = new SessionGate(sessions, options);
   const visits = new WeakMap<Context, Visit>();
 
   async function serve(
     request: Request,
     env: unknown,
-    answer: (visit: Visit) => Answer,
+    response: (visit: Visit) => Answer,
   ): Promise<Response> {
     const { visit, deliver, end } = await open(gate, request, env);
     try {
-      return deliver(await answer(visit));
+      return deliver(await response(visit));
     } catch (error) {
       end();
       if (error instanceof SessionRefusal) return deliver(await onRefusal(error, request));
@@ -105,7 +105,7 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
     return async (context, next) => {
       const request = context.req.raw;
       const known = visits.get(context);
-      async function answer(visit: Visit): Promise<Response> {
+      async function result(visit: Visit): Promise<Response> {
         visits.set(context, visit);
         context.set("coatcheck", visit.coatcheck);
         const refusal = await refusalOf(visit, rule);
@@ -120,8 +120,8 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
         return context.res ?? Response.error();
       }
       const response = await (known === undefined
-        ? serve(request, context.env, answer)
-        : answer(known));
+        ? serve(request, context.env, result)
+        : result(known));
       // Clear `res` first, or Hono would copy the previous response's headers over the new ones.
       context.res = undefined;
       context.res = response;
@@ -194,7 +194,7 @@ async function open(gate: SessionGate<Request>, request: Request, env: unknown) 
 
 /** True if the response sets a cookie other than the version cookie, which is only a hint. */
 function mustDeliverCookies(visit: Visit): boolean {
-  const hint = SessionActions.stateOf(visit.coatcheck).parts.cookies.nameOf("version");
+  const hint = SessionActions.stateOf(visit.coatcheck).context.cookies.nameOf("version");
   const headers = new Headers();
   visit.writeHeaders(headers);
   return headers.getSetCookie().some((cookie) => !cookie.startsWith(`${hint}=`));

@@ -88,24 +88,24 @@ export function coatcheck(
   return ({ path, requestStream }, call) => {
     const rule = ruleOf.has(path) ? ruleOf.get(path) : {};
     const ended = new AbortController();
-    let unanswered: Visit | undefined;
+    let unavailableVisit: Visit | undefined;
     let caller: RequestSession | undefined;
 
     function withCookies(metadata: Metadata): Metadata {
       const copy = metadata.clone();
-      unanswered?.writeHeaders({
+      unavailableVisit?.writeHeaders({
         has: (name) => copy.get(name).length > 0,
         keys: () => Object.keys(copy.getMap()),
         set: copy.set.bind(copy),
         append: copy.add.bind(copy),
       });
-      unanswered = undefined;
+      unavailableVisit = undefined;
       return copy;
     }
 
     async function admit(metadata: Metadata, next: (metadata: Metadata) => void): Promise<void> {
       const visit = await gate.open(describeCall({ path, metadata }, call, ended.signal));
-      unanswered = visit;
+      unavailableVisit = visit;
       const refusal = await refusalOf(visit, rule);
       if (refusal !== undefined) fail(refusal);
       else if (!ended.signal.aborted) {
@@ -150,8 +150,8 @@ export function coatcheck(
         next(withCookies(metadata));
       },
       // A call that fails immediately sends only trailers, so the cookies go there.
-      sendStatus: (answer, next) => {
-        next({ ...answer, metadata: withCookies(answer.metadata ?? new Metadata()) });
+      sendStatus: (response, next) => {
+        next({ ...response, metadata: withCookies(response.metadata ?? new Metadata()) });
       },
     });
     return intercepted;

@@ -22,18 +22,18 @@ const USER_AGENT_BYTES_MAX = 512;
 const ADDRESS_BYTES_MAX = 64;
 
 /** Truncates a device name to the length that a session stores. */
-export function keptDeviceName(name: string): string {
+export function storableDeviceName(name: string): string {
   return cutText(name, NAME_BYTES_MAX);
 }
 
 /** Truncates a user agent to the length that a session stores and compares. */
-export function keptUserAgent(userAgent: string): string {
+export function storableUserAgent(userAgent: string): string {
   return cutText(userAgent, USER_AGENT_BYTES_MAX);
 }
 
 /** Returns an IP address unchanged, or an empty string if it is too long to store. */
-export function keptAddress(address: string): string {
-  const isKept =
+export function storableAddress(address: string): string {
+  const isStorable =
     address.length <= ADDRESS_BYTES_MAX && Buffer.byteLength(address) <= ADDRESS_BYTES_MAX;
-  return isKept ? address : "";
+  return isStorable ? address : "";
 }

@@ -221,10 +221,10 @@ export function errorClassOf(thrown: unknown): string {
 }
 
 /** Creates the error for a malformed response. No part of such a response may be used. */
-export function unusableReply(what: string): SessionAuthorityError {
+export function unusableReply(problem: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "unusable-reply",
     applied: "unknown",
-    message: `Invalid response from the authority: ${what}`,
+    message: `Invalid response from the authority: ${problem}`,
   });
 }

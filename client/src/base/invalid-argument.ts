@@ -39,20 +39,20 @@ export function argumentError(option: string, message: string): InvalidArgumentE
 }
 
 /** Creates the error for a value of the wrong type or size. It never shows the value's content. */
-export function wrongValue(option: string, expected: string, given: unknown): InvalidArgumentError {
-  return new InvalidArgumentError(option, `${expected}; received ${describeValue(given)}`);
+export function wrongValue(option: string, expected: string, input: unknown): InvalidArgumentError {
+  return new InvalidArgumentError(option, `${expected}; received ${describeValue(input)}`);
 }
 
 /** Describes a value by its type and size only, because its content may be a secret. */
-export function describeValue(given: unknown): string {
-  if (given === undefined || given === null) return String(given);
-  if (given === "") return "an empty string";
-  if (typeof given === "string") return `a string of ${count(Buffer.byteLength(given), "byte")}`;
-  if (Array.isArray(given)) return `an array of ${count(given.length, "item")}`;
-  if (given instanceof Map) return "a Map";
-  if (given instanceof Promise) return "a Promise";
-  if (given instanceof Date) return "a Date";
-  return typeof given === "object" ? "an object" : `a ${typeof given}`;
+export function describeValue(input: unknown): string {
+  if (input === undefined || input === null) return String(input);
+  if (input === "") return "an empty string";
+  if (typeof input === "string") return `a string of ${count(Buffer.byteLength(input), "byte")}`;
+  if (Array.isArray(input)) return `an array of ${count(input.length, "item")}`;
+  if (input instanceof Map) return "a Map";
+  if (input instanceof Promise) return "a Promise";
+  if (input instanceof Date) return "a Date";
+  return typeof input === "object" ? "an object" : `a ${typeof input}`;
 }
 
 function count(amount: number, unit: string): string {

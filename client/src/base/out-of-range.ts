@@ -10,8 +10,8 @@ import { InvalidArgumentError } from "./invalid-argument.js";
 let errors: WeakSet<WeakKey> | undefined;
 
 /** Creates an `InvalidArgumentError` for which `instanceof RangeError` is true as well. */
-export function outOfRange(option: string, takes: string): InvalidArgumentError {
-  const error = new InvalidArgumentError(option, takes);
+export function outOfRange(option: string, expected: string): InvalidArgumentError {
+  const error = new InvalidArgumentError(option, expected);
   (errors ??= extendRangeError()).add(error);
   return error;
 }

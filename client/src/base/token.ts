@@ -136,13 +136,13 @@ export function tokenDigest(token: string): string {
  * Computes a token's digest in the form that the cache stores: one character per byte, which is
  * faster to produce than hex and half as long. Returns undefined if the length is not a token's.
  */
-export function keptDigest(text: string): string | undefined {
+export function compactDigest(text: string): string | undefined {
   return text.length === TOKEN_LENGTH ? crypto.hash("sha256", text, "binary") : undefined;
 }
 
 /** Converts a digest from the cache's binary form to the hex form of `tokenDigest`. */
-export function toHexDigest(kept: string): string {
-  return Buffer.from(kept, "binary").toString("hex");
+export function toHexDigest(digest: string): string {
+  return Buffer.from(digest, "binary").toString("hex");
 }
 
 // This is a loop because V8 retains the last string that a regular expression matched, which would

@@ -41,14 +41,14 @@ export class EventApplier {
     if (event.target.kind === "session") {
       const { sessionId } = event.target;
       const { revision, tenantId } = event;
-      const isNew = this.#known.bury(sessionId, { revision, tenantId, end: endOf(event) });
-      this.#noteLateAccept(this.#entries.drop(sessionId), event);
+      const isNew = this.#known.addTombstone(sessionId, { revision, tenantId, end: endOf(event) });
+      this.#recordLateAccept(this.#entries.drop(sessionId), event);
       return isNew;
     }
     const { isNew, hasEnded } = this.#known.cut(event);
     for (const { snapshot } of this.#entriesUnder(event)) {
       if (!hasEnded(snapshot.session, snapshot.issued)) continue;
-      this.#noteLateAccept(this.#entries.drop(snapshot.session.sessionId), event);
+      this.#recordLateAccept(this.#entries.drop(snapshot.session.sessionId), event);
     }
     return isNew;
   }
@@ -77,7 +77,7 @@ export class EventApplier {
     return entries.filter(({ snapshot }) => snapshot.issued.partition === partition);
   }
 
-  #noteLateAccept(entry: CacheEntry | undefined, event: RevocationEvent): void {
+  #recordLateAccept(entry: CacheEntry | undefined, event: RevocationEvent): void {
     const lastHitWallMs = entry?.lastHitWallMs;
     if (lastHitWallMs === undefined || event.revokedAtMs === undefined) return;
     const lateMs = lastHitWallMs - event.revokedAtMs;

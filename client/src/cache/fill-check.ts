@@ -13,7 +13,7 @@ const DENIALS_MAX = 1_000;
 /**
  * Orders responses: by the log revision that they reflect, and then by when their request was sent.
  */
-export interface AnswerOrder {
+export interface ResponseOrder {
   readonly asOf: Revision;
   readonly sentTick: number;
 }
@@ -24,14 +24,14 @@ export interface AnswerOrder {
  * stays cached only until the revocation event arrives.
  */
 export class Denials {
-  readonly #denials = new BoundedMap<string, AnswerOrder>(DENIALS_MAX, () => undefined);
+  readonly #denials = new BoundedMap<string, ResponseOrder>(DENIALS_MAX, () => undefined);
 
-  get(digest: string): AnswerOrder | undefined {
+  get(digest: string): ResponseOrder | undefined {
     return this.#denials.get(digest);
   }
 
   /** Records a rejection. A MALFORMED response has no revision and is ignored. */
-  note(digest: string, asOf: Revision | undefined, sentTick: number): void {
+  record(digest: string, asOf: Revision | undefined, sentTick: number): void {
     if (asOf !== undefined) this.#denials.set(digest, { asOf, sentTick });
   }
 
@@ -41,7 +41,7 @@ export class Denials {
 }
 
 /** A valid response that was accepted for the callers that were waiting for it. */
-interface AcceptedAnswer {
+interface AcceptedResponse {
   readonly request: PendingValidation;
   readonly snapshot: SessionSnapshot;
   readonly reply: ValidationReply;
@@ -55,7 +55,7 @@ interface CacheState {
   readonly known: KnownRevocations;
   readonly order: MutationOrder;
   /** The authority's latest rejection of the same token. */
-  readonly no: AnswerOrder | undefined;
+  readonly no: ResponseOrder | undefined;
 }
 
 /**
@@ -63,7 +63,7 @@ interface CacheState {
  * event or response may have arrived while it was in flight.
  */
 export function refusalToKeep(
-  { request, snapshot: { session, asOf }, reply }: AcceptedAnswer,
+  { request, snapshot: { session, asOf }, reply }: AcceptedResponse,
   { state, entries, known, order, no }: CacheState,
 ): FillRefusal | undefined {
   if (!reply.cacheable) return "not-cacheable";
@@ -74,14 +74,14 @@ export function refusalToKeep(
   if (isBelow(asOf, known.latestCutoffCovering(session, asOf.partition))) return "below-cutoff";
   if (!order.isAfterAll(request.sessionId, request.tick)) return "own-mutation";
   const entry = entries.get(session.sessionId);
-  const kept = entry && { asOf: entry.snapshot.asOf, sentTick: entry.sentTick };
-  const isOld = isNewer(kept, asOf, request) || isNewer(no, asOf, request);
+  const cached = entry && { asOf: entry.snapshot.asOf, sentTick: entry.sentTick };
+  const isOld = isNewer(cached, asOf, request) || isNewer(no, asOf, request);
   return isOld ? "newer-answer" : undefined;
 }
 
 /** True if another response has a later revision, or the same revision and a later request. */
 function isNewer(
-  other: AnswerOrder | undefined,
+  other: ResponseOrder | undefined,
   asOf: Revision,
   { tick }: PendingValidation,
 ): boolean {

@@ -55,7 +55,7 @@ export class KnownRevocations {
   }
 
   /** Records a tombstone. Returns true if the session had none. */
-  bury(sessionId: string, tombstone: Tombstone): boolean {
+  addTombstone(sessionId: string, tombstone: Tombstone): boolean {
     const known = this.#tombstones.get(sessionId);
     this.#tombstones.set(sessionId, {
       revision: laterRevision(known?.revision, tombstone.revision),

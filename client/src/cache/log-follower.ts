@@ -111,7 +111,7 @@ export class LogFollower {
   }
 
   /** Starts a Sync: its lease counts from `now`. */
-  ask(now: Instant): PendingSync {
+  beginSync(now: Instant): PendingSync {
     return { sentAt: now, position: this.position() };
   }
 

@@ -7,7 +7,7 @@ import type { KnownRevocations } from "./known-revocations.js";
 import type { MutationOrder } from "./mutation-order.js";
 
 /** The parts of the cache that this client's own mutations affect. */
-interface MutationApplierParts {
+interface MutationApplierContext {
   readonly entries: EntryTable;
   readonly known: KnownRevocations;
   readonly events: EventApplier;
@@ -20,10 +20,10 @@ interface MutationApplierParts {
  * log will deliver later. Any other mutation drops the affected entries.
  */
 export class MutationApplier {
-  readonly #parts: MutationApplierParts;
+  readonly #context: MutationApplierContext;
 
-  constructor(parts: MutationApplierParts) {
-    this.#parts = parts;
+  constructor(context: MutationApplierContext) {
+    this.#context = context;
   }
 
   /**
@@ -31,7 +31,7 @@ export class MutationApplier {
    * known.
    */
   apply(mutation: OwnMutation): RevocationEvent | undefined {
-    const { entries, known, order } = this.#parts;
+    const { entries, known, order } = this.#context;
     switch (mutation.kind) {
       case "revoked":
         order.completed(mutation.sessionId);
@@ -60,11 +60,11 @@ export class MutationApplier {
   }
 
   #applyEvent(event: RevocationEvent): RevocationEvent | undefined {
-    return this.#parts.events.apply(event) ? event : undefined;
+    return this.#context.events.apply(event) ? event : undefined;
   }
 
   #dropSubject(mutation: Extract<OwnMutation, { kind: "subject-uncertain" }>): void {
-    const { entries, raiseFloor } = this.#parts;
+    const { entries, raiseFloor } = this.#context;
     const { tenantId, subject, revision } = mutation;
     if (revision !== undefined) raiseFloor(revision);
     for (const { snapshot } of entries.ofSubject(tenantId, subject)) {
@@ -73,7 +73,7 @@ export class MutationApplier {
   }
 
   #dropTenant(mutation: Extract<OwnMutation, { kind: "tenant-uncertain" }>): void {
-    const { entries, raiseFloor } = this.#parts;
+    const { entries, raiseFloor } = this.#context;
     for (const revision of mutation.revisions) raiseFloor(revision);
     for (const { snapshot } of [...entries.values()]) {
       if (snapshot.session.tenantId === mutation.tenantId) entries.drop(snapshot.session.sessionId);

@@ -80,8 +80,8 @@ export class ValidationCache {
    * The number of times that the whole cache was cleared. Responses to requests from an earlier era
    * are discarded.
    */
-  #era = 0;
-  #lastHeardAt: Instant | undefined;
+  #clearCount = 0;
+  #lastContactAt: Instant | undefined;
 
   constructor(limits: CacheLimits) {
     this.#limits = limits;
@@ -120,7 +120,7 @@ export class ValidationCache {
 
   /** When the last stream message or Sync response arrived. It is for monitoring only. */
   get lastHeardAt(): Instant | undefined {
-    return this.#lastHeardAt;
+    return this.#lastContactAt;
   }
 
   /** Iterates over all entries. */
@@ -198,14 +198,14 @@ export class ValidationCache {
       tick: this.#order.next(),
       appliedAtSend: applied,
       floorAtSend: floor,
-      clearCount: this.#era,
+      clearCount: this.#clearCount,
     };
   }
 
   /** True if a new caller may share the response to this request in flight. */
   isJoinable(request: PendingValidation): boolean {
-    const { sessionId, tick, clearCount: era, appliedAtSend, floorAtSend } = request;
-    if (era !== this.#era || !this.#order.isAfterAll(sessionId, tick)) return false;
+    const { sessionId, tick, clearCount, appliedAtSend, floorAtSend } = request;
+    if (clearCount !== this.#clearCount || !this.#order.isAfterAll(sessionId, tick)) return false;
     // The response may miss a change that arrived after the request was sent (I10). A change to a
     // group of sessions raises the floor, and a change to one session sets its mark.
     const { floor } = this.#log.partition(partitionOf(sessionId));
@@ -222,7 +222,7 @@ export class ValidationCache {
   checkResponse(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
     const age = ageMs(request.sentAt, now);
     if (age > this.#directBoundMs(reply)) return { kind: "discard", cause: "too-old" };
-    if (request.clearCount !== this.#era || isBehind(request, reply)) {
+    if (request.clearCount !== this.#clearCount || isBehind(request, reply)) {
       return { kind: "discard", cause: "behind" };
     }
     if (reply.outcome !== "valid") {
@@ -251,14 +251,14 @@ export class ValidationCache {
    */
   fill(
     request: PendingValidation,
-    answer: { readonly digest: string; readonly reply: ValidationReply },
+    response: { readonly digest: string; readonly reply: ValidationReply },
     now: Instant,
   ): FillRefusal | undefined {
-    const { digest, reply } = answer;
+    const { digest, reply } = response;
     const verdict = this.checkResponse(request, reply, now);
     if (verdict.kind === "deny") {
       if (this.#entries.get(request.sessionId)?.digest === digest) this.drop(request.sessionId);
-      this.#denials.note(digest, reply.asOf, request.tick);
+      this.#denials.record(digest, reply.asOf, request.tick);
     }
     if (verdict.kind !== "accept") return undefined;
     const { snapshot } = verdict;
@@ -287,18 +287,18 @@ export class ValidationCache {
 
   /** Applies a message of the stream, which arrived at `now`. It renews no lease. */
   applyMessage(message: WatchMessage, now: Instant): Changes {
-    this.#lastHeardAt = now;
+    this.#lastContactAt = now;
     return this.#log.applyMessage(message);
   }
 
   /** Starts a Sync that is sent at `now`. */
   beginSync(now: Instant): PendingSync {
-    return this.#log.ask(now);
+    return this.#log.beginSync(now);
   }
 
   /** Applies the reply to a Sync, which arrived at `now`. The lease counts from the request. */
   applySync(request: PendingSync, reply: SyncReply, now: Instant): SyncResult {
-    this.#lastHeardAt = now;
+    this.#lastContactAt = now;
     const grantedMs = this.#grantedMs(reply.maxStalenessMs);
     return this.#log.applySync(request, reply, { grantedMs, now });
   }
@@ -319,7 +319,7 @@ export class ValidationCache {
    * with the known ones. Responses to requests in flight will be discarded.
    */
   clear(): void {
-    this.#era += 1;
+    this.#clearCount += 1;
     this.#entries.clear();
     this.#known.clear();
     this.#denials.clear();

@@ -36,8 +36,8 @@ export class CookieLifetime {
     return this.#expires === null ? null : msUntil(this.#expires, this.#clock);
   }
 
-  set maxAge(given: unknown) {
-    const ms = given instanceof Date ? msUntil(given, this.#clock) : given;
+  set maxAge(input: unknown) {
+    const ms = input instanceof Date ? msUntil(input, this.#clock) : input;
     if (typeof ms !== "number" && Boolean(ms)) {
       throw new TypeError("maxAge must be a number or Date");
     }

@@ -5,7 +5,7 @@ import onHeaders from "on-headers";
 /** The methods that send something to the client. */
 export type Output = "writeHead" | "flushHeaders" | "write" | "end";
 /** A method of a response. */
-export type Method = (this: unknown, ...given: unknown[]) => unknown;
+export type Method = (this: unknown, ...args: unknown[]) => unknown;
 type Callback = (error?: unknown) => void;
 
 /** The headers that decide whether Node accepts a head or a chunk. */
@@ -21,8 +21,8 @@ export class HeldOutput {
   readonly #response: ServerResponse;
   readonly #original: Record<Output, Method>;
   /** Set by the first call that Node accepts. */
-  #standIn: ServerResponse | undefined;
-  readonly #queue: { readonly method: Method; readonly given: unknown[] }[] = [];
+  #surrogate: ServerResponse | undefined;
+  readonly #queue: { readonly method: Method; readonly args: unknown[] }[] = [];
   readonly #undo: (() => void)[] = [];
   /** The calls that close the connection, if they were made after the end. */
   readonly #closes: (() => void)[] = [];
@@ -39,23 +39,23 @@ export class HeldOutput {
   /** Queues a call, and returns or throws as the response's own method does. */
   add(output: Output, call: unknown[]): unknown {
     const response = this.#response;
-    const given = output === "writeHead" ? applyHead(response, call) : call;
-    const standIn = this.#standIn ?? standInFor(response);
-    if (output === "write" && (standIn.writableEnded || response.destroyed)) {
-      this.#refuseWrite(given);
+    const args = output === "writeHead" ? applyHead(response, call) : call;
+    const surrogate = this.#surrogate ?? surrogateFor(response);
+    if (output === "write" && (surrogate.writableEnded || response.destroyed)) {
+      this.#refuseWrite(args);
       return false;
     }
-    const values = given.filter((value, at) => at === 0 || typeof value !== "function");
-    (standIn as unknown as Record<Output, Method>)[output](...values);
-    if (this.#standIn === undefined && !response.headersSent) this.#showHead(standIn);
-    this.#standIn = standIn;
-    this.#enqueue(this.#original[output], given);
-    if (output === "end") this.#showEnd(standIn);
+    const values = args.filter((value, at) => at === 0 || typeof value !== "function");
+    (surrogate as unknown as Record<Output, Method>)[output](...values);
+    if (this.#surrogate === undefined && !response.headersSent) this.#showHead(surrogate);
+    this.#surrogate = surrogate;
+    this.#enqueue(this.#original[output], args);
+    if (output === "end") this.#showEnd(surrogate);
     if (output !== "write") return output === "flushHeaders" ? undefined : response;
     // Count only the body, so that an earlier `compression` fills up too. It takes over the drain
     // listeners, which would otherwise never be called.
     this.#bytes += Buffer.byteLength(values[0] as string, values[1] as BufferEncoding);
-    this.#needsDrain = this.#bytes >= standIn.writableHighWaterMark;
+    this.#needsDrain = this.#bytes >= surrogate.writableHighWaterMark;
     return !this.#needsDrain;
   }
 
@@ -68,17 +68,17 @@ export class HeldOutput {
   send(): void {
     const response = this.#response;
     let willDrain = false;
-    for (const { method, given } of this.#queue.splice(0)) {
-      if (method.apply(response, given) === false) willDrain = true;
+    for (const { method, args } of this.#queue.splice(0)) {
+      if (method.apply(response, args) === false) willDrain = true;
     }
     Object.assign(response, this.#lateStatus);
-    const isOpen = this.#standIn?.writableEnded === false && !response.destroyed;
+    const isOpen = this.#surrogate?.writableEnded === false && !response.destroyed;
     if (this.#needsDrain && isOpen && !willDrain) process.nextTick(() => response.emit("drain"));
   }
 
   /** Fails the callbacks of the queued calls, after the error page so that they cannot alter it. */
   discard(error: unknown): void {
-    const callbacks = this.#queue.splice(0).map(({ given }) => callbackOf(given));
+    const callbacks = this.#queue.splice(0).map(({ args }) => callbackOf(args));
     function fail(): void {
       for (const callback of callbacks) callback?.(error);
     }
@@ -91,57 +91,60 @@ export class HeldOutput {
     for (const close of this.#closes) close();
   }
 
-  #enqueue(method: Method, given: unknown[]): void {
-    const isRepeatedFlush = given.length === 0 && this.#queue.at(-1)?.method === method;
-    if (!isRepeatedFlush) this.#queue.push({ method, given });
+  #enqueue(method: Method, args: unknown[]): void {
+    const isRepeatedFlush = args.length === 0 && this.#queue.at(-1)?.method === method;
+    if (!isRepeatedFlush) this.#queue.push({ method, args });
   }
 
-  #refuseWrite(given: unknown[]): void {
+  #refuseWrite(args: unknown[]): void {
     const response = this.#response;
-    if (this.#standIn?.writableEnded !== true) {
-      standInFor(response)
+    if (this.#surrogate?.writableEnded !== true) {
+      surrogateFor(response)
         .destroy()
-        .write(...(given as [string]));
+        .write(...(args as [string]));
       return;
     }
-    refuseLate("write", given, (error) => {
+    refuseLate("write", args, (error) => {
       // express-session accepts this write, so it must not end the process.
       if (response.listenerCount("error") > 0 && !response.destroyed) response.emit("error", error);
     });
   }
 
-  #showHead(standIn: ServerResponse): void {
+  #showHead(surrogate: ServerResponse): void {
     const response = this.#response;
     const { flush } = response as { flush?: Method };
     this.#override(response, {
-      ...methodsOf(standIn, HEADER_METHODS),
+      ...methodsOf(surrogate, HEADER_METHODS),
       headersSent: { value: true },
       // Older middleware reads this instead of `headersSent`.
-      _header: { value: Reflect.get(standIn, "_header") as unknown, writable: true },
-      statusCode: this.#statusMember(standIn, "statusCode"),
-      statusMessage: this.#statusMember(standIn, "statusMessage"),
+      _header: { value: Reflect.get(surrogate, "_header") as unknown, writable: true },
+      statusCode: this.#statusMember(surrogate, "statusCode"),
+      statusMessage: this.#statusMember(surrogate, "statusMessage"),
       writableLength: { get: () => this.#bytes },
       writableNeedDrain: {
-        get: () => this.#needsDrain && !standIn.writableEnded && !response.destroyed,
+        get: () => this.#needsDrain && !surrogate.writableEnded && !response.destroyed,
       },
       // `compression` adds this method, which has no effect before it has seen the writes.
       ...(flush && { flush: { value: this.#enqueue.bind(this, flush, []), writable: true } }),
     });
   }
 
-  #statusMember(standIn: ServerResponse, name: "statusCode" | "statusMessage"): PropertyDescriptor {
+  #statusMember(
+    surrogate: ServerResponse,
+    name: "statusCode" | "statusMessage",
+  ): PropertyDescriptor {
     return {
-      get: () => this.#lateStatus[name] ?? standIn[name],
+      get: () => this.#lateStatus[name] ?? surrogate[name],
       set: (value: unknown) => (this.#lateStatus[name] = value),
     };
   }
 
-  #showEnd(standIn: ServerResponse): void {
+  #showEnd(surrogate: ServerResponse): void {
     const response = this.#response;
     // Node refuses writes once `finished` is set, and earlier middleware may still have some to make.
     const isWrapped = this.#original.write !== Reflect.get(ServerResponse.prototype, "write");
     this.#override(response, {
-      ...methodsOf(standIn, ["addTrailers"]),
+      ...methodsOf(surrogate, ["addTrailers"]),
       ...(!isWrapped && { finished: { value: true, writable: true } }),
       writableEnded: { value: true },
       writableFinished: { value: false },
@@ -155,12 +158,12 @@ export class HeldOutput {
     this.#delayClose(socket, "destroy", ([error]) => error === undefined && socket.readable);
   }
 
-  #delayClose(target: object, name: string, canWait: (given: unknown[]) => boolean): void {
+  #delayClose(target: object, name: string, canWait: (args: unknown[]) => boolean): void {
     const method = Reflect.get(target, name) as Method;
     const closes = this.#closes;
-    function value(...given: unknown[]): unknown {
-      if (!canWait(given)) return method.apply(target, given);
-      closes.push(() => method.apply(target, given));
+    function value(...args: unknown[]): unknown {
+      if (!canWait(args)) return method.apply(target, args);
+      closes.push(() => method.apply(target, args));
       return target;
     }
     this.#override(target, { [name]: { value, writable: true } });
@@ -179,48 +182,48 @@ export class HeldOutput {
 }
 
 /** Returns the callback of a `write` or an `end`. */
-export function callbackOf(given: readonly unknown[]): Callback | undefined {
-  return given.find((value) => typeof value === "function") as Callback | undefined;
+export function callbackOf(args: readonly unknown[]): Callback | undefined {
+  return args.find((value) => typeof value === "function") as Callback | undefined;
 }
 
 /** Passes Node's error for a chunk after the end to the call's callback and to `onError`. */
-export function refuseLate(output: "write" | "end", given: unknown[], onError: Callback): void {
-  const ended = createStandIn("GET").end().on("error", onError);
-  (ended as unknown as Record<Output, Method>)[output](...given);
+export function refuseLate(output: "write" | "end", args: unknown[], onError: Callback): void {
+  const ended = createSurrogate("GET").end().on("error", onError);
+  (ended as unknown as Record<Output, Method>)[output](...args);
 }
 
-function createStandIn(method: string | undefined): ServerResponse {
+function createSurrogate(method: string | undefined): ServerResponse {
   const request = { method, httpVersionMajor: 1, httpVersionMinor: 1 };
   // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- Node reads only these fields
   return new ServerResponse(request as IncomingMessage);
 }
 
-function standInFor(response: ServerResponse): ServerResponse {
-  const standIn = createStandIn((response.req as IncomingMessage | undefined)?.method);
-  if (response.headersSent) return standIn.writeHead(200);
+function surrogateFor(response: ServerResponse): ServerResponse {
+  const surrogate = createSurrogate((response.req as IncomingMessage | undefined)?.method);
+  if (response.headersSent) return surrogate.writeHead(200);
   const { statusCode, strictContentLength } = response;
-  Object.assign(standIn, { statusCode, strictContentLength });
+  Object.assign(surrogate, { statusCode, strictContentLength });
   // Reading the message of an HTTP/2 response emits a warning.
-  if (response instanceof ServerResponse) standIn.statusMessage = response.statusMessage;
+  if (response instanceof ServerResponse) surrogate.statusMessage = response.statusMessage;
   for (const name of FRAMING_HEADERS) {
     const value = response.getHeader(name);
-    if (value !== undefined) standIn.setHeader(name, value);
+    if (value !== undefined) surrogate.setHeader(name, value);
   }
-  return standIn;
+  return surrogate;
 }
 
 /** Stores the status and headers of a `writeHead` call unsent, and returns its other arguments. */
-function applyHead(response: ServerResponse, given: unknown[]): unknown[] {
+function applyHead(response: ServerResponse, args: unknown[]): unknown[] {
   const parser = { writeHead: (...rest: unknown[]): unknown[] => rest };
   onHeaders(parser as unknown as ServerResponse, () => undefined);
-  return parser.writeHead.apply(response, given);
+  return parser.writeHead.apply(response, args);
 }
 
-function methodsOf(standIn: ServerResponse, names: readonly string[]): PropertyDescriptorMap {
+function methodsOf(surrogate: ServerResponse, names: readonly string[]): PropertyDescriptorMap {
   const members: PropertyDescriptorMap = {};
   for (const name of names) {
-    const method = Reflect.get(standIn, name) as Method | undefined;
-    members[name] = { value: method?.bind(standIn), writable: true };
+    const method = Reflect.get(surrogate, name) as Method | undefined;
+    members[name] = { value: method?.bind(surrogate), writable: true };
   }
   return members;
 }

@@ -44,25 +44,25 @@ export class HeldResponse {
     this.#response = response;
     this.#hold = hold;
     this.#original = { writeHead, flushHeaders, write, end };
-    for (const output of OUTPUTS) methods[output] = (...given) => this.#call(output, given);
+    for (const output of OUTPUTS) methods[output] = (...args) => this.#call(output, args);
     response.on("pipe", (source) => this.#sources.push(source));
   }
 
-  #call(output: Output, given: unknown[]): unknown {
+  #call(output: Output, args: unknown[]): unknown {
     if (output === "flushHeaders" && this.#phase === "unsent" && !this.#response.headersSent) {
       // Later middleware such as `compression` must see the head before it sees the body.
       this.#response.writeHead(this.#response.statusCode);
     }
     const phase = this.#phase;
     if (phase === "failed") return output === "write" ? false : this.#response;
-    if (phase === "ended" && output === "end") return this.#endAgain(given);
+    if (phase === "ended" && output === "end") return this.#repeatEnd(args);
     // Calls must pass after the end too, because the original `end` may make them.
-    if (phase !== "unsent" && output !== "end") return this.#pass(output, given);
+    if (phase !== "unsent" && output !== "end") return this.#pass(output, args);
     this.#phase = output === "end" ? "ended" : "streaming";
     try {
       if (this.#held === undefined) this.#prepare();
       else this.#isPrepareDue = true;
-      return this.#pass(output, given);
+      return this.#pass(output, args);
     } catch (error) {
       // The arguments were invalid, and an error handler must still be able to respond.
       this.#phase = this.#response.headersSent ? "streaming" : "unsent";
@@ -70,19 +70,19 @@ export class HeldResponse {
     }
   }
 
-  #pass(output: Output, given: unknown[]): unknown {
+  #pass(output: Output, args: unknown[]): unknown {
     return this.#held === undefined
-      ? this.#original[output].apply(this.#response, given)
-      : this.#held.add(output, given);
+      ? this.#original[output].apply(this.#response, args)
+      : this.#held.add(output, args);
   }
 
   /** Like express-session, emits no error for a second end, because it would end the process. */
-  #endAgain(given: unknown[]): ServerResponse {
+  #repeatEnd(args: unknown[]): ServerResponse {
     const response = this.#response;
-    const callback = callbackOf(given);
+    const callback = callbackOf(args);
     if (callback === undefined) return response;
-    const hasChunk = Boolean(given[0]) && given[0] !== callback;
-    if (hasChunk) refuseLate("end", given, () => undefined);
+    const hasChunk = Boolean(args[0]) && args[0] !== callback;
+    if (hasChunk) refuseLate("end", args, () => undefined);
     else if (response.writableFinished) this.#original.end.call(response, callback);
     else response.once("finish", callback);
     return response;
@@ -142,7 +142,7 @@ export class HeldResponse {
     const response = this.#response;
     const methods = response as unknown as Record<Output, Method>;
     const { write } = methods;
-    methods.write = (...given) =>
-      (response.headersSent || response.hasHeader("content-type")) && write.apply(response, given);
+    methods.write = (...args) =>
+      (response.headersSent || response.hasHeader("content-type")) && write.apply(response, args);
   }
 }

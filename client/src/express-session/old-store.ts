@@ -104,17 +104,17 @@ export class OldSessions {
 
   /** Keeps a moved session's old record alive, or ends the session after a logout at that record. */
   async follow(state: VisitState<Request>): Promise<void> {
-    const { session, parts } = state;
+    const { session, context } = state;
     const [store, id] = [this.#store, this.idOf(session)];
     if (store === undefined || id === undefined || session === undefined) return;
     const record = await readRecord(store, id);
     const { maxAge = null, oldExpiresAtMs = Infinity } = decodeSettings(session.attributes) ?? {};
     if (record === undefined) {
-      if (!mayHaveExpired(store, session, parts.clock)) await revoke(state, "user-logout");
+      if (!mayHaveExpired(store, session, context.clock)) await revoke(state, "user-logout");
     } else if ((subjectIfKnown(encodeValues(record), this.#options) ?? "") !== session.subject) {
       await revoke(state, "user-logout");
     } else if (canTouch(store)) {
-      const expires = maxAge === null ? null : dateAfter(maxAge, parts.clock);
+      const expires = maxAge === null ? null : dateAfter(maxAge, context.clock);
       const cookie = { ...(record["cookie"] as object), originalMaxAge: maxAge, maxAge, expires };
       try {
         await callStore((done) => store.touch?.(id, { ...record, cookie } as never, done));
@@ -122,7 +122,7 @@ export class OldSessions {
         this.#reporter.warn(UNTOUCHED, errorClassOf(error));
       }
     } else if ((expiryOf(record) ?? Infinity) !== oldExpiresAtMs) {
-      await noteExpiry(state, session, record);
+      await recordExpiry(state, session, record);
     }
   }
 }
@@ -143,7 +143,7 @@ export async function revoke(
 }
 
 /** Records the expiry of an old record that an old instance has written since the move. */
-async function noteExpiry(
+async function recordExpiry(
   { sessions }: VisitState<Request>,
   { sessionId, attributes, version }: Session,
   record: SessionValues,

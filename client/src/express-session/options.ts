@@ -131,30 +131,30 @@ export interface SessionOptions extends SharedOptions {
 }
 
 /** express-session accepts any truthy value for its flags. */
-const truthy: Kind<boolean> = (given) => Boolean(given);
+const truthy: Kind<boolean> = (input) => Boolean(input);
 
 /** Passes a value on to the gate, which validates it. */
 function unchecked<Value>(): Kind<Value> {
-  return (given) => given as Value;
+  return (input) => input as Value;
 }
 
 const COOKIE: Shape<SessionCookieOptions> = {
-  maxAge: (given, option) => {
-    if (typeof given === "number" && Number.isFinite(given)) return given;
-    if (given === null || given === false) return null;
-    throw wrongValue(option, "a number of milliseconds, or null", given);
+  maxAge: (input, option) => {
+    if (typeof input === "number" && Number.isFinite(input)) return input;
+    if (input === null || input === false) return null;
+    throw wrongValue(option, "a number of milliseconds, or null", input);
   },
-  expires: (given, option) => {
-    if (given instanceof Date && !Number.isNaN(given.getTime())) return given;
-    if (given === null || given === false) return null;
-    throw wrongValue(option, "a valid Date, or null", given);
+  expires: (input, option) => {
+    if (input instanceof Date && !Number.isNaN(input.getTime())) return input;
+    if (input === null || input === false) return null;
+    throw wrongValue(option, "a valid Date, or null", input);
   },
-  domain: (given, option) => text(given, option).toLowerCase(),
-  sameSite: (given, option) =>
-    typeof given === "boolean"
-      ? given
-      : oneOf({ lax: 1, strict: 1, none: 1, auto: 1 })(text(given, option).toLowerCase(), option),
-  secure: (given, option) => (given === "auto" ? given : flag(given, option)),
+  domain: (input, option) => text(input, option).toLowerCase(),
+  sameSite: (input, option) =>
+    typeof input === "boolean"
+      ? input
+      : oneOf({ lax: 1, strict: 1, none: 1, auto: 1 })(text(input, option).toLowerCase(), option),
+  secure: (input, option) => (input === "auto" ? input : flag(input, option)),
   partitioned: flag,
   path: text,
   httpOnly: flag,
@@ -169,16 +169,16 @@ const OPTIONS: Shape<SessionOptions> = {
   login: callback(),
   policy: name,
   store: anyStore,
-  secret: (given, option) => {
-    const secrets: unknown[] = [given].flat();
+  secret: (input, option) => {
+    const secrets: unknown[] = [input].flat();
     if (secrets.length > 0 && secrets.every(isSecret)) return secrets;
-    throw wrongValue(option, "a string, a Buffer, or a non-empty array of them", given);
+    throw wrongValue(option, "a string, a Buffer, or a non-empty array of them", input);
   },
   name: cookieName,
   exactName: flag,
   key: cookieName,
-  cookie: (given, option) => {
-    if (typeof given !== "function") return nested(COOKIE)(given, option);
+  cookie: (input, option) => {
+    if (typeof input !== "function") return nested(COOKIE)(input, option);
     throw argumentError(
       option,
       "Invalid cookie: a function is not supported. Pass an object, and set req.session.cookie.maxAge in a handler to vary the lifetime",
@@ -200,8 +200,8 @@ const OPTIONS: Shape<SessionOptions> = {
 };
 
 /** Validates the options, and emits a process warning for each one that has no effect. */
-export function readSessionOptions(given: SessionOptions): SessionOptions {
-  const options = readOptions(given, OPTIONS);
+export function readSessionOptions(input: SessionOptions): SessionOptions {
+  const options = readOptions(input, OPTIONS);
   const { path = "/", httpOnly = true, priority, sameSite } = options.cookie ?? {};
   const ignored = [
     options.resave === true && "resave: true, because only changed keys are written",
@@ -242,14 +242,14 @@ export function gateCookie(options: SessionOptions, secure: boolean): CookieOpti
 }
 
 function toSameSite(
-  given: NonNullable<SessionCookieOptions["sameSite"]>,
+  input: NonNullable<SessionCookieOptions["sameSite"]>,
   secure: boolean,
 ): NonNullable<CookieOptions["sameSite"]> {
-  if (given === "auto") return secure ? "none" : "lax";
-  if (typeof given === "boolean") return given ? "strict" : "lax";
-  return given;
+  if (input === "auto") return secure ? "none" : "lax";
+  if (typeof input === "boolean") return input ? "strict" : "lax";
+  return input;
 }
 
-function isSecret(given: unknown): given is string | Buffer {
-  return (typeof given === "string" || Buffer.isBuffer(given)) && given.length > 0;
+function isSecret(input: unknown): input is string | Buffer {
+  return (typeof input === "string" || Buffer.isBuffer(input)) && input.length > 0;
 }

@@ -193,7 +193,7 @@ export function subjectIfKnown(
  * True if a session's data names a user that is not its subject, as after a change of the `subject`
  * option. A revocation of that user would have missed it, so it counts as ended.
  */
-export function isMisfiled({ attributes, subject }: Session, options: SubjectOption): boolean {
+export function hasWrongSubject({ attributes, subject }: Session, options: SubjectOption): boolean {
   const named = subjectIfKnown(attributes, options) ?? "";
   return named !== "" && named !== subject;
 }

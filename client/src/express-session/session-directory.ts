@@ -12,7 +12,7 @@ import {
   decodeSettings,
   difference,
   encodeValues,
-  isMisfiled,
+  hasWrongSubject,
   type SessionValues,
   subjectIfKnown,
   valuesOf,
@@ -24,7 +24,7 @@ const ATTEMPTS_MAX = 3;
 /** The entry of an id whose session this process has ended, or has not saved yet. */
 export const NO_SESSION = "";
 
-const UNSURE =
+const LOOKUP_FAILED =
   "the authority has no index entry for this id, so an older version may have created the session. Set allIndexed once no such session can be live";
 
 /** A failure whose message is fixed, and so may be logged. */
@@ -60,10 +60,11 @@ export class SessionDirectory {
 
   async get(sessions: TenantSessions, id: string): Promise<SessionValues | null> {
     const { live, isKnown, isComplete } = await this.#find(sessions, id);
-    const session = live.findLast((each) => !isMisfiled(each, this.options ?? {}));
+    const session = live.findLast((each) => !hasWrongSubject(each, this.options ?? {}));
     if (session === undefined) {
       const record = isKnown ? undefined : await this.#readOld(id);
-      if (record === undefined && !isComplete) this.reporter.warn("get found no session", UNSURE);
+      if (record === undefined && !isComplete)
+        this.reporter.warn("get found no session", LOOKUP_FAILED);
       return record ?? null;
     }
     const values = valuesOf(session, this.options ?? {});
@@ -115,15 +116,17 @@ export class SessionDirectory {
     }
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
       const { live, isComplete } = await this.#find(sessions, id, "expired");
-      const why = { reason: "admin", initiatingEntity: "system" } as const;
-      const results = await Promise.all(live.map(async (each) => await sessions.revoke(each, why)));
+      const reason = { reason: "admin", initiatingEntity: "system" } as const;
+      const results = await Promise.all(
+        live.map(async (each) => await sessions.revoke(each, reason)),
+      );
       // A concurrent login may have passed the id on to a new session.
       if (results.some(({ alreadyRevoked }) => alreadyRevoked)) continue;
       if (!isComplete && !hasRecord) break;
       if (live.length === 0) this.recent.set(id, NO_SESSION);
       return;
     }
-    throw new StoreError(`Cannot be sure of the logout: ${UNSURE}`);
+    throw new StoreError(`Cannot be sure of the logout: ${LOOKUP_FAILED}`);
   }
 
   /** With `also`, expired sessions count as live, because a policy may allow their recovery. */

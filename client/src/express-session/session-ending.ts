@@ -42,18 +42,18 @@ export class SessionEnding {
     const state = this.#state;
     const { session, cookies, sessions } = state;
     const isLogout = reason === "user-logout";
-    const why = { reason, initiatingEntity: "user" } as const;
+    const cause = { reason, initiatingEntity: "user" } as const;
     // Only a logout may use a replaced token, whose session a concurrent request has just renewed.
     // The loader reports such a token as missing once the browser seems to have no newer one.
     const isReplaced = hasOutcome(state, "rotated") || hasOutcome(state, "no-token");
     const token = (isLogout && isReplaced ? state.token : undefined) ?? this.#mismatched;
-    if (token !== undefined) await orUnavailable(sessions.revoke({ token }, why));
+    if (token !== undefined) await orUnavailable(sessions.revoke({ token }, cause));
     this.#mismatched = undefined;
     const wasHidden = isLogout && (await this.endHidden());
     if (session !== undefined) await this.#endLoaded(session, reason);
     else if (hadLogin) this.loss ??= "other";
     const successor = isLogout ? await this.findSuccessor(this.previous?.subject) : undefined;
-    if (successor !== undefined) await orUnavailable(sessions.revoke(successor, why));
+    if (successor !== undefined) await orUnavailable(sessions.revoke(successor, cause));
     if (token !== undefined || wasHidden || successor !== undefined) state.forget();
     const endsOldCookie = cookies !== undefined && (isLogout || token !== undefined);
     await this.#old.destroy(
@@ -107,8 +107,8 @@ export class SessionEnding {
     if (isReplacing && isRetired && session.subject === "") return "other";
     if (isReplacing && (isRetired || checked.kind === "unavailable"))
       throw this.#state.refuse(checked);
-    const why = { reason, initiatingEntity: "user" } as const;
-    const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, why));
+    const cause = { reason, initiatingEntity: "user" } as const;
+    const { found, alreadyRevoked } = await orUnavailable(sessions.revoke({ token }, cause));
     if (checked.kind !== "invalid" && found && !alreadyRevoked) return undefined;
     // An expired session now has this request's reason, which would pass for another's.
     const hasExpired = checked.kind === "invalid" && checked.outcome.startsWith("expired");

@@ -15,7 +15,7 @@ import { SessionGate, type Visit } from "../web/session-gate.js";
 import { NO_TOKEN, type VisitState } from "../web/visit-state.js";
 import { OldSessions, revoke } from "./old-store.js";
 import { gateCookie, oldCookieName, type SessionOptions } from "./options.js";
-import { isMisfiled } from "./session-data.js";
+import { hasWrongSubject } from "./session-data.js";
 import type { SessionDirectory } from "./session-directory.js";
 
 /** How long requests with a replaced token count as concurrent with the replacement. */
@@ -70,13 +70,13 @@ export class SessionLoader {
     };
     this.#warnIfPlain(gateRequest);
     const loaded = await this.#open(gateRequest);
-    await this.#endIfMisfiled(loaded.state);
+    await this.#endIfWrongSubject(loaded.state);
     if (!(await this.#old.move(loaded.state))) {
-      this.#forgetIfStranded(loaded.state);
+      this.#forgetIfOrphaned(loaded.state);
       return loaded;
     }
     // Hide the token, so that the gate exchanges the old cookie.
-    const hidden = `${loaded.state.parts.cookies.nameOf()}=`;
+    const hidden = `${loaded.state.context.cookies.nameOf()}=`;
     const cookie = (described.header("cookie") ?? "")
       .split(";")
       .filter((pair) => this.#options.exactName === true || !pair.trimStart().startsWith(hidden))
@@ -105,10 +105,10 @@ export class SessionLoader {
     return { visit, actions, state, options, directory: this.#directory, old: this.#old };
   }
 
-  async #endIfMisfiled(state: VisitState<Request>): Promise<void> {
+  async #endIfWrongSubject(state: VisitState<Request>): Promise<void> {
     const { session } = state;
     if (session === undefined || this.#checked.has(session)) return;
-    if (!isMisfiled(session, this.#options)) {
+    if (!hasWrongSubject(session, this.#options)) {
       this.#checked.add(session);
       return;
     }
@@ -120,11 +120,11 @@ export class SessionLoader {
    * A request with a replaced token cannot start an anonymous session, whose cookie would overwrite
    * the successor's. A browser that keeps sending that token has missed the successor, so it can.
    */
-  #forgetIfStranded(state: VisitState<Request>): void {
-    const { validation, token = "", parts } = state;
+  #forgetIfOrphaned(state: VisitState<Request>): void {
+    const { validation, token = "", context } = state;
     if (validation.kind !== "invalid" || validation.outcome !== "rotated") return;
     const digest = tokenDigest(token);
-    const nowMs = parts.clock.monotonicMs();
+    const nowMs = context.clock.monotonicMs();
     const sinceMs = this.#replacedAtMs.get(digest) ?? nowMs;
     this.#replacedAtMs.set(digest, sinceMs);
     if (nowMs - sinceMs > CONCURRENT_MS) state.validation = NO_TOKEN;

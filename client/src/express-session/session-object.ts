@@ -90,8 +90,8 @@ export class SessionObject {
 
 /** Returns an empty session whose methods all fail with `error`. */
 export function unavailableSession(error: unknown): SessionObject {
-  function fail(...given: unknown[]): void {
-    const done = given.at(-1);
+  function fail(...input: unknown[]): void {
+    const done = input.at(-1);
     if (typeof done === "function") process.nextTick(done, error);
   }
   const operations = { save: fail, reload: fail, regenerate: fail, destroy: fail };

@@ -91,17 +91,18 @@ export function directoryOf(store: SessionStore): SessionDirectory {
 
 /** Returns the store for a middleware, and gives it that middleware's options. */
 export function storeFor(sessions: TenantSessions, options: SessionOptions): SessionStore {
-  const { store: given, clientId = "", logger } = options;
-  const isOwn = given instanceof SessionStore;
-  if (given !== undefined && !isOwn) {
+  const { store: input, clientId = "", logger } = options;
+  const isOwn = input instanceof SessionStore;
+  if (input !== undefined && !isOwn) {
     process.emitWarning(
       "Coatcheck: code that calls your old store, such as store.destroy, does not reach new sessions. Use new SessionStore(sessions, { oldStore }) in its place",
     );
   }
-  const store = isOwn ? given : new SessionStore(sessions, given && { oldStore: given });
+  const store = isOwn ? input : new SessionStore(sessions, input && { oldStore: input });
   const directory = directoryOf(store);
-  const taken = directory.own.clientId ?? (directory.options && (directory.options.clientId ?? ""));
-  if (taken !== undefined && taken !== clientId) {
+  const usedClientId =
+    directory.own.clientId ?? (directory.options && (directory.options.clientId ?? ""));
+  if (usedClientId !== undefined && usedClientId !== clientId) {
     throw argumentError("store", "Invalid store: it is for another clientId. Create one for each");
   }
   directory.options = options;

@@ -112,7 +112,7 @@ export class SessionTracker implements Operations {
     if (!(session instanceof SessionObject)) return null;
     if (!this.#wantsRenewal()) return session.touch().cookie.expires;
     const { cookies } = this.#state;
-    cookies?.noteRenewal();
+    cookies?.recordRenewal();
     // A concurrent request may have changed the lifetime, which this one must not revert.
     const latest = cookies?.latest(this.#state);
     const settings =
@@ -207,14 +207,14 @@ export class SessionTracker implements Operations {
   }
 
   #savesUninitialized(): boolean {
-    const { request, cookies, validation, parts } = this.#state;
+    const { request, cookies, validation, context } = this.#state;
     // Socket.IO polls often, and a bearer token's client ignores cookies.
     const takesCookie = cookies !== undefined && request.isTransport !== true;
     if (this.#options.saveUninitialized === false || !takesCookie) return false;
     // In these requests the browser may hold a session, which a new cookie would replace.
     const outcome = validation.kind === "invalid" ? validation.outcome : undefined;
     if (outcome === "rotated" || outcome === "binding-mismatch") return false;
-    return ["both", "elsewhere"].includes(reachBySite(request, parts.options));
+    return ["both", "elsewhere"].includes(reachBySite(request, context.options));
   }
 
   #load(session: Session): void {
@@ -238,11 +238,11 @@ export class SessionTracker implements Operations {
 
   #defaultMaxAge(): number | null {
     const { maxAge, expires } = this.#options.cookie ?? {};
-    return maxAge ?? (expires ? msUntil(expires, this.#state.parts.clock) : null);
+    return maxAge ?? (expires ? msUntil(expires, this.#state.context.clock) : null);
   }
 
   #install(id: string, maxAge: number | null, values: object): SessionObject {
-    const { clock, options } = this.#state.parts;
+    const { clock, options } = this.#state.context;
     const { domain, secure, sameSite, partitioned } = options.cookie ?? {};
     const attributes = { path: "/", httpOnly: true, domain, secure, sameSite, partitioned };
     const cookie = new CookieLifetime(clock, attributes, maxAge);

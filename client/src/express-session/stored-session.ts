@@ -99,15 +99,16 @@ export class StoredSession {
     const { session } = this.#state;
     // A handler may have started the session itself, through `req.coatcheck`.
     const saved = this.#saved ?? (session && { ...draft, values: new Map<string, string>() });
-    const hadSubject = saved === undefined ? "" : subjectIfKnown(saved.values, this.#options);
+    const previousSubject = saved === undefined ? "" : subjectIfKnown(saved.values, this.#options);
     // A moved login may have a user without an id. A new login must not.
-    const read = hadSubject === undefined ? subjectIfKnown : subjectOf;
+    const read = previousSubject === undefined ? subjectIfKnown : subjectOf;
     const subject = read(draft.values, this.#options);
-    if (subject === "" && hadSubject !== "") {
+    if (subject === "" && previousSubject !== "") {
       await this.end("user-logout");
       return;
     }
-    if (saved?.id !== draft.id || subject !== hadSubject) await this.#start(draft, subject ?? "");
+    if (saved?.id !== draft.id || subject !== previousSubject)
+      await this.#start(draft, subject ?? "");
     else if (!this.#isRedundant) await this.#update(draft, saved);
     this.#saved = draft;
     this.hasChanged = true;
@@ -157,11 +158,11 @@ export class StoredSession {
    * Whether a timeout that cannot change needs a new session. That disturbs concurrent requests, so
    * it shortens a timeout only before the token has been sent.
    */
-  #needsNewSession(session: Session, wantedMs: number): boolean {
+  #needsNewSession(session: Session, requestedMs: number): boolean {
     const { hasResponded, cookies } = this.#state;
     if (hasResponded || cookies === undefined) return false;
     const idleMs = idleMsOf(session);
-    return this.#login === undefined ? wantedMs > idleMs : wantedMs !== idleMs;
+    return this.#login === undefined ? requestedMs > idleMs : requestedMs !== idleMs;
   }
 
   /** Replaces the session with one for the same login. */
@@ -181,12 +182,12 @@ export class StoredSession {
   }
 
   /** Starts a session for a new visitor, a new `req.sessionID` or another user. */
-  async #start(given: Draft, subject: string): Promise<void> {
+  async #start(input: Draft, subject: string): Promise<void> {
     const { session } = this.#state;
-    const saved = this.#saved?.id === given.id ? this.#saved : undefined;
+    const saved = this.#saved?.id === input.id ? this.#saved : undefined;
     // A login replaces an anonymous session atomically.
     const isBinding = subject !== "" && session?.subject === "" && saved !== undefined;
-    const draft = saved === undefined || isBinding ? given : await this.#merge(given, saved);
+    const draft = saved === undefined || isBinding ? input : await this.#merge(input, saved);
     if (subject === "") {
       if (session !== undefined) await this.end("replaced");
       await this.#create(draft, subject, { details: {} });
@@ -194,7 +195,7 @@ export class StoredSession {
       await this.#ending.endHidden();
       if (!isBinding) await this.end("replaced");
       const details = (this.#login = await this.#detailsOf(draft, subject));
-      const limits = limitsIn(details, this.#options, this.#state.parts.clock);
+      const limits = limitsIn(details, this.#options, this.#state.context.clock);
       await this.#create(draft, subject, { details, limits });
     }
     if (isBinding) await this.#old.destroy(this.#old.idOf(session));
@@ -213,8 +214,8 @@ export class StoredSession {
 
   async #detailsOf(draft: Draft, subject: string): Promise<LoginDetails> {
     const { login } = this.#options;
-    const given = await login?.(decodeValues(draft.values), this.#state.request.native);
-    const { policy, provider, ...rest } = given ?? {};
+    const input = await login?.(decodeValues(draft.values), this.#state.request.native);
+    const { policy, provider, ...rest } = input ?? {};
     // An explicit `undefined` must not replace the configured value.
     const details = {
       ...rest,

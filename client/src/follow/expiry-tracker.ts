@@ -11,8 +11,8 @@ import type { Changes } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { isBelow, type PendingValidation, type Verdict } from "../cache/verdict.js";
 import type { Followed } from "../validation/validation-input.js";
-import type { Grounds } from "../validation/validation.js";
-import { mayConcern } from "./followers.js";
+import type { SourceEntry } from "../validation/validation.js";
+import { mayAffect } from "./followers.js";
 import { PacedQueue } from "./paced-queue.js";
 
 /**
@@ -64,7 +64,7 @@ export class AwaitedEnds {
 
   constructor(options: AwaitedEndsOptions) {
     this.#options = options;
-    this.#due = new PacedQueue(options.clock, async (awaited) => await this.#ask(awaited));
+    this.#due = new PacedQueue(options.clock, async (awaited) => await this.#check(awaited));
     this.#sessions = new EntryTable(options.sessionsMax, (awaited) => {
       this.#dropped += 1;
       this.#unschedule(awaited);
@@ -98,7 +98,7 @@ export class AwaitedEnds {
   }
 
   /** Starts tracking the session in a validation response, if it is valid. */
-  onAnswer(request: PendingValidation, reply: ValidationReply): void {
+  onResponse(request: PendingValidation, reply: ValidationReply): void {
     if (!this.#isStarted) return;
     const { cache, clock } = this.#options;
     const verdict = cache.checkResponse(request, reply, instantOf(clock));
@@ -127,34 +127,34 @@ export class AwaitedEnds {
       return;
     }
     const { hasEnded } = new Cutoffs(0, () => undefined).apply(event);
-    const concerned =
+    const affected =
       target.kind === "subject"
         ? this.#sessions.ofSubject(tenantId, target.subject)
         : this.#sessions.ofPartition(revision.partition);
-    for (const awaited of concerned.filter(({ snapshot }) => mayConcern(event, snapshot.session))) {
+    for (const awaited of affected.filter(({ snapshot }) => mayAffect(event, snapshot.session))) {
       const { session, issued } = awaited.snapshot;
       if (kind === "changed") this.#due.add(awaited);
       else if (hasEnded(session, issued)) this.#end(awaited, "revoked", endOf(event));
     }
   }
 
-  #hold(grounds: Grounds): void {
-    const { snapshot } = grounds;
+  #hold(sourceEntry: SourceEntry): void {
+    const { snapshot } = sourceEntry;
     if (this.#notified.get(snapshot.session.sessionId) === true) return;
     const before = this.#sessions.get(snapshot.session.sessionId);
     if (before !== undefined) this.#unschedule(before);
     const awaited = {
-      snapshot: snapshot,
+      snapshot,
       timer: undefined,
       retryMs: RETRY_MIN_MS,
       idledOut: undefined,
     };
-    this.#onLive(awaited, grounds);
+    this.#onLive(awaited, sourceEntry);
     this.#sessions.put(awaited);
   }
 
   /** Polls one session. Returns the retry delay that the authority requested, in ms. */
-  async #ask(awaited: Awaited): Promise<number> {
+  async #check(awaited: Awaited): Promise<number> {
     const { cache, clock } = this.#options;
     // The authority reports an end for any token family, so `issued` can stand in for an unknown
     // one.
@@ -174,13 +174,13 @@ export class AwaitedEnds {
     }
   }
 
-  #onLive(awaited: Awaited, { snapshot, sentAt }: Grounds): void {
+  #onLive(awaited: Awaited, { snapshot, sentAt }: SourceEntry): void {
     const { cache, clock } = this.#options;
     // A response from before the floor may predate an event that this client missed, so poll
     // immediately.
     const isOvertaken = isBelow(snapshot.asOf, cache.partitions[snapshot.asOf.partition]?.floor);
     awaited.retryMs = RETRY_MIN_MS;
-    this.#askIn(awaited, isOvertaken ? 0 : snapshot.validForMs - ageMs(sentAt, instantOf(clock)));
+    this.#checkIn(awaited, isOvertaken ? 0 : snapshot.validForMs - ageMs(sentAt, instantOf(clock)));
   }
 
   #onNo(
@@ -190,7 +190,7 @@ export class AwaitedEnds {
   ): void {
     if (recoverableForMs > 0) {
       awaited.idledOut = ended;
-      this.#askIn(awaited, recoverableForMs);
+      this.#checkIn(awaited, recoverableForMs);
     } else if (outcome === "not-found") {
       // The authority deletes a record when its recovery window has closed.
       this.#end(awaited, awaited.idledOut ? "expired-idle" : outcome, awaited.idledOut);
@@ -206,11 +206,11 @@ export class AwaitedEnds {
   }
 
   #retry(awaited: Awaited): void {
-    this.#askIn(awaited, awaited.retryMs);
+    this.#checkIn(awaited, awaited.retryMs);
     awaited.retryMs = Math.min(2 * awaited.retryMs, RETRY_MAX_MS);
   }
 
-  #askIn(awaited: Awaited, delayMs: number): void {
+  #checkIn(awaited: Awaited, delayMs: number): void {
     awaited.timer?.cancel();
     awaited.timer = this.#options.clock.setTimer(
       Math.min(Math.max(0, delayMs), TIMER_MAX_MS),

@@ -46,7 +46,7 @@ interface FollowersOptions {
 }
 
 /** The delay before rereading a session whose remaining lifetime is unknown, in ms. */
-const READ_AGAIN_MS = 60_000;
+const REFRESH_MS = 60_000;
 
 /** The state of one `follow` call. */
 interface Follower extends FollowerState {
@@ -74,7 +74,7 @@ interface Follower extends FollowerState {
    */
   check: "none" | "running" | "outdated";
   /** When the current run of failed rechecks began, on the monotonic clock. */
-  unansweredSinceMs: number | undefined;
+  failingSinceMs: number | undefined;
   /** The revision of the last reset. An older response may have missed the session's end. */
   minRevision: Revision | undefined;
 }
@@ -107,12 +107,12 @@ export class Followers {
   /**
    * Starts following a token. If the token is missing or malformed, the signal is already aborted.
    */
-  follow(given: unknown, tenantId: string): Follow {
+  follow(input: unknown, tenantId: string): Follow {
     const controller = new AbortController();
-    const token = Token.charactersOf(given) ?? "";
+    const token = Token.charactersOf(input) ?? "";
     const sessionId = sessionIdOf(token);
     if (sessionId === undefined) {
-      const isNone = given === undefined || given === null || given === "";
+      const isNone = input === undefined || input === null || input === "";
       controller.abort({ kind: "invalid", outcome: isNone ? "no-token" : "malformed" });
       return { signal: controller.signal, close: () => undefined };
     }
@@ -134,7 +134,7 @@ export class Followers {
       tokenFamily: undefined,
       rotation: "none",
       check: "none",
-      unansweredSinceMs: undefined,
+      failingSinceMs: undefined,
       minRevision: undefined,
     };
     this.#add(follower);
@@ -160,9 +160,9 @@ export class Followers {
    */
   onSynced(): void {
     const { clock, unprovenMaxMs } = this.#options;
-    const look = { now: instantOf(clock), boundMs: this.#options.boundMs(), unprovenMaxMs };
+    const leaseCheck = { now: instantOf(clock), boundMs: this.#options.boundMs(), unprovenMaxMs };
     const proofs = this.#options.partitions().map(({ lease }) => lease);
-    const unproven = this.#unproven.find(proofs, look);
+    const unproven = this.#unproven.find(proofs, leaseCheck);
     if (unproven.size === 0) return;
     for (const follower of this.#all()) {
       if (!unproven.has(partitionOf(follower.sessionId))) continue;
@@ -187,7 +187,7 @@ export class Followers {
     // The cache has already applied the cutoff, so rechecks of unaffected sessions are cache hits.
     for (const follower of this.#all()) {
       if (partitionOf(follower.sessionId) !== event.revision.partition) continue;
-      if (mayConcern(event, follower.session)) this.#check(follower);
+      if (mayAffect(event, follower.session)) this.#check(follower);
     }
   }
 
@@ -230,13 +230,13 @@ export class Followers {
     follower.check = "running";
     inBackground(() => {
       this.#recheck(follower).catch(() => {
-        this.#onUnanswered(follower, { kind: "unavailable", reason: "internal" });
+        this.#onUnavailable(follower, { kind: "unavailable", reason: "internal" });
       });
     });
   }
 
   async #recheck(follower: Follower): Promise<void> {
-    const answer = await this.#sessionCheck.run(follower);
+    const result = await this.#sessionCheck.run(follower);
     const isOutdated = follower.check === "outdated";
     follower.check = "none";
     if (!this.#has(follower)) return;
@@ -244,17 +244,17 @@ export class Followers {
       this.#check(follower);
       return;
     }
-    const { validation } = answer;
+    const { validation } = result;
     switch (validation.kind) {
       case "valid":
-        this.#onValid(follower, validation, answer.grounds);
+        this.#onValid(follower, validation, result.sourceEntry);
         break;
       case "invalid":
         this.#end(follower, validation);
         break;
       case "unavailable":
       case "stale":
-        this.#onUnanswered(follower, validation);
+        this.#onUnavailable(follower, validation);
         break;
     }
   }
@@ -262,25 +262,25 @@ export class Followers {
   #onValid(
     follower: Follower,
     { session, superseded }: Extract<Validation, { kind: "valid" }>,
-    grounds: ValidationResult["grounds"],
+    sourceEntry: ValidationResult["sourceEntry"],
   ): void {
     // A response for a followed session carries no session data, so the known deadlines may be old.
     const hasSessionData = session !== follower.session;
     follower.session = session;
-    follower.tokenFamily = grounds?.snapshot.tokenFamily;
-    if (grounds !== undefined && hasSessionData && !superseded) {
-      const { sentAt: at, snapshot } = grounds;
+    follower.tokenFamily = sourceEntry?.snapshot.tokenFamily;
+    if (sourceEntry !== undefined && hasSessionData && !superseded) {
+      const { sentAt: at, snapshot } = sourceEntry;
       follower.authorityTime = { ms: deadlineMs(session) - snapshot.validForMs, at };
     }
     // The token is still valid, so no defensive rotation has replaced it.
     if (follower.rotation === "defensive") follower.rotation = "none";
     // Only a periodic rotation gives the old token a grace period.
     if (superseded && follower.rotation === "none") follower.rotation = "periodic";
-    follower.unansweredSinceMs = undefined;
+    follower.failingSinceMs = undefined;
     follower.backoff.reset();
     // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
     // elsewhere may have extended the session.
-    const leftMs = this.#leftMs(session, grounds, follower.authorityTime);
+    const leftMs = this.#leftMs(session, sourceEntry, follower.authorityTime);
     // Syncs may be rejected because of another tenant. Without a log position no events arrive, so
     // poll.
     const { applied } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
@@ -295,20 +295,21 @@ export class Followers {
    */
   #leftMs(
     session: Session,
-    grounds: ValidationResult["grounds"],
+    sourceEntry: ValidationResult["sourceEntry"],
     authorityTime: Follower["authorityTime"],
   ): number {
     const now = instantOf(this.#options.clock);
-    if (grounds !== undefined) return grounds.snapshot.validForMs - ageMs(grounds.sentAt, now);
-    if (authorityTime === undefined) return READ_AGAIN_MS;
+    if (sourceEntry !== undefined)
+      return sourceEntry.snapshot.validForMs - ageMs(sourceEntry.sentAt, now);
+    if (authorityTime === undefined) return REFRESH_MS;
     return deadlineMs(session) - authorityTime.ms - ageMs(authorityTime.at, now);
   }
 
-  #onUnanswered(follower: Follower, verdict: Validation): void {
+  #onUnavailable(follower: Follower, verdict: Validation): void {
     const nowMs = this.#options.clock.monotonicMs();
     follower.check = "none";
-    follower.unansweredSinceMs ??= nowMs;
-    if (nowMs - follower.unansweredSinceMs >= this.#options.unprovenMaxMs) {
+    follower.failingSinceMs ??= nowMs;
+    if (nowMs - follower.failingSinceMs >= this.#options.unprovenMaxMs) {
       this.#end(follower, verdict);
     } else {
       this.#checkIn(follower, follower.backoff.nextMs());
@@ -359,7 +360,7 @@ function outdate(follower: Follower): void {
  * True if an event for a group of sessions may affect this session, or if the session is not yet
  * known.
  */
-export function mayConcern(event: RevocationEvent, session: Session | undefined): boolean {
+export function mayAffect(event: RevocationEvent, session: Session | undefined): boolean {
   if (session === undefined || event.target.kind === "all") return true;
   if (event.tenantId !== session.tenantId) return false;
   return event.target.kind !== "subject" || event.target.subject === session.subject;

@@ -19,9 +19,9 @@ export class PacedQueue<Item> {
    * Creates an empty queue. `ask` resolves with the retry delay that the authority requested, in
    * ms.
    */
-  constructor(clock: Clock, ask: (item: Item) => Promise<number>) {
+  constructor(clock: Clock, run: (item: Item) => Promise<number>) {
     this.#clock = clock;
-    this.#ask = ask;
+    this.#ask = run;
   }
 
   /** Adds an item. An item that is already queued keeps its position. */

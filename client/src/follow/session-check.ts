@@ -8,11 +8,14 @@ import type { Validation, ValidationResult } from "../validation/validation.js";
 /** The ways to check a followed session. None of them counts as activity. */
 export interface SessionQueries {
   /** Validates the follower's token from the cache; undefined on a cache miss. */
-  recall(follower: FollowerState): ValidationResult | undefined;
+  fromCache(follower: FollowerState): ValidationResult | undefined;
   /** Asks the authority about a token. */
-  ask(follower: FollowerState): Promise<ValidationResult>;
+  fromAuthority(follower: FollowerState): Promise<ValidationResult>;
   /** Asks the authority about a session and its token family. */
-  askFollowed(followed: Followed, minRevision: Revision | undefined): Promise<ValidationResult>;
+  validateFollowed(
+    followed: Followed,
+    minRevision: Revision | undefined,
+  ): Promise<ValidationResult>;
   /** Reads a session by its id. */
   read(follower: FollowerState): Promise<Session>;
 }
@@ -56,32 +59,32 @@ export class SessionCheck {
   /** Runs one check. Expected failures are returned as results, so it rejects only on a bug. */
   async run(follower: FollowerState): Promise<ValidationResult> {
     const { session, tokenFamily, minRevision } = follower;
-    const known = this.#queries.recall(follower);
+    const known = this.#queries.fromCache(follower);
     if (known !== undefined) return known;
     if (session === undefined || tokenFamily === undefined) return await this.#byToken(follower);
-    const answer = await this.#queries.askFollowed({ session, tokenFamily }, minRevision);
-    if (!isFamilyUnknown(answer.validation)) return answer;
+    const result = await this.#queries.validateFollowed({ session, tokenFamily }, minRevision);
+    if (!isFamilyUnknown(result.validation)) return result;
     const byToken = await this.#byToken(follower);
     // The session still exists, but the authority remembers only its most recent retired tokens.
-    const isForgotten = isRotated(answer.validation) && isNotFound(byToken.validation);
-    return isForgotten ? answer : byToken;
+    const isForgotten = isRotated(result.validation) && isNotFound(byToken.validation);
+    return isForgotten ? result : byToken;
   }
 
   async #byToken(follower: FollowerState): Promise<ValidationResult> {
-    const answer = await this.#queries.ask(follower);
-    const { validation } = answer;
+    const result = await this.#queries.fromAuthority(follower);
+    const { validation } = result;
     // If a once valid token is not found, it was retired long ago or its session was deleted.
     const mayBeRetired =
       isRotated(validation) || (isNotFound(validation) && follower.session !== undefined);
-    if (!mayBeRetired || follower.rotation !== "periodic") return answer;
+    if (!mayBeRetired || follower.rotation !== "periodic") return result;
     return { validation: await this.#read(follower, validation) };
   }
 
-  async #read(follower: FollowerState, answer: Validation): Promise<Validation> {
+  async #read(follower: FollowerState, result: Validation): Promise<Validation> {
     if (!this.#mayRead) return { kind: "unavailable", reason: "caller-not-allowed" };
     try {
       const session = await this.#queries.read(follower);
-      if (session.state !== "active") return answer;
+      if (session.state !== "active") return result;
       return {
         kind: "valid",
         session,
@@ -94,7 +97,7 @@ export class SessionCheck {
     } catch (thrown) {
       const reason = thrown instanceof SessionAuthorityError ? thrown.reason : "internal";
       this.#mayRead &&= reason !== "caller-not-allowed";
-      return reason === "session-not-found" ? answer : { kind: "unavailable", reason };
+      return reason === "session-not-found" ? result : { kind: "unavailable", reason };
     }
   }
 }
@@ -104,14 +107,14 @@ export class SessionCheck {
  * without an end if the record has no family. An older authority sees a request without a token and
  * returns MALFORMED.
  */
-function isFamilyUnknown(answer: Validation): boolean {
-  return isRotated(answer) || (answer.kind === "invalid" && answer.outcome === "malformed");
+function isFamilyUnknown(result: Validation): boolean {
+  return isRotated(result) || (result.kind === "invalid" && result.outcome === "malformed");
 }
 
-function isNotFound(answer: Validation): boolean {
-  return answer.kind === "invalid" && answer.outcome === "not-found";
+function isNotFound(result: Validation): boolean {
+  return result.kind === "invalid" && result.outcome === "not-found";
 }
 
-function isRotated(answer: Validation): boolean {
-  return answer.kind === "invalid" && answer.outcome === "rotated" && answer.ended === undefined;
+function isRotated(result: Validation): boolean {
+  return result.kind === "invalid" && result.outcome === "rotated" && result.ended === undefined;
 }

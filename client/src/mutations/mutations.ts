@@ -72,8 +72,8 @@ export class Mutations {
     this.#calls = calls;
   }
 
-  async create(given: WithMaps<CreateOptions>): Promise<CreatedSession> {
-    const options = readOptions(given, CREATE);
+  async create(input: WithMaps<CreateOptions>): Promise<CreatedSession> {
+    const options = readOptions(input, CREATE);
     const call = this.#createCall(options);
     const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
     this.#calls.apply(afterCreate(reply));
@@ -82,36 +82,36 @@ export class Mutations {
     return createdSession(reply);
   }
 
-  async importSession(id: string, given: WithMaps<ImportOptions>): Promise<ImportOutcome> {
+  async importSession(id: string, input: WithMaps<ImportOptions>): Promise<ImportOutcome> {
     const foreignId = readForeignId(id);
-    const options = readOptions(given, IMPORT);
+    const options = readOptions(input, IMPORT);
     const { transport } = this.#calls;
     if (transport.importSession === undefined) throw unsupported("importSession");
     const call = { ...this.#createCall(options), foreignId };
     return await transport.importSession(call, this.#calls.callOptions(options));
   }
 
-  async get(id: string, given: GetOptions): Promise<Session> {
-    const [call, options] = this.#getCall(id, given);
+  async get(id: string, input: GetOptions): Promise<Session> {
+    const [call, options] = this.#getCall(id, input);
     const session = await this.#calls.transport.get(call, options);
     // An older authority ignores the owner condition, so check it here too.
     if (!hasExpectedOwner(session, call)) throw sessionNotFound(call.sessionId);
     return session;
   }
 
-  async history(id: string, given: GetOptions): Promise<readonly AttributeVersion[]> {
-    return await this.#calls.transport.history(...this.#getCall(id, given));
+  async history(id: string, input: GetOptions): Promise<readonly AttributeVersion[]> {
+    return await this.#calls.transport.history(...this.#getCall(id, input));
   }
 
-  async getPrivate(id: string, given: GetOptions): Promise<ReadonlyMap<string, string>> {
+  async getPrivate(id: string, input: GetOptions): Promise<ReadonlyMap<string, string>> {
     const { transport } = this.#calls;
     if (transport.getPrivate === undefined) throw unsupported("getPrivate");
-    return await transport.getPrivate(...this.#getCall(id, given));
+    return await transport.getPrivate(...this.#getCall(id, input));
   }
 
-  async list(of: string, given: ListOptions): Promise<SessionPage> {
+  async list(of: string, input: ListOptions): Promise<SessionPage> {
     const subject = readSubject(of);
-    const options = readOptions(given, LIST);
+    const options = readOptions(input, LIST);
     const { deviceId } = options;
     const { sessions, nextPageToken } = await this.#calls.transport.list(
       {
@@ -130,20 +130,20 @@ export class Mutations {
     };
   }
 
-  async lookup(name: string, given: LookupOptions): Promise<SessionLookup> {
+  async lookup(name: string, input: LookupOptions): Promise<SessionLookup> {
     const call = {
       tenantId: this.#calls.options.tenantId,
       label: readArgument(name, "label", label),
     };
-    const options = readOptions(given, LOOKUP);
+    const options = readOptions(input, LOOKUP);
     const { clientId = "" } = options;
     const { transport } = this.#calls;
     if (transport.lookup === undefined) throw unsupported("lookup");
     return await transport.lookup({ ...call, clientId }, this.#calls.callOptions(options));
   }
 
-  async update(id: string, given: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
-    const options = readOptions(given, UPDATE);
+  async update(id: string, input: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
+    const options = readOptions(input, UPDATE);
     const sessionId = readSessionId(id);
     this.#calls.warnIfUndefined(options, "expectedVersion");
     const setPrivate = toMap(options.setPrivate);
@@ -176,9 +176,9 @@ export class Mutations {
     return { session, revision, ...(idleTimeoutMs !== undefined && { idleTimeoutMs }) };
   }
 
-  async rotate(token: TokenLike, given: RotateOptions): Promise<Rotation> {
+  async rotate(token: TokenLike, input: RotateOptions): Promise<Rotation> {
     const text = readToken(token);
-    const options = readRotation(given);
+    const options = readRotation(input);
     const sessionId = sessionIdOf(text);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
     const data = { ...readSessionData(options), removeAttributes: options.removeAttributes ?? [] };
@@ -217,9 +217,9 @@ export class Mutations {
     };
   }
 
-  async recover(token: TokenLike, given: RecoverOptions): Promise<Recovery> {
+  async recover(token: TokenLike, input: RecoverOptions): Promise<Recovery> {
     const recoveryToken = readToken(token);
-    const options = readOptions(given, RECOVER);
+    const options = readOptions(input, RECOVER);
     const sessionId = recoverableIdOf(recoveryToken);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
     const { tenantId } = this.#calls.options;
@@ -231,8 +231,8 @@ export class Mutations {
     };
     let reply: RecoverReply;
     try {
-      const made = this.#calls.transport.recover(call, this.#calls.callOptions(options));
-      reply = await this.#calls.orUncertain(made, { kind: "uncertain", sessionId });
+      const pending = this.#calls.transport.recover(call, this.#calls.callOptions(options));
+      reply = await this.#calls.orUncertain(pending, { kind: "uncertain", sessionId });
     } catch (thrown) {
       // This is not an error: a browser may have lost the token of a session that is still live.
       const isLive = thrown instanceof SessionAuthorityError && thrown.reason === STILL_LIVE;
@@ -250,8 +250,8 @@ export class Mutations {
     return { kind: "recovered", ...restored, ...createdSession({ ...reply, session }) };
   }
 
-  async exchange(id: string, given: ExchangeOptions): Promise<Exchange> {
-    const call = this.#foreignCall(readForeignId(id), readOptions(given, EXCHANGE));
+  async exchange(id: string, input: ExchangeOptions): Promise<Exchange> {
+    const call = this.#foreignCall(readForeignId(id), readOptions(input, EXCHANGE));
     const reply = await this.#calls.transport.exchange(...call);
     if (reply === undefined) return { kind: "invalid", outcome: "not-found" };
     this.#calls.apply(afterRotate(reply.sessionId, reply));
@@ -264,8 +264,8 @@ export class Mutations {
     return { kind: "exchanged", session, token: new Token(reply.token), recoveryToken };
   }
 
-  async revokeImported(id: string, given: RequestOptions): Promise<{ found: boolean }> {
-    const call = this.#foreignCall(readForeignId(id), readOptions(given, FOREIGN));
+  async revokeImported(id: string, input: RequestOptions): Promise<{ found: boolean }> {
+    const call = this.#foreignCall(readForeignId(id), readOptions(input, FOREIGN));
     const reply = await this.#calls.transport.revokeImported(...call);
     if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };
@@ -301,8 +301,8 @@ export class Mutations {
     };
   }
 
-  #getCall(id: string, given: GetOptions): [GetCall, CallOptions] {
-    const options = readOptions(given, GET);
+  #getCall(id: string, input: GetOptions): [GetCall, CallOptions] {
+    const options = readOptions(input, GET);
     const { keys, prefix } = options;
     const call = { sessionId: readSessionId(id), ...this.#calls.owner(options), keys, prefix };
     return [call, this.#calls.callOptions(options)];

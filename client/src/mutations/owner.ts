@@ -78,7 +78,7 @@ export function expectedOwner(options: OwnerCondition): string | undefined {
  */
 function namedOwner({ subject, anonymous }: GivenOwner): string {
   if (anonymous === true) {
-    if (subject !== undefined) throw bothGiven();
+    if (subject !== undefined) throw conflictingOwners();
     return "";
   }
   if (subject !== undefined) return subject;
@@ -88,7 +88,7 @@ function namedOwner({ subject, anonymous }: GivenOwner): string {
   );
 }
 
-function bothGiven(): InvalidArgumentError {
+function conflictingOwners(): InvalidArgumentError {
   return argumentError(
     "anonymous",
     "Cannot combine subject and `anonymous: true`. Pass only one of them",

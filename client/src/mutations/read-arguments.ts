@@ -1,4 +1,4 @@
-import { keptAddress, keptDeviceName, keptUserAgent } from "../base/device-limits.js";
+import { storableAddress, storableDeviceName, storableUserAgent } from "../base/device-limits.js";
 import { SessionAuthorityError } from "../base/errors.js";
 import { argumentError, describeValue, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Device } from "../base/session.js";
@@ -24,18 +24,18 @@ interface NamedTarget {
 }
 
 /** Validates the subject of existing sessions, and returns it as a string. */
-export function readSubject(given: unknown): string {
-  return readArgument(given, "subject", subjectLike);
+export function readSubject(input: unknown): string {
+  return readArgument(input, "subject", subjectLike);
 }
 
 /** Validates a session's id in another store. It comes from a cookie, so any string is accepted. */
-export function readForeignId(given: unknown): string {
-  return readArgument(given, "foreignId", text);
+export function readForeignId(input: unknown): string {
+  return readArgument(input, "foreignId", text);
 }
 
 /** Validates a token argument and returns it as a string. */
-export function readToken(given: unknown): string {
-  return Token.charactersOf(readArgument(given, "token", tokenKind)) ?? "";
+export function readToken(input: unknown): string {
+  return Token.charactersOf(readArgument(input, "token", tokenKind)) ?? "";
 }
 
 /**
@@ -43,8 +43,8 @@ export function readToken(given: unknown): string {
  * error that the authority would return. It is neither sent nor stored, because it could be a
  * token.
  */
-export function readSessionId(given: unknown): string {
-  const sessionId = readArgument(given, "sessionId", text);
+export function readSessionId(input: unknown): string {
+  const sessionId = readArgument(input, "sessionId", text);
   if (isSessionId(sessionId)) return sessionId;
   const bound = "a session id (24 letters and digits, starting with 00 to 0f)";
   throw new SessionAuthorityError({
@@ -62,15 +62,15 @@ export function readSessionId(given: unknown): string {
 export function readDevice({ id, name, ipAddress, userAgent }: DeviceOptions = {}): Device {
   return {
     id: id ?? "",
-    name: keptDeviceName(name ?? ""),
-    ipAddress: keptAddress(ipAddress ?? ""),
-    userAgent: keptUserAgent(userAgent ?? ""),
+    name: storableDeviceName(name ?? ""),
+    ipAddress: storableAddress(ipAddress ?? ""),
+    userAgent: storableUserAgent(userAgent ?? ""),
   };
 }
 
 /** Validates the options of a rotation. `trigger` is required, because no default would be safe. */
-export function readRotation(given: unknown): RotateOptions {
-  const options = readOptions(given, ROTATE);
+export function readRotation(input: unknown): RotateOptions {
+  const options = readOptions(input, ROTATE);
   // An older authority would ignore these options instead of rejecting them.
   const misplaced = LOGIN_DATA.find((option) => options[option] !== undefined);
   if (misplaced !== undefined && options.bindSubject === undefined) {
@@ -83,8 +83,8 @@ export function readRotation(given: unknown): RotateOptions {
 }
 
 /** Validates the target of `revoke`; undefined if it is a malformed token. */
-export function readTarget(given: unknown): NamedTarget | undefined {
-  const read = readArgument(given, "target", (value, option) =>
+export function readTarget(input: unknown): NamedTarget | undefined {
+  const read = readArgument(input, "target", (value, option) =>
     nested(TARGET)(nameInResult(value) ?? value, option),
   );
   if ((read.sessionId === undefined) === (read.token === undefined)) {
@@ -105,12 +105,12 @@ export function readTarget(given: unknown): NamedTarget | undefined {
  * of a `Session`, or the token of a creation, rotation, recovery or exchange. Any other target must
  * have no unknown members, because one could be a misplaced option such as `subject`.
  */
-function nameInResult(given: unknown): object | undefined {
-  if (typeof given !== "object" || given === null) return undefined;
-  if ("sessionId" in given) {
-    return "state" in given && "createdAtMs" in given ? { sessionId: given.sessionId } : undefined;
+function nameInResult(input: unknown): object | undefined {
+  if (typeof input !== "object" || input === null) return undefined;
+  if ("sessionId" in input) {
+    return "state" in input && "createdAtMs" in input ? { sessionId: input.sessionId } : undefined;
   }
-  return "session" in given && "token" in given ? { token: given.token } : undefined;
+  return "session" in input && "token" in input ? { token: input.token } : undefined;
 }
 
 /** Returns which of a subject's sessions to revoke. */

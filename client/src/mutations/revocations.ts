@@ -42,7 +42,7 @@ const REPLACED_PRIMARY_MS = 5_000;
  * The propagation time that the client has learned from earlier revocations, shared by all its
  * tenants.
  */
-export interface LearnedWait {
+export interface ObservedDelay {
   /**
    * The longest time that the authority has reported for a revocation to reach every cache, in ms.
    */
@@ -52,15 +52,15 @@ export interface LearnedWait {
 /** The calls that end sessions. */
 export class Revocations {
   readonly #calls: OwnCalls;
-  readonly #learned: LearnedWait;
+  readonly #observed: ObservedDelay;
 
-  constructor(calls: OwnCalls, learned: LearnedWait) {
+  constructor(calls: OwnCalls, observed: ObservedDelay) {
     this.#calls = calls;
-    this.#learned = learned;
+    this.#observed = observed;
   }
 
-  async revoke(target: RevokeTarget, given: RevokeOptions): Promise<Revocation> {
-    const options = readOptions(given, REVOKE);
+  async revoke(target: RevokeTarget, input: RevokeOptions): Promise<Revocation> {
+    const options = readOptions(input, REVOKE);
     const named = readTarget(target);
     if (named === undefined) return NOTHING_FOUND;
     const words = this.#words(options);
@@ -78,9 +78,9 @@ export class Revocations {
     return reply;
   }
 
-  async revokeSubject(of: string, given: RevokeSubjectOptions): Promise<SubjectRevocation> {
+  async revokeSubject(of: string, input: RevokeSubjectOptions): Promise<SubjectRevocation> {
     const subject = readSubject(of);
-    const options = readOptions(given, REVOKE_SUBJECT);
+    const options = readOptions(input, REVOKE_SUBJECT);
     this.#calls.warnIfUndefined(options, "exceptSessionId");
     const { tenantId } = this.#calls.options;
     const call = {
@@ -99,10 +99,10 @@ export class Revocations {
 
   async revokeProvider(
     claims: ProviderLogin,
-    given: RevokeProviderOptions,
+    input: RevokeProviderOptions,
   ): Promise<ProviderRevocation> {
     const logout = readArgument(claims, "logout", providerClaims);
-    const options = readOptions(given, REVOKE_PROVIDER);
+    const options = readOptions(input, REVOKE_PROVIDER);
     const {
       transport,
       options: { tenantId },
@@ -115,8 +115,8 @@ export class Revocations {
     return { sessionIds: revoked.map(({ sessionId }) => sessionId) };
   }
 
-  async revokeTenant(given: RevokeTenantOptions): Promise<TenantRevocation> {
-    const options = readOptions(given, REVOKE_TENANT);
+  async revokeTenant(input: RevokeTenantOptions): Promise<TenantRevocation> {
+    const options = readOptions(input, REVOKE_TENANT);
     const { tenantId } = this.#calls.options;
     const call = {
       tenantId,
@@ -144,7 +144,7 @@ export class Revocations {
     const { effectiveWithinMs: leftMs } = reply;
     if (leftMs > 0 && Number.isFinite(leftMs)) {
       const withinMs = clock.monotonicMs() - sentMs + leftMs;
-      this.#learned.effectiveWithinMs = Math.max(withinMs, this.#learned.effectiveWithinMs);
+      this.#observed.effectiveWithinMs = Math.max(withinMs, this.#observed.effectiveWithinMs);
     }
     return reply;
   }
@@ -154,7 +154,7 @@ export class Revocations {
     // Allow time for the authority to wait until all leases have expired and a replaced Redis
     // primary has stopped responding.
     const boundMs = 2 * this.#calls.watch.boundMs + REPLACED_PRIMARY_MS;
-    return this.#calls.callOptions(options, Math.max(boundMs, this.#learned.effectiveWithinMs));
+    return this.#calls.callOptions(options, Math.max(boundMs, this.#observed.effectiveWithinMs));
   }
 
   #words(options: RevokeOptions): RevocationWords {

@@ -21,7 +21,7 @@ const IF_UNDEFINED = {
 type TenantOptions = ResolvedOptions & { readonly tenantId: string };
 
 /** The dependencies of `OwnCalls`. */
-interface OwnCallParts {
+interface OwnCallContext {
   readonly options: TenantOptions;
   readonly transport: Transport;
   readonly cache: ValidationCache;
@@ -44,7 +44,7 @@ export class OwnCalls {
   readonly #onChanges: (changes: Changes) => void;
   readonly #warned: Set<string>;
 
-  constructor({ options, transport, watch, cache, onChanges, warned }: OwnCallParts) {
+  constructor({ options, transport, watch, cache, onChanges, warned }: OwnCallContext) {
     this.options = options;
     this.transport = transport;
     this.watch = watch;

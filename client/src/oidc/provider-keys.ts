@@ -86,7 +86,7 @@ async function discover(issuer: string): Promise<string> {
   throw new KeysUnavailableError(`the discovery document's jwks_uri is not ${SAFE_URL}`);
 }
 
-async function fetchJson(url: string, what: string): Promise<unknown> {
+async function fetchJson(url: string, description: string): Promise<unknown> {
   let problem: string;
   try {
     const signal = AbortSignal.timeout(FETCH_TIMEOUT_MS);
@@ -97,7 +97,7 @@ async function fetchJson(url: string, what: string): Promise<unknown> {
   } catch (error) {
     problem = error instanceof SyntaxError ? "it is not JSON" : networkProblem(error);
   }
-  throw new KeysUnavailableError(`cannot fetch ${what}: ${problem}`);
+  throw new KeysUnavailableError(`cannot fetch ${description}: ${problem}`);
 }
 
 function networkProblem(error: unknown): string {

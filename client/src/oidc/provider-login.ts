@@ -24,9 +24,9 @@ export interface IdTokenClaims {
  * Throws an `InvalidArgumentError` if a required claim is missing.
  */
 export function providerLogin(claims: IdTokenClaims | undefined): ProviderLogin {
-  const given: unknown = claims;
-  if (claims === undefined || typeof given !== "object" || given === null) {
-    throw wrongValue("claims", "the decoded claims of a verified ID token", given);
+  const input: unknown = claims;
+  if (claims === undefined || typeof input !== "object" || input === null) {
+    throw wrongValue("claims", "the decoded claims of a verified ID token", input);
   }
   const { iss, aud, azp, sub, sid, iat } = claims;
   const audiences: readonly unknown[] = [aud].flat();

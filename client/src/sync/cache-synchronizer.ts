@@ -86,7 +86,7 @@ export class RevocationWatch {
         this.#addStaleAccepts(accepts);
       },
       onSettled: () => {
-        this.#noteState();
+        this.#reportState();
         options.onSynced();
       },
     });
@@ -151,29 +151,29 @@ export class RevocationWatch {
     // Syncs use a separate connection, so connect now to spare the first validation a handshake.
     inBackground(() => this.#options.transport.connect?.());
     this.start();
-    const { lasting: before } = this.#failures;
+    const { persistent: before } = this.#failures;
     while (!this.#isReady()) {
-      const { lasting } = this.#failures;
+      const { persistent: lasting } = this.#failures;
       if (lasting !== undefined && lasting !== before) throw cannotWait(lasting.message, lasting);
       if (this.#life === "closed") {
         throw cannotWait("the client has been closed", { reason: "closed" });
       }
       if (signal?.aborted === true) {
         const { last } = this.#failures;
-        const why = last === undefined ? "" : ` (last failure: ${last.cause})`;
-        throw cannotWait(`the AbortSignal was aborted${why}`, { reason: "cancelled" });
+        const reason = last === undefined ? "" : ` (last failure: ${last.cause})`;
+        throw cannotWait(`the AbortSignal was aborted${reason}`, { reason: "cancelled" });
       }
       await this.#nextChange(signal);
     }
   }
 
   /** Records that a caller accepts stale results. The next Sync reports this to the authority. */
-  noteStaleAllowed(): void {
+  recordStaleAllowed(): void {
     if (!this.#stale.isAllowed) this.#stale = { ...this.#stale, isAllowed: true };
   }
 
   /** Counts a stale result, for the next Sync to report. */
-  noteStaleAccept(): void {
+  recordStaleAccept(): void {
     this.#addStaleAccepts(1);
   }
 
@@ -206,7 +206,7 @@ export class RevocationWatch {
     return report;
   }
 
-  #noteState(): void {
+  #reportState(): void {
     const state = this.state();
     if (state !== this.#lastState) {
       this.#options.logger?.info("revocation cache changed state", {
@@ -215,7 +215,7 @@ export class RevocationWatch {
       });
       this.#lastState = state;
     }
-    if (this.#isReady() || this.#failures.lasting !== undefined) this.#wakeAll();
+    if (this.#isReady() || this.#failures.persistent !== undefined) this.#wakeAll();
   }
 
   /**
@@ -238,15 +238,15 @@ export class RevocationWatch {
       failures: this.#failures,
       watchCall: () => this.#watchCall(),
       boundMs: () => this.#boundMs,
-      learnBound: (maxStalenessMs) => {
+      updateBound: (maxStalenessMs) => {
         this.#isCachingStopped = maxStalenessMs <= 0;
         if (this.#isCachingStopped) return;
         const { minStalenessMs } = this.#options;
         const knownMs = Math.min(maxStalenessMs, this.#options.maxStalenessMs);
         this.#boundMs = Math.max(knownMs, minStalenessMs);
       },
-      meetSource: (source) =>
-        this.#meetDeployment(source.deploymentId) && this.#meetCoverage(source),
+      checkSource: (source) =>
+        this.#checkDeployment(source.deploymentId) && this.#checkCoverage(source),
       startOver: (cause) => {
         this.#startOver(cause);
       },
@@ -269,7 +269,7 @@ export class RevocationWatch {
     };
   }
 
-  #meetDeployment(deploymentId: string): boolean {
+  #checkDeployment(deploymentId: string): boolean {
     if (this.#deploymentId === "" || this.#deploymentId === deploymentId) {
       this.#deploymentId = deploymentId;
       return true;
@@ -278,8 +278,8 @@ export class RevocationWatch {
     return false;
   }
 
-  #meetCoverage({ coverage }: Source): boolean {
-    if (this.coverage.meet(coverage)) return true;
+  #checkCoverage({ coverage }: Source): boolean {
+    if (this.coverage.update(coverage)) return true;
     this.#startOver("the set of tenants that this client may access has changed");
     return false;
   }
@@ -303,7 +303,7 @@ export class RevocationWatch {
       events: [],
       resets: partitions.map((partition) => ({ partition, cause: "gap" })),
     });
-    this.#noteState();
+    this.#reportState();
   }
 
   #report(changes: Changes): void {
@@ -314,14 +314,14 @@ export class RevocationWatch {
 }
 
 function cannotWait(
-  why: string,
+  cause: string,
   { reason, connectionFailure }: Pick<FailureDetails, "reason" | "connectionFailure">,
 ): SessionAuthorityError {
   return new SessionAuthorityError({
     reason,
     connectionFailure,
     applied: "no",
-    message: `The client did not become ready: ${why}`,
+    message: `The client did not become ready: ${cause}`,
   });
 }
 

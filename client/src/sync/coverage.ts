@@ -32,7 +32,7 @@ export class Coverage {
    * the current position, which then cannot be continued. An older authority does not report its
    * coverage, so no tenant counts as covered.
    */
-  meet(reported: Tenants = []): boolean {
+  update(reported: Tenants = []): boolean {
     if (this.#isNamed) return true;
     this.#tenants ??= reported;
     return keyOf(this.#tenants) === keyOf(reported);

@@ -45,7 +45,7 @@ export const PERSISTENT_CAUSES: ReadonlySet<FailureCause> = new Set<FailureCause
  * goes to the next authority instance, and a single instance may not have reloaded its
  * configuration yet.
  */
-export const LASTING_FAILURES_MIN = 3;
+export const PERSISTENT_FAILURES_MIN = 3;
 
 /** The authority's limits on watch streams. No other name from a response is logged. */
 const WATCH_LIMITS = ["streams_per_peer_max", "watchers_max"];
@@ -63,10 +63,10 @@ export class FailureReport {
   readonly #failing = new Map<FreshnessCall, SessionAuthorityError>();
   #last: NotedFailure | undefined;
   #syncedAt: Instant | undefined;
-  #lastingSyncs = 0;
+  #persistentFailures = 0;
   #logged: FailureCause | undefined;
   #loggedAtMs: readonly number[] = [];
-  #troubledSinceMs = 0;
+  #failingSinceMs = 0;
 
   constructor(clock: Clock, logger: Logger | undefined) {
     this.#clock = clock;
@@ -84,26 +84,28 @@ export class FailureReport {
   }
 
   /** The last Sync's error, if enough consecutive Syncs have failed for a persistent cause. */
-  get lasting(): SessionAuthorityError | undefined {
-    return this.#lastingSyncs < LASTING_FAILURES_MIN ? undefined : this.#failing.get("sync");
+  get persistent(): SessionAuthorityError | undefined {
+    return this.#persistentFailures < PERSISTENT_FAILURES_MIN
+      ? undefined
+      : this.#failing.get("sync");
   }
 
   /** Notes that a Sync failed, or that the stream ended. */
   failed(call: FreshnessCall, error: SessionAuthorityError): void {
     const cause = causeOf(error);
-    if (this.#failing.size === 0) this.#troubledSinceMs = this.#clock.monotonicMs();
+    if (this.#failing.size === 0) this.#failingSinceMs = this.#clock.monotonicMs();
     this.#failing.set(call, error);
     this.#last = { call, cause, at: instantOf(this.#clock) };
     if (call === "sync")
-      this.#lastingSyncs = PERSISTENT_CAUSES.has(cause) ? this.#lastingSyncs + 1 : 0;
+      this.#persistentFailures = PERSISTENT_CAUSES.has(cause) ? this.#persistentFailures + 1 : 0;
     this.#logState();
   }
 
   /** Notes that a Sync was answered, or that the stream opened. */
-  answered(call: FreshnessCall): void {
+  recordSuccess(call: FreshnessCall): void {
     this.#failing.delete(call);
     if (call === "sync") {
-      this.#lastingSyncs = 0;
+      this.#persistentFailures = 0;
       this.#syncedAt = instantOf(this.#clock);
     }
     this.#logState();
@@ -119,7 +121,7 @@ export class FailureReport {
     if (cause === this.#logged || !this.#takeLine()) return;
     this.#logged = cause;
     if (error === undefined) {
-      const afterMs = Math.round(this.#clock.monotonicMs() - this.#troubledSinceMs);
+      const afterMs = Math.round(this.#clock.monotonicMs() - this.#failingSinceMs);
       this.#logger?.info("receiving revocations from the authority again", { afterMs });
       return;
     }
@@ -134,11 +136,11 @@ export class FailureReport {
     }
     // Log the message only for connection failures, which the SDK words itself. Other messages come
     // from the peer and could contain anything.
-    const why = error.connectionFailure === undefined ? {} : { why: error.message };
+    const reason = error.connectionFailure === undefined ? {} : { why: error.message };
     this.#logger?.warn(
       "cannot receive revocations from the authority; retrying. Cached sessions are " +
         "revalidated if no Sync succeeds within the staleness bound",
-      { cause, ...why },
+      { cause, ...reason },
     );
   }
 

@@ -92,11 +92,11 @@ export class StreamLoop {
   #onMessage(attempt: Attempt, message: WatchMessage): void {
     const { cache, clock, randomness } = this.#context;
     if (message.kind === "opened") {
-      if (!this.#context.meetSource(message)) return;
+      if (!this.#context.checkSource(message)) return;
       attempt.phase = { state: "open", openedAtMs: clock.monotonicMs() };
       this.#context.counters.streamsOpened += 1;
-      this.#context.failures.answered("stream");
-      this.#context.learnBound(message.maxStalenessMs);
+      this.#context.failures.recordSuccess("stream");
+      this.#context.updateBound(message.maxStalenessMs);
       if (attempt === this.#current) {
         this.#end(this.#previous);
         this.#previous = undefined;

@@ -34,12 +34,12 @@ export interface FreshnessContext {
   /** Returns the current staleness bound, in ms. */
   boundMs(): number;
   /** Records the staleness bound that the authority reported. */
-  learnBound(maxStalenessMs: number): void;
+  updateBound(maxStalenessMs: number): void;
   /**
    * Checks that a response has the same deployment and tenants as the position. If not, starts over
    * and returns false.
    */
-  meetSource(source: Source): boolean;
+  checkSource(source: Source): boolean;
   /** Clears the cache and the log position, because the authority does not accept the position. */
   startOver(cause: string): void;
   /** Passes log events and partition resets on to followers and listeners. */

@@ -72,7 +72,7 @@ export class SyncLoop {
     if (this.#state.state === "closed") return;
     this.#cancelTimer();
     const timer = this.#context.clock.setTimer(Math.max(0, delayMs), () => {
-      this.#ask().catch((thrown: unknown) => {
+      this.#sync().catch((thrown: unknown) => {
         this.#recover(thrown);
       });
     });
@@ -83,17 +83,17 @@ export class SyncLoop {
     if (this.#state.state === "waiting") this.#state.timer.cancel();
   }
 
-  async #ask(): Promise<void> {
+  async #sync(): Promise<void> {
     const asking = { state: "asking" } as const;
     this.#state = asking;
     const request = this.#context.cache.beginSync(instantOf(this.#context.clock));
     const stale = this.#hooks.takeStaleReport();
     this.#context.counters.syncs += 1;
-    const answer = await this.#send(request, stale);
-    if (answer instanceof SessionAuthorityError) this.#hooks.returnStaleReport(stale);
+    const response = await this.#send(request, stale);
+    if (response instanceof SessionAuthorityError) this.#hooks.returnStaleReport(stale);
     if (this.#state !== asking) return;
-    if (answer instanceof SessionAuthorityError) this.#fail(request, answer);
-    else this.#apply(request, answer);
+    if (response instanceof SessionAuthorityError) this.#fail(request, response);
+    else this.#apply(request, response);
     this.#hooks.onSettled();
   }
 
@@ -116,11 +116,11 @@ export class SyncLoop {
 
   #apply(request: PendingSync, reply: SyncReply): void {
     const { cache, clock } = this.#context;
-    if (!this.#context.meetSource(reply)) return;
-    this.#context.failures.answered("sync");
+    if (!this.#context.checkSource(reply)) return;
+    this.#context.failures.recordSuccess("sync");
     const before = cache.position();
     const { changes, hasMore } = cache.applySync(request, reply, instantOf(clock));
-    this.#context.learnBound(reply.maxStalenessMs);
+    this.#context.updateBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);
     // Fetch the remaining events immediately, but only if this Sync made progress.

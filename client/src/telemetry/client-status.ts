@@ -142,7 +142,7 @@ export interface StatusCounters<Form extends Partial<Model> = Partial<Model>>
 }
 
 /** The components that `readStatus` reads. */
-interface StatusParts {
+interface StatusContext {
   readonly cache: ValidationCache;
   readonly watch: RevocationWatch;
   readonly counters: ValidationCounters;
@@ -152,8 +152,8 @@ interface StatusParts {
 }
 
 /** Returns a snapshot of the client's status at `now`. */
-export function readStatus(parts: StatusParts, now: Instant): ClientStatus {
-  const { cache, watch, counters } = parts;
+export function readStatus(context: StatusContext, now: Instant): ClientStatus {
+  const { cache, watch, counters } = context;
   const { lastHeardAt, lateAccepts } = cache;
   return {
     state: watch.state(),
@@ -166,9 +166,9 @@ export function readStatus(parts: StatusParts, now: Instant): ClientStatus {
     lastFailure: watch.lastFailure && readFailure(watch.lastFailure, now),
     entries: cache.size,
     tombstones: cache.tombstoneCount,
-    inFlight: parts.inFlight,
-    followers: parts.followers,
-    awaitedEnds: parts.awaitedEnds,
+    inFlight: context.inFlight,
+    followers: context.followers,
+    awaitedEnds: context.awaitedEnds,
     partitions: cache.partitions.map((state, partition) => ({
       partition,
       state: partitionFreshness(state, now),

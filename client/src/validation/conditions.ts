@@ -33,23 +33,23 @@ const MET: ConditionVerdict = { kind: "met", bindingWarnings: NO_FIELDS };
  */
 export function checkConditions(
   snapshot: SessionSnapshot,
-  asked: ResolvedConditions | undefined,
+  conditions: ResolvedConditions | undefined,
   ageMs: number,
 ): ConditionVerdict {
-  if (asked === undefined) return MET;
+  if (conditions === undefined) return MET;
   const { session } = snapshot;
-  const { audienceClientIds } = asked;
+  const { audienceClientIds } = conditions;
   if (audienceClientIds.length > 0 && !audienceClientIds.includes(session.clientId)) {
     return { kind: "refused", outcome: "not-found" };
   }
-  const binding = compareBinding(snapshot, asked.binding);
+  const binding = compareBinding(snapshot, conditions.binding);
   const { mismatches } = binding;
   if (mismatches.length > 0) return { kind: "refused", outcome: "binding-mismatch", mismatches };
-  const hasMethods = asked.requiredAmr.every((method) => session.amr.includes(method));
-  if (session.aal < asked.minAal || !hasMethods) {
+  const hasMethods = conditions.requiredAmr.every((method) => session.amr.includes(method));
+  if (session.aal < conditions.minAal || !hasMethods) {
     return { kind: "refused", outcome: "insufficient-aal" };
   }
-  if (!isRecent(snapshot.authenticationAgeMs, asked.maxAuthAgeMs, ageMs)) {
+  if (!isRecent(snapshot.authenticationAgeMs, conditions.maxAuthAgeMs, ageMs)) {
     return { kind: "refused", outcome: "authentication-too-old" };
   }
   return { kind: "met", bindingWarnings: binding.warnings };
@@ -85,14 +85,14 @@ function compareBinding(
 }
 
 /** Compares two strings. A value that the request did not present never matches (S-11). */
-function isSameText(given: string, known: string): boolean {
-  return given !== "" && given === known;
+function isSameText(input: string, known: string): boolean {
+  return input !== "" && input === known;
 }
 
 function isSameClientAddress(
-  given: string,
+  input: string,
   { bindingPolicy, device }: SessionSnapshot["session"],
 ): boolean {
   const prefixes = { v4: bindingPolicy.ipPrefixV4 ?? 0, v6: bindingPolicy.ipPrefixV6 ?? 0 };
-  return given !== "" && isSameAddress(given, device.ipAddress, prefixes);
+  return input !== "" && isSameAddress(input, device.ipAddress, prefixes);
 }

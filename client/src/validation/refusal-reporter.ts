@@ -24,7 +24,7 @@ const REFUSALS_MAX = 1_000_000;
  * How long to pause after the authority rejects a report, in ms. The reporter then tries again,
  * because the instance may have been an older version during an upgrade.
  */
-const NOT_TAKEN_PAUSE_MS = 10 * 60_000;
+const REJECTED_PAUSE_MS = 10 * 60_000;
 
 /** The reporter's dependencies and settings. */
 export interface RefusalReporterOptions {
@@ -68,12 +68,12 @@ export class RefusalReporter {
   }
 
   /** Records a binding mismatch. The session id is stored, so it must not be a slice of a token. */
-  noteMismatch(sessionId: string, fields: readonly BindingField[]): void {
+  recordMismatch(sessionId: string, fields: readonly BindingField[]): void {
     this.#add({ sessionId, outcome: "binding-mismatch", count: 1, bindingFields: fields });
   }
 
   /** Records a routine rejection, which is reported only as a count. */
-  noteRoutine(outcome: RoutineRefusal): void {
+  recordRoutine(outcome: RoutineRefusal): void {
     this.#count(outcome, 1);
     this.#schedule();
   }
@@ -93,17 +93,17 @@ export class RefusalReporter {
   #add({ sessionId, count, bindingFields }: FoundRefusal): void {
     const waiting = this.#waiting.get(sessionId) ?? { count: 0, fields: new Set() };
     if (waiting.count > 0 || this.#waiting.size < SESSIONS_MAX) {
-      waiting.count = atMost(waiting.count + count);
+      waiting.count = clampCount(waiting.count + count);
       for (const field of bindingFields) waiting.fields.add(field);
       this.#waiting.set(sessionId, waiting);
     } else {
-      this.#omitted = atMost(this.#omitted + count);
+      this.#omitted = clampCount(this.#omitted + count);
     }
     this.#schedule();
   }
 
   #count(outcome: RoutineRefusal, count: number): void {
-    this.#counts.set(outcome, atMost((this.#counts.get(outcome) ?? 0) + count));
+    this.#counts.set(outcome, clampCount((this.#counts.get(outcome) ?? 0) + count));
   }
 
   #schedule(): void {
@@ -147,11 +147,11 @@ export class RefusalReporter {
       await transport.reportRefusals(report, { deadlineMs });
       counters.refusalsReported += totalOf(report);
     } catch (thrown) {
-      if (this.#isGivenUp(toSessionAuthorityError(thrown))) {
+      if (this.#isPermanent(toSessionAuthorityError(thrown))) {
         counters.refusalsDropped += totalOf(report);
         return;
       }
-      this.#omitted = atMost(this.#omitted + report.omitted);
+      this.#omitted = clampCount(this.#omitted + report.omitted);
       for (const [outcome, count] of report.counts) this.#count(outcome, count);
       for (const refusal of report.refusals) this.#add(refusal);
       this.#schedule();
@@ -162,12 +162,12 @@ export class RefusalReporter {
    * Starts the pause after a failed report. Returns true if the authority does not accept reports
    * at all.
    */
-  #isGivenUp(error: SessionAuthorityError): boolean {
+  #isPermanent(error: SessionAuthorityError): boolean {
     const isRefused =
       error.reason === "not-implemented" ||
       error.reason === "caller-not-allowed" ||
       error.reason === "invalid-field";
-    const pauseMs = isRefused ? NOT_TAKEN_PAUSE_MS : retryAfterMsOf(error);
+    const pauseMs = isRefused ? REJECTED_PAUSE_MS : retryAfterMsOf(error);
     this.#notBeforeMs = this.#options.clock.monotonicMs() + pauseMs;
     return isRefused;
   }
@@ -178,6 +178,6 @@ function totalOf({ refusals, omitted, counts }: ReportCall): number {
   return numbers.reduce((sum, count) => sum + count, 0);
 }
 
-function atMost(count: number): number {
+function clampCount(count: number): number {
   return Math.min(count, REFUSALS_MAX);
 }

@@ -32,7 +32,7 @@ export class RetryAfterGate {
   /**
    * Starts the delay for a request if it failed with a retry delay for overload or a rate limit.
    */
-  note(key: string, error: SessionAuthorityError): void {
+  record(key: string, error: SessionAuthorityError): void {
     const pauseMs = retryAfterMsOf(error);
     if (pauseMs <= 0 || !REFUSALS.has(error.reason)) return;
     this.#held.set(key, { untilMs: this.#clock.monotonicMs() + pauseMs, error });

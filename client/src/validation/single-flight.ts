@@ -12,13 +12,13 @@ export interface Sending {
 }
 
 /** A response from the authority, with the request that it belongs to. */
-export interface Arrival {
+export interface Exchange {
   readonly request: PendingValidation;
   readonly reply: ValidationReply;
 }
 
 /** The outcome of one request: a response that still has to be checked, or an error. */
-export type FlightOutcome = Arrival | { readonly error: SessionAuthorityError };
+export type FlightOutcome = Exchange | { readonly error: SessionAuthorityError };
 
 /** A validation in flight, which other callers with the same token may join. */
 export interface Flight {
@@ -82,7 +82,7 @@ export async function unlessAborted(
       resolve(result);
     }
     function giveUp(): void {
-      finish({ error: givenUp() });
+      finish({ error: abortedError() });
     }
     outcome.then(finish, reject);
     if (signal.aborted) giveUp();
@@ -91,14 +91,14 @@ export async function unlessAborted(
 }
 
 /** Creates the error for a validation whose responses all had to be discarded. */
-export function unusableAnswers(requests: number): SessionAuthorityError {
+export function unusableResponses(requests: number): SessionAuthorityError {
   return failure(
     "unusable-reply",
     `Cannot validate the token: all ${requests} responses were out of date or malformed`,
   );
 }
 
-function givenUp(): SessionAuthorityError {
+function abortedError(): SessionAuthorityError {
   return failure("cancelled", "The validation was cancelled by its AbortSignal");
 }
 

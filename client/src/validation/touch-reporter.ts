@@ -16,7 +16,7 @@ import { inBackground } from "../telemetry/tracing/background.js";
 import type { SessionUse, Transport } from "../transport/transport.js";
 import type { ValidationCounters } from "./validation-counters.js";
 
-const USES_PER_CALL_MAX = 1_000;
+const TOUCHES_PER_CALL_MAX = 1_000;
 
 /**
  * The fraction by which the first report may come early. Clients that start together would
@@ -37,7 +37,7 @@ interface TouchReporterOptions {
    * The number of pending touches. Beyond that the oldest is dropped, and its session may expire
    * early.
    */
-  readonly usesMax: number;
+  readonly touchesMax: number;
 }
 
 /** A session's latest activity that has not been reported yet. */
@@ -100,9 +100,9 @@ export class TouchReporter {
     this.#timer = undefined;
     const waiting = [...this.#waiting];
     this.#waiting = new Map();
-    for (let start = 0; start < waiting.length; start += USES_PER_CALL_MAX) {
-      const uses = waiting.slice(start, start + USES_PER_CALL_MAX);
-      if (!(await this.#report(uses))) {
+    for (let start = 0; start < waiting.length; start += TOUCHES_PER_CALL_MAX) {
+      const touches = waiting.slice(start, start + TOUCHES_PER_CALL_MAX);
+      if (!(await this.#report(touches))) {
         for (const [sessionId, use] of waiting.slice(start)) this.#keep(sessionId, use);
         return;
       }
@@ -135,10 +135,10 @@ export class TouchReporter {
   }
 
   /** Sends one report. Returns true if it arrived. */
-  async #report(uses: readonly (readonly [string, Use])[]): Promise<boolean> {
+  async #report(touches: readonly (readonly [string, Use])[]): Promise<boolean> {
     const { transport, clock, counters, deadlineMs } = this.#options;
     const now = instantOf(clock);
-    const items = uses.map(([sessionId, use]): SessionUse => {
+    const items = touches.map(([sessionId, use]): SessionUse => {
       const { tenantId } = use;
       const age = ageMs(use.at, now);
       // If a clock jump made the age unknown, report 0. The error is at most one interval.
@@ -183,7 +183,7 @@ export class TouchReporter {
   }
 
   #dropOldest(): void {
-    if (this.#waiting.size <= this.#options.usesMax) return;
+    if (this.#waiting.size <= this.#options.touchesMax) return;
     for (const sessionId of this.#waiting.keys()) {
       this.#waiting.delete(sessionId);
       this.#options.counters.touchesDropped += 1;

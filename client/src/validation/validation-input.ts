@@ -1,7 +1,7 @@
-import { keptAddress, keptUserAgent } from "../base/device-limits.js";
+import { storableAddress, storableUserAgent } from "../base/device-limits.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
-import { keptDigest, sessionIdIn, Token } from "../base/token.js";
+import { compactDigest, sessionIdIn, Token } from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { readOptions } from "../options/read-options.js";
 import { chooseTenant } from "../options/tenant-choice.js";
@@ -25,7 +25,7 @@ export interface TenantScope {
 
 /** The parsed arguments of one validation. */
 export interface ValidationInput {
-  readonly kind: "asked";
+  readonly kind: "input";
   /** Undefined if any of the client's tenants is accepted. */
   readonly tenantId: string | undefined;
   /** The token, or an empty string when a followed session is validated. */
@@ -54,23 +54,23 @@ const NO_OPTIONS: ValidateOptions = {};
  */
 export function readCall(
   token: unknown,
-  given: ValidateOptions | undefined,
+  input: ValidateOptions | undefined,
   { scope, cache }: { readonly scope: TenantScope; readonly cache: ValidationCache },
 ): ValidationInput | Validation {
-  const options = given === undefined ? NO_OPTIONS : readOptions(given, VALIDATE);
+  const options = input === undefined ? NO_OPTIONS : readOptions(input, VALIDATE);
   const isAny = scope.isAny === true && options.tenantId === undefined;
   const tenantId = isAny ? undefined : chooseTenant(scope.tenantIds, options.tenantId);
   if (token === undefined || token === null) return { kind: "invalid", outcome: "no-token" };
   const text = Token.charactersOf(token);
   if (text === "") return { kind: "invalid", outcome: "no-token" };
-  const digest = text === undefined ? undefined : keptDigest(text);
+  const digest = text === undefined ? undefined : compactDigest(text);
   if (text === undefined || digest === undefined) return { kind: "invalid", outcome: "malformed" };
   // A string with a cached digest is that entry's token, so its format and checksum need no check.
   const entry = cache.findByDigest(digest);
   const sessionId = entry?.snapshot.session.sessionId ?? sessionIdIn(text);
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
   return {
-    kind: "asked",
+    kind: "input",
     tenantId,
     token: text,
     sessionId,
@@ -78,7 +78,7 @@ export function readCall(
     digest: entry?.digest ?? digest,
     followed: undefined,
     touch: options.touch ?? true,
-    conditions: given === undefined ? undefined : conditionsOf(options),
+    conditions: input === undefined ? undefined : conditionsOf(options),
     minRevision: options.minRevision,
     versionHint: options.versionHint ?? 0,
     skipsCache: false,
@@ -88,7 +88,7 @@ export function readCall(
 }
 
 /** Builds the validation of a followed session. It is not activity and accepts no stale result. */
-export function askFollowed(
+export function followedInput(
   followed: Followed,
   minRevision: Revision | undefined,
 ): ValidationInput {
@@ -97,7 +97,7 @@ export function askFollowed(
     tokenFamily,
   } = followed;
   return {
-    kind: "asked",
+    kind: "input",
     tenantId,
     token: "",
     sessionId,
@@ -122,20 +122,20 @@ export function keyOf({ digest, tenantId = "" }: ValidationInput): string {
 }
 
 /** True if the call named a tenant other than `tenantId`. */
-export function isForAnother(asked: ValidationInput, tenantId: string): boolean {
-  return asked.tenantId !== tenantId && asked.tenantId !== undefined;
+export function isOtherTenant(input: ValidationInput, tenantId: string): boolean {
+  return input.tenantId !== tenantId && input.tenantId !== undefined;
 }
 
-function conditionsOf(given: Conditions): ResolvedConditions | undefined {
-  const { audienceClientIds = [], binding, requirements } = given;
+function conditionsOf(input: Conditions): ResolvedConditions | undefined {
+  const { audienceClientIds = [], binding, requirements } = input;
   if (audienceClientIds.length === 0 && binding === undefined && requirements === undefined) {
     return undefined;
   }
   return {
     audienceClientIds,
     binding: binding && {
-      ipAddress: keptAddress(binding.ipAddress ?? ""),
-      userAgent: keptUserAgent(binding.userAgent ?? ""),
+      ipAddress: storableAddress(binding.ipAddress ?? ""),
+      userAgent: storableUserAgent(binding.userAgent ?? ""),
       deviceId: binding.deviceId ?? "",
     },
     minAal: requirements?.minAal ?? 0,

@@ -86,13 +86,13 @@ export interface ValidResult<Form extends Partial<Model> = Partial<Model>> exten
 /** A validation result, with its supporting data if it is `valid`. */
 export interface ValidationResult {
   readonly validation: Validation;
-  readonly grounds?: Grounds;
+  readonly sourceEntry?: SourceEntry;
 }
 
 /**
  * The data of a valid response, and the send time of its request, from which its durations count.
  */
-export interface Grounds {
+export interface SourceEntry {
   readonly snapshot: SessionSnapshot;
   readonly sentAt: Instant;
 }

@@ -19,21 +19,21 @@ import { validationSender, type SendValidation } from "../transport/validation-s
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
 import {
-  type Arrival,
+  type Exchange,
   type Flight,
   type FlightOutcome,
   type Sending,
   SingleFlight,
   unlessAborted,
-  unusableAnswers,
+  unusableResponses,
 } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
 import type { TouchReporter } from "./touch-reporter.js";
 import type { ValidateOptions } from "./validate-options.js";
 import { countOne, type ValidationCounters } from "./validation-counters.js";
 import {
-  askFollowed,
-  isForAnother,
+  followedInput,
+  isOtherTenant,
   keyOf,
   readCall,
   type ValidationInput,
@@ -67,7 +67,7 @@ const FOREIGN = { kind: "refused", outcome: "not-found" } as const;
 const TOO_MANY_CALLS = { reason: "too-many-calls", retryAfterMs: undefined } as const;
 
 /** The validator's dependencies. */
-interface ValidatorParts {
+interface ValidatorContext {
   readonly options: ResolvedOptions;
   readonly transport: Transport;
   readonly cache: ValidationCache;
@@ -76,32 +76,32 @@ interface ValidatorParts {
   readonly refusals: TenantRefusals;
   readonly counters: ValidationCounters;
   /** Called with each of the authority's responses for a token. */
-  readonly onAnswer: (request: PendingValidation, reply: ValidationReply) => void;
+  readonly onResponse: (request: PendingValidation, reply: ValidationReply) => void;
 }
 
 /**
  * Validates tokens: from the cache while a lease allows it, and otherwise through the authority.
  */
 export class Validator {
-  readonly #parts: ValidatorParts;
+  readonly #context: ValidatorContext;
   readonly #clock: Clock;
   readonly #flights = new SingleFlight();
-  readonly #held: RetryAfterGate;
+  readonly #retryAfter: RetryAfterGate;
   readonly #rereader: Rereader;
-  readonly #send: SendValidation;
+  readonly #sender: SendValidation;
 
-  constructor(parts: ValidatorParts) {
-    this.#parts = parts;
-    this.#clock = parts.options.clock;
-    this.#held = new RetryAfterGate(this.#clock);
+  constructor(context: ValidatorContext) {
+    this.#context = context;
+    this.#clock = context.options.clock;
+    this.#retryAfter = new RetryAfterGate(this.#clock);
     this.#rereader = new Rereader({
       clock: this.#clock,
       flights: this.#flights,
-      boundMs: () => parts.watch.boundMs,
-      recall: (asked) => this.#fromMemory(asked, instantOf(this.#clock)),
-      answer: (asked) => this.#answer(asked),
+      boundMs: () => context.watch.boundMs,
+      fromCache: (input) => this.#fromCache(input, instantOf(this.#clock)),
+      validate: (input) => this.#validate(input),
     });
-    this.#send = validationSender(parts.transport, parts.options);
+    this.#sender = validationSender(context.transport, context.options);
   }
 
   /** The number of requests in flight to the authority. */
@@ -110,65 +110,65 @@ export class Validator {
   }
 
   /** Validates from the cache only; undefined on a cache miss. */
-  recall(
+  validateCached(
     token: unknown,
     options: ValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | undefined {
-    const asked = readCall(token, options, { scope, cache: this.#parts.cache });
-    if (asked.kind !== "asked") return { validation: asked };
-    return this.#fromMemory(asked, instantOf(this.#clock));
+    const input = readCall(token, options, { scope, cache: this.#context.cache });
+    if (input.kind !== "input") return { validation: input };
+    return this.#fromCache(input, instantOf(this.#clock));
   }
 
   /** Validates a token. A cache hit returns synchronously. Throws only for an invalid option. */
-  answer(
+  validate(
     token: unknown,
     options: ValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | Promise<ValidationResult> {
-    const asked = readCall(token, options, { scope, cache: this.#parts.cache });
-    if (asked.kind !== "asked") return { validation: asked };
-    if (asked.staleMaxMs > 0) this.#parts.watch.noteStaleAllowed();
-    return asked.versionHint > 0 ? this.#rereader.answer({ ...asked }) : this.#answer(asked);
+    const input = readCall(token, options, { scope, cache: this.#context.cache });
+    if (input.kind !== "input") return { validation: input };
+    if (input.staleMaxMs > 0) this.#context.watch.recordStaleAllowed();
+    return input.versionHint > 0 ? this.#rereader.validate({ ...input }) : this.#validate(input);
   }
 
   /** Checks that a followed session is still live and still has the same token family. */
-  async answerFollowed(
+  async validateFollowed(
     followed: Followed,
     minRevision: Revision | undefined,
   ): Promise<ValidationResult> {
-    return await this.#answer(askFollowed(followed, minRevision));
+    return await this.#validate(followedInput(followed, minRevision));
   }
 
-  #answer(asked: ValidationInput): ValidationResult | Promise<ValidationResult> {
+  #validate(input: ValidationInput): ValidationResult | Promise<ValidationResult> {
     // Copy the input on a miss. If the objects from `readCall` survived garbage collections while
     // the cache fills, V8 would allocate all later ones in the old generation, including those for
     // hits.
-    return this.#fromMemory(asked, instantOf(this.#clock)) ?? this.#miss({ ...asked });
+    return this.#fromCache(input, instantOf(this.#clock)) ?? this.#miss({ ...input });
   }
 
-  #miss(asked: ValidationInput): Promise<ValidationResult> {
-    this.#parts.counters.misses += 1;
-    const { tracer } = this.#parts.options;
-    if (tracer !== undefined) return traceMiss(tracer, () => this.#fromAuthority(asked));
-    return this.#fromAuthority(asked);
+  #miss(input: ValidationInput): Promise<ValidationResult> {
+    this.#context.counters.misses += 1;
+    const { tracer } = this.#context.options;
+    if (tracer !== undefined) return traceMiss(tracer, () => this.#fromAuthority(input));
+    return this.#fromAuthority(input);
   }
 
-  #fromMemory(asked: ValidationInput, now: Instant): ValidationResult | undefined {
-    const { cache, counters } = this.#parts;
-    const hit = cache.lookup(asked, now);
-    if (hit.kind === "denied") return this.#deny(asked, hit);
-    if (hit.kind === "miss" || asked.skipsCache) return undefined;
+  #fromCache(input: ValidationInput, now: Instant): ValidationResult | undefined {
+    const { cache, counters } = this.#context;
+    const hit = cache.lookup(input, now);
+    if (hit.kind === "denied") return this.#deny(input, hit);
+    if (hit.kind === "miss" || input.skipsCache) return undefined;
     const { snapshot } = hit.entry;
     const elapsedMs = ageMs(hit.entry.sentAt, now);
     // Near the idle deadline a background touch could arrive too late, so ask the authority
     // directly.
-    if (asked.touch && this.#isNearIdle(snapshot, elapsedMs)) return undefined;
+    if (input.touch && this.#isNearIdle(snapshot, elapsedMs)) return undefined;
     counters.hits += 1;
-    if (isForAnother(asked, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
-    const verdict = checkConditions(snapshot, asked.conditions, elapsedMs);
+    if (isOtherTenant(input, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
+    const verdict = checkConditions(snapshot, input.conditions, elapsedMs);
     if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
-    if (asked.touch) this.#parts.touches.record(snapshot.session, asked.digest, now);
+    if (input.touch) this.#context.touches.record(snapshot.session, input.digest, now);
     return {
       validation: {
         kind: "valid",
@@ -179,7 +179,7 @@ export class Validator {
         superseded: snapshot.superseded,
         bindingWarnings: verdict.bindingWarnings,
       },
-      grounds: hit.entry,
+      sourceEntry: hit.entry,
     };
   }
 
@@ -188,53 +188,53 @@ export class Validator {
    * about it.
    */
   #deny(
-    asked: ValidationInput,
+    input: ValidationInput,
     { outcome, ended }: Extract<LookupResult, { kind: "denied" }>,
   ): ValidationResult {
-    const { cache, counters, refusals } = this.#parts;
-    const owner = cache.tombstoneTenant(asked.sessionId);
+    const { cache, counters, refusals } = this.#context;
+    const owner = cache.tombstoneTenant(input.sessionId);
     counters.deniedFromMemory += 1;
-    if (owner !== "" && isForAnother(asked, owner)) {
-      refusals.of(owner)?.noteRoutine("not-found");
+    if (owner !== "" && isOtherTenant(input, owner)) {
+      refusals.of(owner)?.recordRoutine("not-found");
       return { validation: { kind: "invalid", outcome: "not-found" } };
     }
-    refusals.of(owner === "" ? asked.tenantId : owner)?.noteRoutine(outcome);
+    refusals.of(owner === "" ? input.tenantId : owner)?.recordRoutine(outcome);
     return { validation: { kind: "invalid", outcome, ended } };
   }
 
-  async #fromAuthority(asked: ValidationInput): Promise<ValidationResult> {
-    const key = keyOf(asked);
+  async #fromAuthority(input: ValidationInput): Promise<ValidationResult> {
+    const key = keyOf(input);
     for (let requests = 1; ; requests += 1) {
-      const refusal = this.#held.find(key);
-      if (refusal !== undefined) return this.#unanswered(asked, refusal);
-      const flight = this.#board(asked, key);
-      if (flight === undefined) return this.#unanswered(asked, TOO_MANY_CALLS);
-      const { signal } = asked;
+      const rejection = this.#retryAfter.find(key);
+      if (rejection !== undefined) return this.#onFailure(input, rejection);
+      const flight = this.#joinOrStart(input, key);
+      if (flight === undefined) return this.#onFailure(input, TOO_MANY_CALLS);
+      const { signal } = input;
       const outcome = await (signal ? unlessAborted(flight.outcome, signal) : flight.outcome);
       if ("error" in outcome && !flight.sending.isWithdrawn) {
-        return this.#unanswered(asked, outcome.error);
+        return this.#onFailure(input, outcome.error);
       }
-      const answer =
+      const validate =
         "error" in outcome
-          ? (this.#fromMemory(asked, instantOf(this.#clock)) ?? "ask-again")
-          : this.#judge(asked, flight, outcome);
-      if (answer !== "ask-again") return answer;
-      if (requests >= REQUESTS_MAX) return this.#unanswered(asked, unusableAnswers(requests));
+          ? (this.#fromCache(input, instantOf(this.#clock)) ?? "retry")
+          : this.#checkResponse(input, flight, outcome);
+      if (validate !== "retry") return validate;
+      if (requests >= REQUESTS_MAX) return this.#onFailure(input, unusableResponses(requests));
     }
   }
 
   /** Checks a response on behalf of one caller, which either sent the request or joined it. */
-  #judge(
-    asked: ValidationInput,
+  #checkResponse(
+    input: ValidationInput,
     flight: Flight,
-    { request, reply }: Arrival,
-  ): ValidationResult | "ask-again" {
-    const { cache, counters, touches } = this.#parts;
+    { request, reply }: Exchange,
+  ): ValidationResult | "retry" {
+    const { cache, counters, touches } = this.#context;
     const now = instantOf(this.#clock);
     const verdict = cache.checkResponse(request, reply, now);
     if (verdict.kind === "discard") {
       countOne(counters.discarded, verdict.cause);
-      return "ask-again";
+      return "retry";
     }
     if (verdict.kind === "deny") {
       const { outcome, ended } = verdict;
@@ -243,68 +243,68 @@ export class Validator {
       };
     }
     const { snapshot } = verdict;
-    const { minRevision } = asked;
+    const { minRevision } = input;
     if (minRevision !== undefined && compareRevisions(snapshot.asOf, minRevision) < 0) {
-      return "ask-again";
+      return "retry";
     }
-    const met = checkConditions(snapshot, asked.conditions, verdict.ageMs);
-    if (met.kind === "refused") return this.#refuse(snapshot, met);
-    if (asked.touch && !flight.touch) {
-      touches.record(snapshot.session, asked.digest, now);
+    const conditions = checkConditions(snapshot, input.conditions, verdict.ageMs);
+    if (conditions.kind === "refused") return this.#refuse(snapshot, conditions);
+    if (input.touch && !flight.touch) {
+      touches.record(snapshot.session, input.digest, now);
       if (this.#isNearIdle(snapshot, verdict.ageMs)) touches.flushSoon();
     }
-    const keptMs = reply.cacheable ? Math.min(verdict.grantedMs, snapshot.validForMs) : 0;
+    const cacheableMs = reply.cacheable ? Math.min(verdict.grantedMs, snapshot.validForMs) : 0;
     return {
       validation: {
         kind: "valid",
         session: snapshot.session,
         source: "authority",
         ageMs: verdict.ageMs,
-        holdsForMs: Math.max(0, keptMs - verdict.ageMs),
+        holdsForMs: Math.max(0, cacheableMs - verdict.ageMs),
         superseded: snapshot.superseded,
-        bindingWarnings: met.bindingWarnings,
+        bindingWarnings: conditions.bindingWarnings,
       },
-      grounds: { snapshot, sentAt: request.sentAt },
+      sourceEntry: { snapshot, sentAt: request.sentAt },
     };
   }
 
   /** Joins the token's request in flight, or starts one; undefined if `inFlightMax` is reached. */
-  #board(asked: ValidationInput, key: string): Flight | undefined {
-    const { cache, options } = this.#parts;
-    const known = this.#flights.find(key, (request) => cache.isJoinable(request));
-    if (known !== undefined && asked.minRevision === undefined) return known;
+  #joinOrStart(input: ValidationInput, key: string): Flight | undefined {
+    const { cache, options } = this.#context;
+    const inFlight = this.#flights.find(key, (request) => cache.isJoinable(request));
+    if (inFlight !== undefined && input.minRevision === undefined) return inFlight;
     if (this.#flights.count >= options.inFlightMax) return undefined;
     const sending: Sending = { key, request: undefined, isWithdrawn: false };
     // A call with conditions counts as activity only after the conditions have passed.
-    const touch = asked.touch && asked.conditions === undefined;
-    const flight = { sending, touch, outcome: this.#fly(asked, sending, touch) };
+    const touch = input.touch && input.conditions === undefined;
+    const flight = { sending, touch, outcome: this.#send(input, sending, touch) };
     this.#flights.add(flight);
     return flight;
   }
 
-  #fly(asked: ValidationInput, sending: Sending, touch: boolean): Promise<FlightOutcome> {
-    const { cache, options, watch } = this.#parts;
-    const { tenantId = "", token, minRevision } = asked;
+  #send(input: ValidationInput, sending: Sending, touch: boolean): Promise<FlightOutcome> {
+    const { cache, options, watch } = this.#context;
+    const { tenantId = "", token, minRevision } = input;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     this.#flights.started();
-    return this.#send({
-      call: { tenantId, anyTenant, token, followed: nameOf(asked), touch, minRevision },
-      partition: partitionOf(asked.sessionId),
+    return this.#sender({
+      call: { tenantId, anyTenant, token, followed: nameOf(input), touch, minRevision },
+      partition: partitionOf(input.sessionId),
       deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
       isNeeded: () => {
-        sending.isWithdrawn = this.#isHit(asked);
+        sending.isWithdrawn = this.#isHit(input);
         return !sending.isWithdrawn;
       },
       onSend: () => {
-        sending.request = cache.beginValidation(asked.sessionId, instantOf(this.#clock));
+        sending.request = cache.beginValidation(input.sessionId, instantOf(this.#clock));
       },
       // The caller has given up, but the response can still serve the next one from the cache.
-      onLate: (late) => this.#arrive(asked, sending, late),
+      onLate: (late) => this.#onResponse(input, sending, late),
     }).then(
-      (answer) => {
+      (validate) => {
         this.#flights.ended(sending);
         try {
-          return this.#arrive(asked, sending, answer);
+          return this.#onResponse(input, sending, validate);
         } catch (thrown) {
           // A custom transport can return anything.
           return { error: toSessionAuthorityError(thrown) };
@@ -313,32 +313,32 @@ export class Validator {
       (thrown: unknown) => {
         const error = toSessionAuthorityError(thrown);
         this.#flights.ended(sending);
-        this.#held.note(sending.key, error);
+        this.#retryAfter.record(sending.key, error);
         return { error };
       },
     );
   }
 
   /** After an outage, a renewed lease turns most of the queued validations into cache hits. */
-  #isHit(asked: ValidationInput): boolean {
+  #isHit(input: ValidationInput): boolean {
     const now = instantOf(this.#clock);
-    const hit = this.#parts.cache.lookup(asked, now);
-    if (hit.kind !== "hit" || asked.skipsCache) return false;
-    return !asked.touch || !this.#isNearIdle(hit.entry.snapshot, ageMs(hit.entry.sentAt, now));
+    const hit = this.#context.cache.lookup(input, now);
+    if (hit.kind !== "hit" || input.skipsCache) return false;
+    return !input.touch || !this.#isNearIdle(hit.entry.snapshot, ageMs(hit.entry.sentAt, now));
   }
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
-  #arrive(asked: ValidationInput, { request }: Sending, answer: ValidationReply): Arrival {
-    const { cache, counters, options } = this.#parts;
-    const { tenantId = "", digest, followed } = asked;
+  #onResponse(input: ValidationInput, { request }: Sending, validate: ValidationReply): Exchange {
+    const { cache, counters, options } = this.#context;
+    const { tenantId = "", digest, followed } = input;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     if (request === undefined)
       throw new Error("Internal error: a validation response arrived before its request was sent");
-    if (followed !== undefined) return { request, reply: withSession(answer, followed) };
-    const reply = this.#ifCovered(ofTenant(answer, anyTenant ?? [tenantId]));
-    const refusal = cache.fill(request, { digest, reply }, instantOf(this.#clock));
-    if (refusal !== undefined) countOne(counters.fillsRefused, refusal);
-    this.#parts.onAnswer(request, reply);
+    if (followed !== undefined) return { request, reply: withSession(validate, followed) };
+    const reply = this.#ifCovered(ofTenant(validate, anyTenant ?? [tenantId]));
+    const rejection = cache.fill(request, { digest, reply }, instantOf(this.#clock));
+    if (rejection !== undefined) countOne(counters.fillsRefused, rejection);
+    this.#context.onResponse(request, reply);
     return { request, reply };
   }
 
@@ -346,24 +346,24 @@ export class Validator {
    * Marks a response as not cacheable if this client may not receive its tenant's events (P-62).
    */
   #ifCovered(reply: ValidationReply): ValidationReply {
-    const isCovered = this.#parts.watch.coverage.includes(reply.session?.tenantId ?? "");
+    const isCovered = this.#context.watch.coverage.includes(reply.session?.tenantId ?? "");
     return isCovered ? reply : { ...reply, cacheable: false };
   }
 
   /**
-   * Returns the result after a failed call: `lookupStale` if the caller allows it, and `unavailable`
+   * Returns the result after a failed call: `stale` if the caller allows it, and `unavailable`
    * otherwise.
    */
-  #unanswered(
-    asked: ValidationInput,
+  #onFailure(
+    input: ValidationInput,
     error: Pick<SessionAuthorityError, "reason" | "retryAfterMs">,
   ): ValidationResult {
-    const { cache, counters } = this.#parts;
+    const { cache, counters } = this.#context;
     const now = instantOf(this.#clock);
-    const mayBeStale = STALE_AFTER.has(error.reason) && asked.staleMaxMs > 0;
-    const stale = mayBeStale ? cache.lookupStale(asked, now) : undefined;
+    const mayBeStale = STALE_AFTER.has(error.reason) && input.staleMaxMs > 0;
+    const stale = mayBeStale ? cache.lookupStale(input, now) : undefined;
     if (stale !== undefined) {
-      return this.#fromStale(asked, stale.entry, { ageMs: stale.ageMs, now });
+      return this.#fromStale(input, stale.entry, { ageMs: stale.ageMs, now });
     }
     counters.unavailable += 1;
     const { reason, retryAfterMs } = error;
@@ -377,18 +377,18 @@ export class Validator {
   }
 
   #fromStale(
-    asked: ValidationInput,
+    input: ValidationInput,
     entry: CacheEntry,
     age: { ageMs: number; now: Instant },
   ): ValidationResult {
-    const { counters, touches, watch } = this.#parts;
+    const { counters, touches, watch } = this.#context;
     const { snapshot } = entry;
-    if (isForAnother(asked, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
-    const verdict = checkConditions(snapshot, asked.conditions, ageMs(entry.sentAt, age.now));
+    if (isOtherTenant(input, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
+    const verdict = checkConditions(snapshot, input.conditions, ageMs(entry.sentAt, age.now));
     if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
     counters.staleAccepts += 1;
-    watch.noteStaleAccept();
-    if (asked.touch) touches.record(snapshot.session, asked.digest, age.now);
+    watch.recordStaleAccept();
+    if (input.touch) touches.record(snapshot.session, input.digest, age.now);
     return { validation: { kind: "stale", session: snapshot.session, ageMs: age.ageMs } };
   }
 
@@ -396,15 +396,15 @@ export class Validator {
     { session: { sessionId, tenantId } }: SessionSnapshot,
     { outcome, mismatches = [] }: Extract<ConditionVerdict, { kind: "refused" }>,
   ): ValidationResult {
-    const refusals = this.#parts.refusals.of(tenantId);
-    if (outcome === "binding-mismatch") refusals?.noteMismatch(sessionId, mismatches);
-    else refusals?.noteRoutine(outcome);
+    const refusals = this.#context.refusals.of(tenantId);
+    if (outcome === "binding-mismatch") refusals?.recordMismatch(sessionId, mismatches);
+    else refusals?.recordRoutine(outcome);
     return { validation: { kind: "invalid", outcome } };
   }
 
   #isNearIdle(snapshot: SessionSnapshot, elapsedMs: number): boolean {
     if (snapshot.session.idleExpiresAtMs === undefined) return false;
-    return snapshot.validForMs - elapsedMs <= 2 * this.#parts.options.touchFlushMs;
+    return snapshot.validForMs - elapsedMs <= 2 * this.#context.options.touchFlushMs;
   }
 }
 

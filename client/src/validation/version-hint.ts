@@ -12,15 +12,15 @@ const WASTED_EVERY_MS = 1_000;
 /** The number of sessions whose wasted rereads are remembered. */
 const SESSIONS_MAX = 10_000;
 
-interface RereaderParts {
+interface RereaderContext {
   readonly clock: Clock;
   readonly flights: SingleFlight;
   /** Returns the staleness bound, in ms. */
   readonly boundMs: () => number;
   /** Validates from the cache only; undefined on a cache miss. */
-  readonly recall: (asked: ValidationInput) => ValidationResult | undefined;
+  readonly fromCache: (input: ValidationInput) => ValidationResult | undefined;
   /** Validates as if there were no hint. */
-  readonly answer: (asked: ValidationInput) => ValidationResult | Promise<ValidationResult>;
+  readonly validate: (input: ValidationInput) => ValidationResult | Promise<ValidationResult>;
 }
 
 /**
@@ -30,54 +30,54 @@ interface RereaderParts {
  * limit, so a session may be written and read at any rate.
  */
 export class Rereader {
-  readonly #parts: RereaderParts;
+  readonly #context: RereaderContext;
   /** For each session, the time at which its whole burst is available again. */
   readonly #refilledAtMs = new BoundedMap<string, number>(SESSIONS_MAX, () => undefined);
 
-  constructor(parts: RereaderParts) {
-    this.#parts = parts;
+  constructor(context: RereaderContext) {
+    this.#context = context;
   }
 
-  async answer(asked: ValidationInput): Promise<ValidationResult> {
-    const { clock, flights, boundMs, recall, answer } = this.#parts;
+  async validate(input: ValidationInput): Promise<ValidationResult> {
+    const { clock, flights, boundMs, fromCache, validate } = this.#context;
     const calledAt = instantOf(clock);
     // A request that was sent before this call may also have been sent before the write.
-    const earlier = flights.find(keyOf(asked), () => true);
+    const earlier = flights.find(keyOf(input), () => true);
     const mayHaveJoined = earlier?.sending.request !== undefined;
-    const first = await answer(asked);
+    const first = await validate(input);
     const { validation } = first;
-    if (validation.kind !== "valid" || !isOlder(first, asked)) return first;
+    if (validation.kind !== "valid" || !isOlder(first, input)) return first;
     if (validation.source === "authority" && !mayHaveJoined) return first;
-    if (this.#debtMs(asked) > (WASTED_BURST - 1) * WASTED_EVERY_MS) return first;
+    if (this.#debtMs(input) > (WASTED_BURST - 1) * WASTED_EVERY_MS) return first;
 
     // Give up while the first result is still usable, so that a hint cannot cause a failure.
     const { holdsForMs } = validation;
     const usableMs = holdsForMs > 0 ? holdsForMs : boundMs() - validation.ageMs;
     const limit = AbortSignal.timeout(Math.max(0, Math.floor(usableMs / 2)));
     const signal =
-      asked.signal instanceof AbortSignal ? AbortSignal.any([limit, asked.signal]) : limit;
-    const reread = { ...asked, signal, touch: false, staleMaxMs: 0 };
+      input.signal instanceof AbortSignal ? AbortSignal.any([limit, input.signal]) : limit;
+    const reread = { ...input, signal, touch: false, staleMaxMs: 0 };
     // Waiting keeps one reread in flight per token, which the callers that waited then share.
     if (mayHaveJoined) await unlessAborted(earlier.outcome, signal);
-    const cached = mayHaveJoined ? recall(reread) : undefined;
-    if (cached !== undefined && !isOlder(cached, asked)) return cached;
+    const cached = mayHaveJoined ? fromCache(reread) : undefined;
+    if (cached !== undefined && !isOlder(cached, input)) return cached;
 
-    const second = signal.aborted ? undefined : await answer({ ...reread, skipsCache: true });
-    const isAnswered = second !== undefined && second.validation.kind !== "unavailable";
-    if (!isAnswered || isOlder(second, asked)) this.#noteWasted(asked);
-    if (isAnswered) return second;
+    const second = signal.aborted ? undefined : await validate({ ...reread, skipsCache: true });
+    const isAvailable = second !== undefined && second.validation.kind !== "unavailable";
+    if (!isAvailable || isOlder(second, input)) this.#recordWasted(input);
+    if (isAvailable) return second;
     const isUsable = ageMs(calledAt, instantOf(clock)) < usableMs;
-    return recall(reread) ?? (isUsable ? first : await answer(asked));
+    return fromCache(reread) ?? (isUsable ? first : await validate(input));
   }
 
   #debtMs({ sessionId }: ValidationInput): number {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#context.clock.monotonicMs();
     return Math.max(0, (this.#refilledAtMs.get(sessionId) ?? nowMs) - nowMs);
   }
 
-  #noteWasted(asked: ValidationInput): void {
-    const debtMs = Math.min(this.#debtMs(asked) + WASTED_EVERY_MS, WASTED_BURST * WASTED_EVERY_MS);
-    this.#refilledAtMs.set(asked.sessionId, this.#parts.clock.monotonicMs() + debtMs);
+  #recordWasted(input: ValidationInput): void {
+    const debtMs = Math.min(this.#debtMs(input) + WASTED_EVERY_MS, WASTED_BURST * WASTED_EVERY_MS);
+    this.#refilledAtMs.set(input.sessionId, this.#context.clock.monotonicMs() + debtMs);
   }
 }
 

@@ -38,8 +38,8 @@ export function formatCheckpoint({ deploymentId, tenants, position }: Checkpoint
 }
 
 /** Decodes a checkpoint, ignoring white space around it. Throws `InvalidArgumentError`. */
-export function parseCheckpoint(given: string): Checkpoint {
-  const trimmed = given.length > LENGTH_MAX ? "" : given.trim();
+export function parseCheckpoint(input: string): Checkpoint {
+  const trimmed = input.length > LENGTH_MAX ? "" : input.trim();
   const [, deployment = "", tenants = "", revisions = ""] = SHAPE.exec(trimmed) ?? [];
   const parts = revisions.split("_");
   const checkpoint = {
@@ -51,7 +51,7 @@ export function parseCheckpoint(given: string): Checkpoint {
   if (formatCheckpoint(checkpoint) === trimmed) return checkpoint;
   throw argumentError(
     "checkpoint",
-    `Invalid checkpoint: ${describeValue(given)} that is damaged or did not come from watch(). ` +
+    `Invalid checkpoint: ${describeValue(input)} that is damaged or did not come from watch(). ` +
       "Omit the checkpoint to start at the end of the log, and treat that as a gap",
   );
 }

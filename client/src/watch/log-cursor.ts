@@ -24,7 +24,7 @@ export class LogCursor {
   #tenants: string;
   #position: (Revision | undefined)[];
   /** True once the consumer may have a checkpoint. A partition that starts later has a gap. */
-  #isPromised: boolean;
+  #isGuaranteed: boolean;
   /** True if the authority refused the position. It stays in checkpoints until a stream opens. */
   #isRefused = false;
 
@@ -34,17 +34,17 @@ export class LogCursor {
     this.#deploymentId = from?.deploymentId ?? "";
     this.#tenants = from?.tenants ?? "";
     this.#position = from === undefined ? noPosition() : [...from.position];
-    this.#isPromised = from !== undefined;
+    this.#isGuaranteed = from !== undefined;
   }
 
   /** True if a partition without a position can still start without a gap. */
   get isStarting(): boolean {
-    return !this.#isPromised && this.#position.includes(undefined);
+    return !this.#isGuaranteed && this.#position.includes(undefined);
   }
 
   /** Returns the checkpoint of the current position. */
   checkpoint(): string {
-    this.#isPromised = true;
+    this.#isGuaranteed = true;
     const position = this.#position;
     return formatCheckpoint({
       deploymentId: this.#deploymentId,
@@ -104,7 +104,7 @@ export class LogCursor {
   #start(revisions: readonly Revision[]): readonly Found[] {
     const first = revisions.filter(({ partition }) => this.#position[partition] === undefined);
     for (const at of first) this.#position[at.partition] = at;
-    return this.#isPromised ? this.#gap("late-start", first) : [];
+    return this.#isGuaranteed ? this.#gap("late-start", first) : [];
   }
 
   #advance(ranges: readonly RevisionRange[], events: readonly RevocationEvent[]): readonly Found[] {

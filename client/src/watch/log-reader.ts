@@ -3,7 +3,7 @@ import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "
 import type { WatchMessage } from "../base/event.js";
 import type { Randomness } from "../base/random.js";
 import { Backoff, STEADY_MS } from "../sync/backoff.js";
-import { causeOf, LASTING_FAILURES_MIN, PERSISTENT_CAUSES } from "../sync/failure-tracker.js";
+import { causeOf, PERSISTENT_FAILURES_MIN, PERSISTENT_CAUSES } from "../sync/failure-tracker.js";
 import { isPositionRefused } from "../sync/sync-context.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import type { Transport, WatchCall, WatchStream } from "../transport/transport.js";
@@ -11,7 +11,7 @@ import type { LogCursor } from "./log-cursor.js";
 import type { WatchEvent } from "./watch-event.js";
 
 /** The dependencies that all watchers of a client share. */
-export interface ReaderParts {
+export interface ReaderContext {
   readonly transport: Pick<Transport, "watch">;
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -47,7 +47,7 @@ const STARTING_MESSAGES_MAX = 4;
  * resume at its own position.
  */
 export class LogReader {
-  readonly #parts: ReaderParts;
+  readonly #context: ReaderContext;
   readonly #cursor: LogCursor;
   readonly #sink: ReaderSink;
   readonly #backoff: Backoff;
@@ -56,15 +56,15 @@ export class LogReader {
   #opening: Timer | undefined;
   #silence: Timer | undefined;
   #silenceMs = SILENCE_MIN_MS;
-  #lastingFailures = 0;
+  #persistentFailures = 0;
   #reported: "connected" | "disconnected" | undefined;
   #lastCheckpoint = "";
 
-  constructor(parts: ReaderParts, cursor: LogCursor, sink: ReaderSink) {
-    this.#parts = parts;
+  constructor(context: ReaderContext, cursor: LogCursor, sink: ReaderSink) {
+    this.#context = context;
     this.#cursor = cursor;
     this.#sink = sink;
-    this.#backoff = new Backoff(parts.randomness);
+    this.#backoff = new Backoff(context.randomness);
   }
 
   /** Starts reading at the cursor, unless the reader is already running. */
@@ -85,12 +85,12 @@ export class LogReader {
 
   #open(): void {
     this.stop();
-    const call = { ...this.#parts.identity, ...this.#cursor.request() };
+    const call = { ...this.#context.identity, ...this.#cursor.request() };
     const attempt: Attempt = { hasPosition: call.position.length > 0, messages: 0 };
     this.#attempt = attempt;
     this.#expectMessage(attempt);
     try {
-      attempt.stream = this.#parts.transport.watch(call, {
+      attempt.stream = this.#context.transport.watch(call, {
         onMessage: (message) => {
           if (this.#attempt === attempt) this.#onMessage(attempt, message);
         },
@@ -107,7 +107,7 @@ export class LogReader {
 
   #openIn(delayMs: number): void {
     this.#opening?.cancel();
-    this.#opening = this.#parts.clock.setTimer(delayMs, this.#open.bind(this), "keeps-alive");
+    this.#opening = this.#context.clock.setTimer(delayMs, this.#open.bind(this), "keeps-alive");
   }
 
   #expectMessage(attempt: Attempt): void {
@@ -115,18 +115,18 @@ export class LogReader {
       this.#onEnd(attempt, silent(this.#silenceMs));
     };
     this.#silence?.cancel();
-    this.#silence = this.#parts.clock.setTimer(this.#silenceMs, onSilence, "keeps-alive");
+    this.#silence = this.#context.clock.setTimer(this.#silenceMs, onSilence, "keeps-alive");
   }
 
   #onMessage(attempt: Attempt, message: WatchMessage): void {
-    const { clock, randomness } = this.#parts;
+    const { clock, randomness } = this.#context;
     if (message.kind === "goaway") {
       this.#openIn(randomness.fraction() * message.reconnectWithinMs);
       return;
     }
     if (message.kind === "opened") {
       attempt.openedAtMs = clock.monotonicMs();
-      this.#lastingFailures = 0;
+      this.#persistentFailures = 0;
       this.#silenceMs = Math.min(Math.max(SILENCE_MIN_MS, message.maxStalenessMs), TIMER_MAX_MS);
     }
     attempt.messages += 1;
@@ -151,13 +151,13 @@ export class LogReader {
   #onEnd({ hasPosition, openedAtMs = Infinity }: Attempt, error: SessionAuthorityError): void {
     this.stop();
     const isRefused = hasPosition && isPositionRefused(error);
-    const isLasting = !isRefused && PERSISTENT_CAUSES.has(causeOf(error));
-    this.#lastingFailures = isLasting ? this.#lastingFailures + 1 : 0;
-    if (this.#lastingFailures >= LASTING_FAILURES_MIN) {
+    const isPersistent = !isRefused && PERSISTENT_CAUSES.has(causeOf(error));
+    this.#persistentFailures = isPersistent ? this.#persistentFailures + 1 : 0;
+    if (this.#persistentFailures >= PERSISTENT_FAILURES_MIN) {
       this.#sink.fail(error);
       return;
     }
-    if (this.#parts.clock.monotonicMs() - openedAtMs >= STEADY_MS) this.#backoff.reset();
+    if (this.#context.clock.monotonicMs() - openedAtMs >= STEADY_MS) this.#backoff.reset();
     this.#openIn(retryAfterMsOf(error) + this.#backoff.nextMs());
     if (isRefused) {
       this.#cursor.refuse();

@@ -38,7 +38,7 @@ const UNAFFECTED: SessionEffect = Object.freeze({ kind: "unaffected" });
 const VALID_AT = new WeakMap<WatchedSession, Revision>();
 
 /** Records the revision of the validation that returned this object. */
-export function noteValid(session: Session, asOf: Revision): void {
+export function recordValid(session: Session, asOf: Revision): void {
   if (!VALID_AT.has(session)) VALID_AT.set(session, asOf);
 }
 

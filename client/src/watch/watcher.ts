@@ -1,6 +1,6 @@
 import type { SessionAuthorityError } from "../base/errors.js";
 import type { LogCursor } from "./log-cursor.js";
-import { LogReader, type ReaderParts } from "./log-reader.js";
+import { LogReader, type ReaderContext } from "./log-reader.js";
 import type { WatchEvent } from "./watch-event.js";
 
 /** The stream is closed once this many events await the consumer. One message can add 256 more. */
@@ -26,9 +26,9 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
   #isDone = false;
 
   /** Each of the `signals` ends the iteration. Nothing happens before the first `next`. */
-  constructor(parts: ReaderParts, cursor: LogCursor, signals: readonly AbortSignal[]) {
+  constructor(context: ReaderContext, cursor: LogCursor, signals: readonly AbortSignal[]) {
     this.#signals = signals;
-    this.#reader = new LogReader(parts, cursor, {
+    this.#reader = new LogReader(context, cursor, {
       deliver: (events) => {
         this.#add(events);
       },

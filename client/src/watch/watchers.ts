@@ -7,8 +7,8 @@ import { callback, signal, text } from "../options/option-validators.js";
 import { readOptions, type Shape } from "../options/read-options.js";
 import { parseCheckpoint } from "./checkpoint.js";
 import { LogCursor } from "./log-cursor.js";
-import type { ReaderParts } from "./log-reader.js";
-import { noteValid } from "./session-effect.js";
+import type { ReaderContext } from "./log-reader.js";
+import { recordValid } from "./session-effect.js";
 import type { WatchEvent } from "./watch-event.js";
 import { Watcher } from "./watcher.js";
 
@@ -40,13 +40,13 @@ export const ON_REVOKED: Shape<OnRevokedOptions> = { onGap: callback() };
 
 /** Implements `watch` for one client. */
 export class Watchers {
-  readonly #parts: ReaderParts;
+  readonly #context: ReaderContext;
   readonly #cache: ValidationCache;
   readonly #closing = new AbortController();
   #isUsed = false;
 
-  constructor(parts: ReaderParts, cache: ValidationCache) {
-    this.#parts = parts;
+  constructor(context: ReaderContext, cache: ValidationCache) {
+    this.#context = context;
     this.#cache = cache;
     setMaxListeners(Infinity, this.#closing.signal);
   }
@@ -56,16 +56,17 @@ export class Watchers {
     const { checkpoint, signal } = readOptions(options, WATCH);
     const from = checkpoint === undefined ? undefined : parseCheckpoint(checkpoint);
     if (!this.#isUsed) {
-      for (const { snapshot } of this.#cache.entries()) noteValid(snapshot.session, snapshot.asOf);
+      for (const { snapshot } of this.#cache.entries())
+        recordValid(snapshot.session, snapshot.asOf);
       this.#isUsed = true;
     }
     const signals = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
-    return new Watcher(this.#parts, new LogCursor(tenantIds, from), signals);
+    return new Watcher(this.#context, new LogCursor(tenantIds, from), signals);
   }
 
   /** Records a validation for `effectOnSession`. A client that never watches is spared the cost. */
-  onAnswer({ outcome, session, asOf }: ValidationReply): void {
-    if (this.#isUsed && outcome === "valid" && session && asOf) noteValid(session, asOf);
+  onResponse({ outcome, session, asOf }: ValidationReply): void {
+    if (this.#isUsed && outcome === "valid" && session && asOf) recordValid(session, asOf);
   }
 
   /** Ends all iterators, including those that are created later. */

@@ -1,7 +1,7 @@
 import { type FailureReason, toSessionAuthorityError } from "../base/errors.js";
 import { COUNT_WITHHELD } from "../validation/validation-counters.js";
 import { isCrossOrigin, isSafeMethod } from "./csrf.js";
-import type { GateParts } from "./gate-context.js";
+import type { GateContext } from "./gate-context.js";
 import { SessionRefusal } from "./refusal.js";
 import { NO_TOKEN, type VisitState } from "./visit-state.js";
 
@@ -16,8 +16,8 @@ const warned = new WeakSet<object>();
 export async function admit<Native>(
   state: VisitState<Native>,
 ): Promise<SessionRefusal | undefined> {
-  const { request, parts, cookies } = state;
-  const { csrf, whenUnavailable } = parts.options;
+  const { request, context, cookies } = state;
+  const { csrf, whenUnavailable } = context.options;
   // A WebSocket handshake is a GET that can lead to state changes, and its response cannot set
   // cookies.
   const { isTransport = false } = request;
@@ -29,18 +29,18 @@ export async function admit<Native>(
     return new SessionRefusal("cross-origin");
   }
   // Read the form before validating, so that a slow body cannot outlast the validation.
-  const needsToken = isForgeable && isUnsafe && parts.csrfTokens !== undefined;
+  const needsToken = isForgeable && isUnsafe && context.csrfTokens !== undefined;
   const submitted = needsToken ? await submittedCsrfToken(state) : undefined;
 
   const { importedId } = state;
   if (importedId !== undefined && !isHandshake) await exchange(state, importedId);
   if (state.token !== undefined) await state.validate();
   // Keep an unknown imported cookie if the old store is still in use.
-  const isOurs = state.token !== undefined || parts.options.imported?.keep !== true;
-  if (state.validation.kind === "invalid" && isOurs) cookies?.noteInvalid(state.validation);
+  const ownsCookie = state.token !== undefined || context.options.imported?.keep !== true;
+  if (state.validation.kind === "invalid" && ownsCookie) cookies?.recordInvalid(state.validation);
 
   const { session } = state;
-  if (session && needsToken && !parts.csrfTokens.verify(session.sessionId, submitted)) {
+  if (session && needsToken && !context.csrfTokens.verify(session.sessionId, submitted)) {
     return new SessionRefusal("csrf-token");
   }
   if (!isHandshake && claimRotation(state)) await rotate(state);
@@ -69,7 +69,7 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
         : await sessions.exchange(importedId, reach === "both" ? {} : { harmlessIfLate: true });
     if (exchanged !== undefined && exchanged.kind !== "invalid") {
       state.adopt(exchanged, "shared");
-      cookies?.noteExchanged();
+      cookies?.recordExchanged();
     } else if (exchanged === undefined || (exchanged.outcome === "rotated" && reach !== "both")) {
       state.validation = NO_TOKEN;
       if (cookies !== undefined) cookies.hasHiddenSession = reach !== "elsewhere";
@@ -84,14 +84,14 @@ async function exchange<Native>(state: VisitState<Native>, importedId: string): 
         ? { kind: "invalid", outcome: "malformed" }
         : { kind: "unavailable", reason, retryAfterMs };
     if (state.validation.kind === "unavailable")
-      report(state.parts, "could not exchange an imported session's cookie for a token", reason);
+      report(state.context, "could not exchange an imported session's cookie for a token", reason);
   }
 }
 
 /** True if this request should perform a periodic rotation of its token. */
 function claimRotation<Native>(state: VisitState<Native>): boolean {
   const { token, validation, request } = state;
-  const { schedule, options } = state.parts;
+  const { schedule, options } = state.context;
   if (schedule === undefined || token === undefined || state.cookies === undefined) return false;
   // If a thief rotated first, the real user has a retired token. Rotating with it makes the
   // authority detect the reuse and revoke the session.
@@ -111,13 +111,13 @@ async function rotate<Native>(state: VisitState<Native>): Promise<void> {
     const rotation = await state.sessions.rotate(state.token ?? "", { trigger: "periodic" });
     if (rotation.kind === "invalid") {
       state.validation = rotation;
-      state.cookies?.noteInvalid(rotation);
+      state.cookies?.recordInvalid(rotation);
       return;
     }
     state.adopt(rotation, "shared");
   } catch (thrown) {
     report(
-      state.parts,
+      state.context,
       "could not rotate a session token on schedule",
       toSessionAuthorityError(thrown).reason,
     );
@@ -128,10 +128,14 @@ async function rotate<Native>(state: VisitState<Native>): Promise<void> {
  * Logs a failure that no handler sees. A missing role is permanent, so it also emits one process
  * warning.
  */
-function report<Native>(parts: GateParts<Native>, message: string, reason: FailureReason): void {
-  parts.options.logger?.warn(message, { reason });
-  if (reason !== "caller-not-allowed" || warned.has(parts)) return;
-  warned.add(parts);
+function report<Native>(
+  context: GateContext<Native>,
+  message: string,
+  reason: FailureReason,
+): void {
+  context.options.logger?.warn(message, { reason });
+  if (reason !== "caller-not-allowed" || warned.has(context)) return;
+  warned.add(context);
   process.emitWarning(
     `Coatcheck: ${message}, because the authority denied permission. Give this service the "issuer" role`,
   );

@@ -1,4 +1,4 @@
-import { keptAddress, keptUserAgent } from "../base/device-limits.js";
+import { storableAddress, storableUserAgent } from "../base/device-limits.js";
 import type { PresentedBinding } from "../validation/validate-options.js";
 
 /** The header in which one service passes a user's device data and session version to another. */
@@ -17,8 +17,8 @@ interface Forwarded {
 export function encodeForwarded({ binding, version }: Forwarded): string {
   const deviceId = textOf(binding.deviceId);
   return new URLSearchParams({
-    ip: keptAddress(textOf(binding.ipAddress)),
-    agent: keptUserAgent(textOf(binding.userAgent)),
+    ip: storableAddress(textOf(binding.ipAddress)),
+    agent: storableUserAgent(textOf(binding.userAgent)),
     device: deviceId.length > DEVICE_ID_LENGTH_MAX ? "" : deviceId,
     version: String(version),
   }).toString();
@@ -38,6 +38,6 @@ export function decodeForwarded(value: string): Forwarded {
   };
 }
 
-function textOf(given: unknown): string {
-  return typeof given === "string" ? given : "";
+function textOf(input: unknown): string {
+  return typeof input === "string" ? input : "";
 }

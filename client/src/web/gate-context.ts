@@ -58,7 +58,7 @@ export interface ResponseHeaders {
 }
 
 /** The parts that all requests of a gate share. */
-export interface GateParts<Native> {
+export interface GateContext<Native> {
   readonly options: GateOptions<Native>;
   readonly clock: Clock;
   readonly cookies: SessionCookies;

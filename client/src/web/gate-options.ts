@@ -136,17 +136,17 @@ const RULE: Shape<Rule> = {
  * Validates a rule. Throws `InvalidArgumentError` for a requirement that is misspelt or explicitly
  * undefined.
  */
-export function readRule(given: Rule = {}): Rule {
-  return readOptions(given, RULE);
+export function readRule(input: Rule = {}): Rule {
+  return readOptions(input, RULE);
 }
 
 /** Reads the options of a gate. Throws `InvalidArgumentError`. */
-export function readGateOptions<Native>(given: GateOptions<Native>): GateOptions<Native> {
+export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions<Native> {
   const origin = matching(
     /^[a-z-]+:\/\/[\d.:[\]_a-z-]+$/,
     "lower-case origins without a path, such as https://app.example.com",
   );
-  return readOptions<GateOptions<Native>>(given, {
+  return readOptions<GateOptions<Native>>(input, {
     cookie: nested(COOKIE),
     csrf: nested<CsrfOptions<Native>>({
       secrets: narrowing(csrfSecrets),

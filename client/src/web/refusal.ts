@@ -21,7 +21,7 @@ export type RefusalCode =
 
 const LOG_IN = "Please log in.";
 
-const ANSWERS: Readonly<Record<RefusalCode, readonly [401 | 403 | 503, string]>> = {
+const RESPONSES: Readonly<Record<RefusalCode, readonly [401 | 403 | 503, string]>> = {
   "no-token": [401, LOG_IN],
   anonymous: [401, LOG_IN],
   malformed: [401, LOG_IN],
@@ -74,7 +74,7 @@ export class SessionRefusal extends Error {
 
   constructor(code: RefusalCode, details: RefusalDetails = {}) {
     const { ended, retryAfterMs = 0, cause, isBearer = false } = details;
-    const [status, sentence] = ANSWERS[code];
+    const [status, sentence] = RESPONSES[code];
     const userMessage = ended?.reasonUser ?? "";
     super(userMessage === "" ? sentence : userMessage, cause === undefined ? undefined : { cause });
     this.code = code;

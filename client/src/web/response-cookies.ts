@@ -3,7 +3,7 @@ import type { Follow } from "../follow/followers.js";
 import type { TenantSessions } from "../session-client.js";
 import type { Validation } from "../validation/validation.js";
 import { type CookieInputs, decideCookie } from "./cookie-decision.js";
-import type { GateParts, GateRequest } from "./gate-context.js";
+import type { GateContext, GateRequest } from "./gate-context.js";
 import { clearImported } from "./imported-cookie.js";
 import type { Issued } from "./request-session.js";
 import { readCookie } from "./session-cookies.js";
@@ -22,7 +22,7 @@ export class ResponseCookies<Native> {
   hasHiddenSession = false;
   /** Set if the request was refused because of its cookie. */
   wasRefused = false;
-  readonly #parts: GateParts<Native>;
+  readonly #context: GateContext<Native>;
   readonly #request: GateRequest<Native>;
   #intent: CookieInputs["intent"] = "none";
   #presented: { readonly validation: Validation; readonly atMs: number } | undefined;
@@ -34,8 +34,8 @@ export class ResponseCookies<Native> {
   #updated: Session | undefined;
   #wasExchanged = false;
 
-  constructor(parts: GateParts<Native>, request: GateRequest<Native>) {
-    this.#parts = parts;
+  constructor(context: GateContext<Native>, request: GateRequest<Native>) {
+    this.#context = context;
     this.#request = request;
   }
 
@@ -45,24 +45,24 @@ export class ResponseCookies<Native> {
   }
 
   /** Records that the request's cookie is not valid. */
-  noteInvalid(validation: Validation): void {
-    this.#presented = { validation, atMs: this.#parts.clock.monotonicMs() };
+  recordInvalid(validation: Validation): void {
+    this.#presented = { validation, atMs: this.#context.clock.monotonicMs() };
   }
 
   /** Records a new token. `follow` watches it until the response is sent. */
-  noteIssued(issued: Issued, follow?: Follow): void {
+  recordIssued(issued: Issued, follow?: Follow): void {
     this.#begin("issue");
     this.#issued = issued;
     this.#follow = follow;
   }
 
   /** Records that the old store's cookie was exchanged for the issued token. */
-  noteExchanged(): void {
+  recordExchanged(): void {
     this.#wasExchanged = true;
   }
 
   /** Asks to set the request's token again, unless the request has replaced or ended it. */
-  noteRenewal(): void {
+  recordRenewal(): void {
     if (this.#intent === "none") this.#intent = "renew";
   }
 
@@ -81,11 +81,11 @@ export class ResponseCookies<Native> {
   }
 
   /** Records an update, so that the next request sees it at any instance of the application. */
-  noteUpdate(session: Session): void {
+  recordUpdate(session: Session): void {
     this.#updated = session;
   }
 
-  noteLogout(): void {
+  recordLogout(): void {
     this.#begin("logout");
   }
 
@@ -101,13 +101,13 @@ export class ResponseCookies<Native> {
       hasHiddenSession: this.hasHiddenSession,
       presented: validation,
       wasRefused: this.wasRefused,
-      elapsedMs: atMs === undefined ? 0 : this.#parts.clock.monotonicMs() - atMs,
+      elapsedMs: atMs === undefined ? 0 : this.#context.clock.monotonicMs() - atMs,
     });
     this.#follow?.close();
     if (decision === "clear") return this.#clear();
     if (this.#issued !== undefined) return decision === "set" ? this.#issue(this.#issued) : [];
     if (token === undefined || session === undefined) return [];
-    const renewed = decision === "set" ? [this.#parts.cookies.set(token, session)] : [];
+    const renewed = decision === "set" ? [this.#context.cookies.set(token, session)] : [];
     return [...renewed, ...this.#csrf(session), ...this.#version()];
   }
 
@@ -127,7 +127,7 @@ export class ResponseCookies<Native> {
   }
 
   #issue({ token, recoveryToken, session }: Issued): string[] {
-    const { cookies, options } = this.#parts;
+    const { cookies, options } = this.#context;
     const recovery =
       recoveryToken === undefined || options.cookie?.recoveryPath === undefined
         ? this.#clearRecovery()
@@ -139,7 +139,7 @@ export class ResponseCookies<Native> {
 
   /** Returns the CSRF cookie, unless the browser has one for this session. */
   #csrf(session: Session): string[] {
-    const { cookies, csrfTokens } = this.#parts;
+    const { cookies, csrfTokens } = this.#context;
     if (csrfTokens === undefined) return [];
     const held = cookies.read(this.#request.header("cookie"), "csrf");
     if (csrfTokens.verify(session.sessionId, held)) return [];
@@ -147,12 +147,12 @@ export class ResponseCookies<Native> {
   }
 
   #version(): string[] {
-    return this.#updated === undefined ? [] : [this.#parts.cookies.setVersion(this.#updated)];
+    return this.#updated === undefined ? [] : [this.#context.cookies.setVersion(this.#updated)];
   }
 
   /** Only a logout clears the recovery cookie, because an expired session may be recovered. */
   #clear(): string[] {
-    const { cookies, csrfTokens } = this.#parts;
+    const { cookies, csrfTokens } = this.#context;
     return [
       cookies.clear(),
       ...(csrfTokens === undefined ? [] : [cookies.clear("csrf")]),
@@ -162,7 +162,7 @@ export class ResponseCookies<Native> {
   }
 
   #clearRecovery(): string[] {
-    const { cookies, options } = this.#parts;
+    const { cookies, options } = this.#context;
     return options.cookie?.recoveryPath === undefined ? [] : [cookies.clear("recovery")];
   }
 
@@ -171,7 +171,7 @@ export class ResponseCookies<Native> {
    * would exchange it again, and the authority would revoke the session as stolen.
    */
   #clearImported(): string[] {
-    const { cookies, options } = this.#parts;
+    const { cookies, options } = this.#context;
     const { imported, cookie } = options;
     const header = this.#request.header("cookie") ?? "";
     if (imported === undefined || imported.name === cookies.nameOf()) return [];

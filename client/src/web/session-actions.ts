@@ -58,7 +58,7 @@ export class SessionActions<Native> implements RequestSession {
    * True if `require(rule)` would succeed without learning anything from its validation. Only the
    * client evaluates authentication requirements, so a rule that has one always needs `require`.
    */
-  static isKnownToMeet(coatcheck: RequestSession, rule: Rule): boolean {
+  static isKnownToSatisfy(coatcheck: RequestSession, rule: Rule): boolean {
     const session = #state in coatcheck ? coatcheck.#state.justValidated : undefined;
     return (
       session !== undefined &&
@@ -90,7 +90,7 @@ export class SessionActions<Native> implements RequestSession {
     const { allowAnonymous, audienceClientIds, ...requirements } = readRule(rule);
     const mismatch = mismatchOf(this.#validSession(), { allowAnonymous, audienceClientIds });
     if (mismatch !== undefined) throw this.#state.refusal(mismatch);
-    return await this.#validateAgain(requirements);
+    return await this.#revalidate(requirements);
   }
 
   async ensure(options: WithMaps<StartOptions> = {}): Promise<Session> {
@@ -110,25 +110,25 @@ export class SessionActions<Native> implements RequestSession {
   /** `unchanged` has further attributes, for the case that no anonymous session passes them on. */
   async login(options: LoginOptions, unchanged?: ReadonlyMap<string, string>): Promise<Issued> {
     // Validate the options first, so that an invalid login never revokes the current session.
-    const { subject, removeAttributes = [], ...given } = readOptions(options, LOGIN);
+    const { subject, removeAttributes = [], ...input } = readOptions(options, LOGIN);
     readArgument(subject, "subject", name);
-    return await this.#change(async ({ sessions, session, token = "", parts }) => {
+    return await this.#change(async ({ sessions, session, token = "", context }) => {
       this.#expectNoResponse();
       const details = {
-        authenticatedAtMs: parts.clock.wallMs(),
+        authenticatedAtMs: context.clock.wallMs(),
         ...this.#label(),
-        ...given,
-        device: this.#deviceOf(given),
+        ...input,
+        device: this.#deviceOf(input),
       };
       const whole = {
         ...details,
-        ...(unchanged && { attributes: new Map([...unchanged, ...entriesOf(given.attributes)]) }),
+        ...(unchanged && { attributes: new Map([...unchanged, ...entriesOf(input.attributes)]) }),
         subject,
       };
       if (session === undefined) return await this.#create(whole);
       // A session keeps its client id, so only carry over an anonymous session of this adapter's
       // client.
-      if (session.subject === "" && session.clientId === (parts.options.clientId ?? "")) {
+      if (session.subject === "" && session.clientId === (context.options.clientId ?? "")) {
         const bound = await sessions.rotate(token, {
           ...details,
           trigger: "login",
@@ -157,22 +157,24 @@ export class SessionActions<Native> implements RequestSession {
   async logout(options: RevocationOptions = {}): Promise<void> {
     await this.#change(async (state) => {
       const { token, importedId, sessions } = state;
-      const why = { reason: "user-logout", initiatingEntity: "user", ...options } as const;
+      const reason = { reason: "user-logout", initiatingEntity: "user", ...options } as const;
       if (token !== undefined && sessionIdOf(token) !== undefined)
-        await sessions.revoke({ token }, why);
+        await sessions.revoke({ token }, reason);
       if (importedId !== undefined) await sessions.revokeImported(importedId);
       this.#state.forget();
     });
   }
 
   async rotate(options: RenewOptions): Promise<Issued> {
-    return await this.#change(async ({ sessions, token = "", parts }) => {
+    return await this.#change(async ({ sessions, token = "", context }) => {
       this.#validSession();
       this.#expectNoResponse();
       // If the token was replaced during a slow request, the authority would take it for stolen.
-      await this.#validateAgain();
+      await this.#revalidate();
       const rotation = await sessions.rotate(token, {
-        ...(options.trigger === "reauthentication" && { authenticatedAtMs: parts.clock.wallMs() }),
+        ...(options.trigger === "reauthentication" && {
+          authenticatedAtMs: context.clock.wallMs(),
+        }),
         ...options,
       });
       if (rotation.kind === "invalid") throw this.#state.refuse(rotation);
@@ -193,14 +195,14 @@ export class SessionActions<Native> implements RequestSession {
       this.#validSession();
       // The update names only the session id, so first check that a rotation has not invalidated
       // this token.
-      const { sessionId } = await this.#validateAgain();
+      const { sessionId } = await this.#revalidate();
       try {
         const updated = await state.sessions.update(sessionId, {
           invalidateCaches: true,
           ...options,
         });
-        state.validation = answerOf(updated.session);
-        state.cookies?.noteUpdate(updated.session);
+        state.validation = validationOf(updated.session);
+        state.cookies?.recordUpdate(updated.session);
         return updated;
       } catch (error) {
         const reason = error instanceof SessionAuthorityError ? error.reason : undefined;
@@ -214,7 +216,8 @@ export class SessionActions<Native> implements RequestSession {
     return await this.#change(async (state) => {
       if (state.session !== undefined) return state.session;
       this.#expectNoResponse();
-      const presented = state.parts.cookies.read(state.request.header("cookie"), "recovery") ?? "";
+      const presented =
+        state.context.cookies.read(state.request.header("cookie"), "recovery") ?? "";
       if (state.cookies === undefined || recoverableIdOf(presented) === undefined)
         throw state.refuse();
       const recovery = await state.sessions.recover(presented);
@@ -235,8 +238,8 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   csrfToken(): string {
-    const { session, parts } = this.#state;
-    return session === undefined ? "" : (parts.csrfTokens?.issue(session.sessionId) ?? "");
+    const { session, context } = this.#state;
+    return session === undefined ? "" : (context.csrfTokens?.issue(session.sessionId) ?? "");
   }
 
   /** Runs changes one at a time, and refuses them if the token could not be checked. */
@@ -255,15 +258,15 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   /** Validates again, because a slow request body may have arrived since the first validation. */
-  async #validateAgain(requirements: Requirements = {}): Promise<Session> {
+  async #revalidate(requirements: Requirements = {}): Promise<Session> {
     const state = this.#state;
     const { binding, token, validation } = state;
-    const answer = await state.sessions.validate(token, { binding, requirements, touch: false });
-    if (answer.kind !== "valid") throw state.refuse(answer);
+    const result = await state.sessions.validate(token, { binding, requirements, touch: false });
+    if (result.kind !== "valid") throw state.refuse(result);
     // The cache may still hold an older version than the one that this request has reread.
     const isOlder =
-      validation.kind === "valid" && answer.session.version < validation.session.version;
-    const latest = isOlder ? { ...answer, session: validation.session } : answer;
+      validation.kind === "valid" && result.session.version < validation.session.version;
+    const latest = isOlder ? { ...result, session: validation.session } : result;
     // Do not overwrite the result of a change that the handler made in the meantime.
     if (state.validation === validation) state.validation = latest;
     return latest.session;
@@ -289,15 +292,15 @@ export class SessionActions<Native> implements RequestSession {
   }
 
   async #create(options: WithMaps<CreateOptions>): Promise<Issued> {
-    const { sessions, parts } = this.#state;
-    const { clientId = "" } = parts.options;
+    const { sessions, context } = this.#state;
+    const { clientId = "" } = context.options;
     return this.#adopt(await sessions.create({ clientId, ...options }));
   }
 
   #adopt({ session, token, recoveryToken }: Issued, kind?: "shared"): Issued {
     const issued = { session, token, recoveryToken };
     this.#state.adopt(issued, kind);
-    this.#state.validation = answerOf(session);
+    this.#state.validation = validationOf(session);
     return issued;
   }
 }
@@ -340,7 +343,7 @@ function entriesOf(attributes: object = {}): Iterable<[string, string]> {
 }
 
 /** Builds a valid result for a session that the authority has just returned. */
-function answerOf(session: Session): Validation {
+function validationOf(session: Session): Validation {
   return {
     kind: "valid",
     session,

@@ -4,7 +4,7 @@ import { readArgument } from "../options/read-options.js";
 import type { SessionClient } from "../session-client.js";
 import { admit } from "./admit.js";
 import { CsrfTokens } from "./csrf.js";
-import type { GateParts, GateRequest, ResponseHeaders } from "./gate-context.js";
+import type { GateContext, GateRequest, ResponseHeaders } from "./gate-context.js";
 import { type GateOptions, readGateOptions, type Rule } from "./gate-options.js";
 import { SessionRefusal } from "./refusal.js";
 import type { RequestSession } from "./request-session.js";
@@ -63,7 +63,7 @@ export interface Visit {
  */
 export class SessionGate<Native> {
   readonly #sessions: SessionClient;
-  readonly #parts: GateParts<Native>;
+  readonly #context: GateContext<Native>;
 
   /** Throws an `InvalidArgumentError` for an unknown or invalid option. */
   constructor(sessions: SessionClient, given: GateOptions<Native> = {}) {
@@ -77,7 +77,7 @@ export class SessionGate<Native> {
       );
     }
     const clock = withWallClock(options.clock ?? systemClock);
-    this.#parts = {
+    this.#context = {
       options,
       clock,
       cookies: new SessionCookies(options.cookie),
@@ -91,10 +91,10 @@ export class SessionGate<Native> {
    * callback throws or returns an invalid value.
    */
   async open(request: GateRequest<Native>): Promise<Visit> {
-    const { tenantId } = this.#parts.options;
+    const { tenantId } = this.#context.options;
     const sessions =
       tenantId === undefined ? this.#sessions : this.#sessions.tenant(tenantId(request.native));
-    const state = new VisitState(this.#parts, request, sessions);
+    const state = new VisitState(this.#context, request, sessions);
     return {
       refusal: await admit(state),
       coatcheck: new SessionActions(state),
@@ -120,7 +120,7 @@ function withWallClock(clock: Clock): Clock {
 /** True if a request may proceed without another validation. `rule` must come from `readRule`. */
 export function isKnownToPass({ refusal, coatcheck }: Visit, rule?: Rule): boolean {
   if (refusal !== undefined) return false;
-  return rule === undefined || SessionActions.isKnownToMeet(coatcheck, rule);
+  return rule === undefined || SessionActions.isKnownToSatisfy(coatcheck, rule);
 }
 
 /**

@@ -13,9 +13,9 @@ export function sign(text: string, secret: Secret): string {
  * time.
  */
 export function isSigned(text: string, signature: string, secrets: readonly Secret[]): boolean {
-  const given = Buffer.from(signature, "base64");
+  const input = Buffer.from(signature, "base64");
   return secrets.some((secret) => {
     const expected = Buffer.from(sign(text, secret), "base64");
-    return given.length === expected.length && timingSafeEqual(given, expected);
+    return input.length === expected.length && timingSafeEqual(input, expected);
   });
 }

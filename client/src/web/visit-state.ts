@@ -8,7 +8,7 @@ import type { PresentedBinding } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
 import { type CookieReach, cookieReach } from "./cookie-reach.js";
 import { decodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
-import type { GateParts, GateRequest } from "./gate-context.js";
+import type { GateContext, GateRequest } from "./gate-context.js";
 import { type RefusalCode, type RefusalDetails, SessionRefusal } from "./refusal.js";
 import type { Issued } from "./request-session.js";
 import { ResponseCookies } from "./response-cookies.js";
@@ -40,7 +40,7 @@ export const NO_TOKEN: Validation = { kind: "invalid", outcome: "no-token" };
 
 /** One request's token, its latest validation result, and the cookies to set in the response. */
 export class VisitState<Native> {
-  readonly parts: GateParts<Native>;
+  readonly context: GateContext<Native>;
   readonly request: GateRequest<Native>;
   readonly sessions: TenantSessions;
   readonly binding: PresentedBinding;
@@ -59,24 +59,28 @@ export class VisitState<Native> {
   /** The result of `validate` and the time of that call, for as long as a guard may reuse it. */
   #reusable: { readonly validation: Validation; readonly calledAt: Instant } | undefined;
 
-  constructor(parts: GateParts<Native>, request: GateRequest<Native>, sessions: TenantSessions) {
+  constructor(
+    context: GateContext<Native>,
+    request: GateRequest<Native>,
+    sessions: TenantSessions,
+  ) {
     const bearer = readBearerToken(request.header("authorization"));
     const cookie = request.header("cookie");
-    this.parts = parts;
+    this.context = context;
     this.request = request;
     this.sessions = sessions;
-    this.token = bearer ?? readToken(parts, cookie);
-    this.cookies = bearer === undefined ? new ResponseCookies(parts, request) : undefined;
+    this.token = bearer ?? readToken(context, cookie);
+    this.cookies = bearer === undefined ? new ResponseCookies(context, request) : undefined;
     const header = bearer === undefined ? undefined : request.header(FORWARDED_HEADER);
     const forwarded = header === undefined ? undefined : decodeForwarded(header);
     this.#forwardedVersion = forwarded?.version;
     this.binding =
-      forwarded !== undefined && parts.options.trustForwardedBinding?.(request.native) === true
+      forwarded !== undefined && context.options.trustForwardedBinding?.(request.native) === true
         ? forwarded.binding
         : {
             ipAddress: request.ipAddress ?? null,
             userAgent: request.header("user-agent") ?? null,
-            ...parts.options.binding?.(request.native),
+            ...context.options.binding?.(request.native),
           };
   }
 
@@ -85,7 +89,7 @@ export class VisitState<Native> {
   }
 
   get reach(): CookieReach {
-    const reach = cookieReach(this.request, this.parts.options);
+    const reach = cookieReach(this.request, this.context.options);
     return reach === "both" && this.request.hasOtherCookie === true ? "elsewhere" : reach;
   }
 
@@ -96,7 +100,7 @@ export class VisitState<Native> {
 
   /** Returns the session id in the old store's cookie, if the request has that cookie. */
   readOldCookie(): string | undefined {
-    const { imported } = this.parts.options;
+    const { imported } = this.context.options;
     if (imported === undefined) return undefined;
     const value = readCookie(this.request.header("cookie"), imported.name);
     return value === undefined ? undefined : imported.idOf(value);
@@ -110,18 +114,18 @@ export class VisitState<Native> {
   get justValidated(): Session | undefined {
     const { validation } = this;
     if (this.#reusable?.validation !== validation || validation.kind !== "valid") return undefined;
-    const elapsedMs = ageMs(this.#reusable.calledAt, instantOf(this.parts.clock));
+    const elapsedMs = ageMs(this.#reusable.calledAt, instantOf(this.context.clock));
     return elapsedMs < (validation.holdsForMs ?? 0) ? validation.session : undefined;
   }
 
   /** Validates the token with the request's binding. This counts as activity. */
   async validate(): Promise<void> {
-    const calledAt = instantOf(this.parts.clock);
+    const calledAt = instantOf(this.context.clock);
     const { token = "", binding } = this;
     const versionHint =
       this.cookies === undefined
         ? this.#forwardedVersion
-        : this.parts.cookies.readVersion(this.request.header("cookie"), token);
+        : this.context.cookies.readVersion(this.request.header("cookie"), token);
     const options = versionHint === undefined ? { binding } : { binding, versionHint };
     this.validation = await this.sessions.validate(token, options);
     this.#reusable = { validation: this.validation, calledAt };
@@ -136,7 +140,7 @@ export class VisitState<Native> {
   adopt(issued: Issued, session?: "shared"): void {
     this.token = issued.token.reveal();
     this.#reusable = undefined;
-    this.cookies?.noteIssued(issued, session === "shared" ? this.follow() : undefined);
+    this.cookies?.recordIssued(issued, session === "shared" ? this.follow() : undefined);
   }
 
   /** Leaves the request without a session, and the cookies as they are. */
@@ -148,7 +152,7 @@ export class VisitState<Native> {
   /** Leaves the request without a session, and clears the cookies. */
   forget(): void {
     this.detach();
-    this.cookies?.noteLogout();
+    this.cookies?.recordLogout();
   }
 
   /** Follows the token until the request ends. If it has ended, the signal is already aborted. */
@@ -175,23 +179,23 @@ export class VisitState<Native> {
   }
 
   /** Creates the refusal for a result that is not valid. */
-  refuse(answer: Validation = this.validation): SessionRefusal {
-    if (answer.kind === "unavailable") {
-      return new SessionRefusal("unavailable", { ...answer, cause: answer.reason });
+  refuse(result: Validation = this.validation): SessionRefusal {
+    if (result.kind === "unavailable") {
+      return new SessionRefusal("unavailable", { ...result, cause: result.reason });
     }
-    if (answer.kind !== "invalid") return new SessionRefusal("unavailable");
-    const refusal = this.refusal(answer.outcome, answer);
+    if (result.kind !== "invalid") return new SessionRefusal("unavailable");
+    const refusal = this.refusal(result.outcome, result);
     if (refusal.status !== 401) return refusal;
-    this.validation = answer;
+    this.validation = result;
     if (this.cookies !== undefined && this.token !== undefined) this.cookies.wasRefused = true;
     return refusal;
   }
 }
 
 /** Returns the session cookie's value, unless the old store's cookie has that name and set it. */
-function readToken<Native>(parts: GateParts<Native>, header?: string): string | undefined {
-  const value = parts.cookies.read(header);
-  const isShared = parts.options.imported?.name === parts.cookies.nameOf();
+function readToken<Native>(context: GateContext<Native>, header?: string): string | undefined {
+  const value = context.cookies.read(header);
+  const isShared = context.options.imported?.name === context.cookies.nameOf();
   return isShared && sessionIdOf(value ?? "") === undefined ? undefined : value;
 }
 

@@ -80,10 +80,10 @@ function isMention(attribute: string, denied: string): boolean {
   const { length } = lettersOf(denied);
   let [taken, count] = ["", 0];
   for (; taken.length < length && words.length > 0; count += 1) taken = (words.pop() ?? "") + taken;
-  const glued = taken.slice(0, Math.max(0, taken.length - length));
+  const prefix = taken.slice(0, Math.max(0, taken.length - length));
   // The match is a coincidence across a word boundary, like `ssn` in `address_n`.
-  if (glued !== "" && count > denied.split(" ").length) return true;
-  return STATEMENT.test([...words, glued].join(" "));
+  if (prefix !== "" && count > denied.split(" ").length) return true;
+  return STATEMENT.test([...words, prefix].join(" "));
 }
 
 /** Splits `mustChangePassword` and `MUST_CHANGE_PASSWORD` into the same words. */

@@ -4,7 +4,7 @@ import type { SessionStore } from "./session-store.js";
  * The time that an audit entry or a revocation event may stay in the store after its retention has
  * ended, in ms. It assumes that an authority instance is running and can reach the store.
  */
-export const AGEING_MARGIN_MS = 10_000;
+export const TRIM_MARGIN_MS = 10_000;
 
 /** The number of sessions that one reaper step checks, which takes Redis a few milliseconds. */
 const REAP_BATCH = 25;

@@ -59,7 +59,7 @@ export const LOG_RETENTION_MS = 30 * 24 * 3_600_000;
  * The log is aged once its oldest event is overdue by this many ms, so that one step deletes many
  * events. It is part of `AGEING_MARGIN_MS`.
  */
-export const AGEING_DELAY_MS = 4_000;
+export const TRIM_DELAY_MS = 4_000;
 
 /**
  * The maximum number of events that remain after the log has been aged. Redis writes them again in

@@ -23,7 +23,7 @@ interface SweeperOptions {
   /**
    * Runs one step in a partition, and blocks further steps there for `pauseMs` on all instances.
    */
-  readonly settle: (partition: number, pauseMs: number) => Promise<SweepResult>;
+  readonly sweep: (partition: number, pauseMs: number) => Promise<SweepResult>;
 }
 
 /**
@@ -37,7 +37,7 @@ export class RevocationSweeper {
   readonly #dueAtMs = new Map<number, number>();
   #stepMs = 1;
   #timer: Timer | undefined;
-  #lookAtMs = 0;
+  #pollAtMs = 0;
   #restUntilMs = 0;
   #isWorking = false;
   #stopped = false;
@@ -49,7 +49,7 @@ export class RevocationSweeper {
 
   /** Starts the periodic checks. */
   start(): void {
-    this.#lookAtMs = this.#now() + this.#options.intervalMs;
+    this.#pollAtMs = this.#now() + this.#options.intervalMs;
     this.#schedule();
   }
 
@@ -60,7 +60,7 @@ export class RevocationSweeper {
   }
 
   /** Schedules a step for a partition as soon as possible, because it has a new cutoff. */
-  hurry(partition: number): void {
+  sweepSoon(partition: number): void {
     this.#dueAtMs.set(partition, this.#now());
     if (!this.#isWorking) {
       this.#schedule();
@@ -79,7 +79,7 @@ export class RevocationSweeper {
     if (this.#stopped) {
       return;
     }
-    const dueAtMs = Math.min(this.#lookAtMs, ...this.#dueAtMs.values());
+    const dueAtMs = Math.min(this.#pollAtMs, ...this.#dueAtMs.values());
     const delayMs = Math.max(this.#restUntilMs, dueAtMs) - this.#now();
     this.#timer = this.#options.clock.setTimer(Math.max(0, delayMs), () => {
       this.#work().catch(() => undefined);
@@ -88,19 +88,19 @@ export class RevocationSweeper {
 
   async #work(): Promise<void> {
     this.#isWorking = true;
-    this.#look();
+    this.#poll();
     const partition = this.#firstDue();
     if (partition !== undefined) await this.#step(partition);
     this.#isWorking = false;
     this.#schedule();
   }
 
-  #look(): void {
+  #poll(): void {
     const now = this.#now();
-    if (now < this.#lookAtMs) {
+    if (now < this.#pollAtMs) {
       return;
     }
-    this.#lookAtMs = now + this.#options.intervalMs;
+    this.#pollAtMs = now + this.#options.intervalMs;
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
       if (!this.#dueAtMs.has(partition)) this.#dueAtMs.set(partition, now);
     }
@@ -117,17 +117,17 @@ export class RevocationSweeper {
     const pauseMs = REST_PER_WORK * this.#stepMs * this.#dueAtMs.size;
     this.#dueAtMs.delete(partition);
     try {
-      const { nextInMs, swept: settled } = await this.#options.settle(
+      const { nextInMs, swept } = await this.#options.sweep(
         partition,
         Math.min(pauseMs, PAUSE_MAX_MS),
       );
-      const tookMs = this.#now() - startedAtMs;
+      const elapsedMs = this.#now() - startedAtMs;
       if (nextInMs !== undefined && !this.#dueAtMs.has(partition)) {
         this.#dueAtMs.set(partition, this.#now() + nextInMs);
       }
-      if (settled > 0 || nextInMs !== undefined) {
-        this.#stepMs = tookMs;
-        this.#restUntilMs = this.#now() + REST_PER_WORK * tookMs;
+      if (swept > 0 || nextInMs !== undefined) {
+        this.#stepMs = elapsedMs;
+        this.#restUntilMs = this.#now() + REST_PER_WORK * elapsedMs;
       }
     } catch {
       // The store is unavailable. The next periodic check finds the remaining work.

@@ -86,7 +86,7 @@ export interface SessionStore {
     precondition?: Precondition,
     options?: ReadOptions,
   ): Promise<SessionRecord | undefined>;
-  /** True if the partition has an unexpired `RequestRecord` with this key. Writes nothing. */
+  /** True if the partition has an unexpired `IdempotentRequest` with this key. Writes nothing. */
   hasRequest(partition: number, key: string): Promise<boolean>;
   /**
    * Reads, creates or extends an import mapping. Returns its session id, an empty string if it is

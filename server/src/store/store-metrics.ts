@@ -93,7 +93,7 @@ export interface StoreHealth {
   readonly journal?: JournalHealth | undefined;
 }
 
-/** The kinds of evidence that a store went back to older data. `HistoryReport` explains them. */
+/** The kinds of evidence that a store went back to older data. `LossReport` explains them. */
 export const ROLLBACK_EVIDENCE = [
   "lost",
   "restored",

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { systemClock } from "#server/base/clock.js";
 import { floorMillis } from "#server/session/codec/convert.js";
-import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
+import { TRIM_MARGIN_MS } from "#server/store/reaper.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { Device, ImportOutcome, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
@@ -148,7 +148,7 @@ describe("EraseSubject", () => {
     const { completeAt } = await erase(api, { subject });
 
     await eventually(async () => (await client.validate(token)).kind === "invalid");
-    const waitMs = (completeAt ? floorMillis(completeAt) : 0) - beforeMs - AGEING_MARGIN_MS;
+    const waitMs = (completeAt ? floorMillis(completeAt) : 0) - beforeMs - TRIM_MARGIN_MS;
     expect(Math.round(waitMs / DAY_MS)).toBe(5);
   });
 

@@ -1,4 +1,4 @@
-import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
+import { TRIM_MARGIN_MS } from "#server/store/reaper.js";
 import { ResetReason, type Revision, SyncRevocationsRequest } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
@@ -354,7 +354,7 @@ describe("a log that has aged out", () => {
     await server.revoke(2);
     const head = await headOf(2);
 
-    clock.shiftMs = 60_000 + AGEING_MARGIN_MS;
+    clock.shiftMs = 60_000 + TRIM_MARGIN_MS;
     await server.store.sessions.reap(2, 1);
 
     const late = await server.sync({ position: [start], deploymentId });

@@ -4,7 +4,7 @@
 import { systemClock } from "#server/base/clock.js";
 import { inspectAuditTrail } from "#server/store/redis/doctor/audit-trail.js";
 import type { RedisStoreOptions } from "#server/store/redis/redis-store.js";
-import { AGEING_DELAY_MS } from "#server/store/revocation-log.js";
+import { TRIM_DELAY_MS } from "#server/store/revocation-log.js";
 import { describe, expect, it } from "vitest";
 
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
@@ -17,7 +17,7 @@ import { PARTITION, START_MS, type World } from "../contract/world.js";
 import { openWorld } from "./fixtures.js";
 
 const RETENTION_MS = 60_000;
-const DUE_MS = RETENTION_MS + AGEING_DELAY_MS;
+const DUE_MS = RETENTION_MS + TRIM_DELAY_MS;
 const NAME = "ada@example.org";
 
 const redis = suiteDeployment().use(await startRestrictedRedis());

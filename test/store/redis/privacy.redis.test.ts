@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { subjectPartition } from "#server/session/partition.js";
-import { AGEING_MARGIN_MS } from "#server/store/reaper.js";
+import { TRIM_MARGIN_MS } from "#server/store/reaper.js";
 import { Device, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import type { Redis } from "ioredis";
 import { expect, it } from "vitest";
@@ -109,8 +109,8 @@ it("leaves nothing of a subject in a dump of a busy Redis at the time that erasu
   await advanceTo(redis, Date.parse(complete_at) - 300_000);
   await api.revokeSubject({ subject: subjectOf(subjectPartition("acme", subject)) });
   expect(await dumped()).toContain("canary-name");
-  await advanceTo(redis, Date.parse(complete_at) - AGEING_MARGIN_MS);
-  await sleep(AGEING_MARGIN_MS);
+  await advanceTo(redis, Date.parse(complete_at) - TRIM_MARGIN_MS);
+  await sleep(TRIM_MARGIN_MS);
   expect(await dumped()).toEqual([]);
   expect(await redis.keys("*}:o:*")).toEqual([]);
   for (const token of tokens) {

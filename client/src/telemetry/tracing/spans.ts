@@ -16,7 +16,7 @@ import {
  */
 
 /** The parts of a validation result that a span records. */
-interface TracedAnswer {
+interface TracedResult {
   readonly validation: {
     readonly kind: string;
     readonly outcome?: string;
@@ -39,20 +39,20 @@ export function activeSpans(): readonly Span[] {
 }
 
 /**
- * Runs `ask` in the span of a cache miss, which includes retries and waiting for a shared request.
+ * Runs `validate` in the span of a cache miss, which includes retries and waiting for a shared request.
  */
-export async function traceMiss<Answer extends TracedAnswer>(
+export async function traceMiss<Result extends TracedResult>(
   tracer: Tracer,
-  ask: () => Promise<Answer>,
-): Promise<Answer> {
-  if (trace.getActiveSpan()?.isRecording() !== true) return await ask();
+  validate: () => Promise<Result>,
+): Promise<Result> {
+  if (trace.getActiveSpan()?.isRecording() !== true) return await validate();
   return await tracer.startActiveSpan("coatcheck.validate", async (span) => {
     try {
-      const answer = await ask();
-      const { kind, outcome, reason } = answer.validation;
+      const result = await validate();
+      const { kind, outcome, reason } = result.validation;
       span.setAttributes({ "coatcheck.answer": kind, "coatcheck.outcome": outcome });
       if (reason !== undefined) fail(span, reason);
-      return answer;
+      return result;
     } finally {
       span.end();
     }

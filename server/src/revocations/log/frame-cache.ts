@@ -37,15 +37,15 @@ export class FrameCache {
     if (known !== undefined) {
       return known;
     }
-    const made = make();
-    this.#frames.set(key, made);
+    const created = make();
+    this.#frames.set(key, created);
     for (const oldest of this.#frames.keys()) {
       if (this.#frames.size <= FRAMES_MAX) {
         break;
       }
       this.#frames.delete(oldest);
     }
-    return made;
+    return created;
   }
 }
 

@@ -23,7 +23,7 @@ import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
  */
 export const INCIDENT_MODE_MAX_AGE_MS = 500;
 
-interface Noted {
+interface Recorded {
   readonly mode: IncidentMode;
   readonly untilMs: number;
 }
@@ -32,11 +32,11 @@ interface Noted {
 export class IncidentTracker {
   readonly #clock: Clock;
   readonly #maxStalenessMs: number;
-  readonly #noted = new Map<number, Noted>();
+  readonly #recorded = new Map<number, Recorded>();
   // The latest pull applied per partition, because pulls can complete out of order.
-  readonly #notedPulls = new Map<number, number>();
+  readonly #recordedPulls = new Map<number, number>();
   #pulls = 0;
-  #heardAtMs = -Infinity;
+  #receivedAtMs = -Infinity;
 
   /** `maxStalenessMs` is the configured bound L, which applies outside incident mode. */
   constructor(clock: Clock, maxStalenessMs: number) {
@@ -55,10 +55,9 @@ export class IncidentTracker {
 
   /** True if a response that did not itself pull the log, such as a validation, may be cached. */
   get allowsCaching(): boolean {
-    const heardAgoMs = this.#clock.monotonicMs() - this.#heardAtMs;
+    const ageMs = this.#clock.monotonicMs() - this.#receivedAtMs;
     return (
-      heardAgoMs <= INCIDENT_MODE_MAX_AGE_MS &&
-      !this.#running().some(({ mode }) => mode.stopCaching)
+      ageMs <= INCIDENT_MODE_MAX_AGE_MS && !this.#running().some(({ mode }) => mode.stopCaching)
     );
   }
 
@@ -89,43 +88,43 @@ export class IncidentTracker {
     return {
       onNotification: (listener) => log.onNotification(listener),
       pull: async (partition, ...rest) =>
-        await this.#hear(partition, () => log.pull(partition, ...rest)),
+        await this.#observe(partition, () => log.pull(partition, ...rest)),
       pullHistory: async (partition, ...rest) =>
-        await this.#hear(partition, () => log.pullHistory(partition, ...rest)),
+        await this.#observe(partition, () => log.pullHistory(partition, ...rest)),
     };
   }
 
-  async #hear(partition: number, read: () => Promise<PullResult>): Promise<PullResult> {
+  async #observe(partition: number, read: () => Promise<PullResult>): Promise<PullResult> {
     this.#pulls += 1;
     const pull = this.#pulls;
     const startedAtMs = this.#clock.monotonicMs();
     const result = await read();
-    this.#note(partition, result.incident, pull);
+    this.#record(partition, result.incident, pull);
     // The mode is written to every partition, so a pull of any one of them is enough to learn it.
-    this.#heardAtMs = Math.max(this.#heardAtMs, startedAtMs);
+    this.#receivedAtMs = Math.max(this.#receivedAtMs, startedAtMs);
     return result;
   }
 
-  #note(partition: number, mode: IncidentMode | undefined, pull: number): void {
-    if (pull < (this.#notedPulls.get(partition) ?? 0)) {
+  #record(partition: number, mode: IncidentMode | undefined, pull: number): void {
+    if (pull < (this.#recordedPulls.get(partition) ?? 0)) {
       return;
     }
-    this.#notedPulls.set(partition, pull);
+    this.#recordedPulls.set(partition, pull);
     if (mode === undefined) {
-      this.#noted.delete(partition);
+      this.#recorded.delete(partition);
     } else {
-      this.#noted.set(partition, { mode, untilMs: this.#clock.monotonicMs() + mode.leftMs });
+      this.#recorded.set(partition, { mode, untilMs: this.#clock.monotonicMs() + mode.leftMs });
     }
   }
 
   /** Returns the unexpired modes. It runs on every validation, so the empty case must be cheap. */
-  #running(): readonly Noted[] {
-    if (this.#noted.size === 0) {
+  #running(): readonly Recorded[] {
+    if (this.#recorded.size === 0) {
       return QUIET;
     }
     const nowMs = this.#clock.monotonicMs();
-    return [...this.#noted.values()].filter(({ untilMs }) => nowMs < untilMs);
+    return [...this.#recorded.values()].filter(({ untilMs }) => nowMs < untilMs);
   }
 }
 
-const QUIET: readonly Noted[] = [];
+const QUIET: readonly Recorded[] = [];

@@ -13,7 +13,7 @@ const READS_MAX = 32;
 const PAGES_MAX = 32;
 
 /** The dependencies of `LogReader`. */
-interface LogReaderEnvironment {
+interface LogReaderContext {
   readonly log: RevocationLog;
   readonly toEntry: (event: RevocationEvent) => RingEntry;
 }
@@ -34,15 +34,15 @@ interface Read {
  */
 export class LogReader {
   readonly #partition: number;
-  readonly #environment: LogReaderEnvironment;
+  readonly #context: LogReaderContext;
   readonly #reads = new Map<string, Read>();
   #pages: LogPage[] = [];
   // Incremented by `clear`. A page requested earlier may contain lost writes and is not cached.
   #epoch = 0;
 
-  constructor(partition: number, environment: LogReaderEnvironment) {
+  constructor(partition: number, context: LogReaderContext) {
     this.#partition = partition;
-    this.#environment = environment;
+    this.#context = context;
   }
 
   /** Returns a cached page that has the events after `cursor`, if there is one. */
@@ -93,7 +93,7 @@ export class LogReader {
 
   async #load(cursor: Revision): Promise<LogPage> {
     const epoch = this.#epoch;
-    const { log } = this.#environment;
+    const { log } = this.#context;
     const result = await log.pullHistory(this.#partition, cursor, FRAME_EVENTS_MAX);
     const { verdict, head, through } = result;
     // A page that does not advance the cursor would be requested again forever.
@@ -103,7 +103,7 @@ export class LogReader {
         `Cannot read partition ${this.#partition}: its log has not reached the requested position`,
       );
     }
-    const entries = result.events.map((event) => this.#environment.toEntry(event));
+    const entries = result.events.map((event) => this.#context.toEntry(event));
     const page: LogPage = { from: cursor, through, head, verdict, entries };
     if (epoch === this.#epoch) {
       this.#pages = [...this.#pages.slice(1 - PAGES_MAX), page];

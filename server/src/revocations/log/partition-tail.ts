@@ -57,7 +57,7 @@ export interface TailCounters {
 /** Buffers one partition's newest events in memory and reads older ones from the store. */
 export class PartitionTail {
   readonly partition: number;
-  readonly #environment: TailContext;
+  readonly #context: TailContext;
   readonly #reader: LogReader;
   readonly #puller: Puller;
   #frames = new FrameCache();
@@ -65,18 +65,18 @@ export class PartitionTail {
   #logHead: Revision | undefined;
   #pulledAtMs = -Infinity;
 
-  constructor(partition: number, environment: TailContext) {
+  constructor(partition: number, context: TailContext) {
     this.partition = partition;
-    this.#environment = environment;
+    this.#context = context;
     this.#reader = new LogReader(partition, {
-      log: environment.log,
+      log: context.log,
       toEntry: (event) => this.#toEntry(event),
     });
     this.#puller = new Puller(partition, {
-      clock: environment.clock,
-      spacingMs: environment.options.syncPullSpacingMs,
-      counters: environment.counters,
-      pull: () => environment.log.pull(partition, this.#ring?.head, PULL_EVENTS_MAX),
+      clock: context.clock,
+      spacingMs: context.options.syncPullSpacingMs,
+      counters: context.counters,
+      pull: () => context.log.pull(partition, this.#ring?.head, PULL_EVENTS_MAX),
       ingest: (result) => this.#ingest(result),
     });
   }
@@ -93,7 +93,7 @@ export class PartitionTail {
 
   /** The ms since the last successful pull; Infinity before the first. */
   get ageMs(): number {
-    return this.#environment.clock.monotonicMs() - this.#pulledAtMs;
+    return this.#context.clock.monotonicMs() - this.#pulledAtMs;
   }
 
   /** Asks for a pull that starts after this call. */
@@ -156,13 +156,13 @@ export class PartitionTail {
 
   #sharedFrame(
     request: FrameRequest,
-    stretch: { readonly entries: readonly RingEntry[]; readonly through: Revision },
+    batch: { readonly entries: readonly RingEntry[]; readonly through: Revision },
   ): EventFrame {
-    return this.#frames.get(request, stretch.through, () => {
-      this.#environment.counters.framesAssembled += 1;
+    return this.#frames.get(request, batch.through, () => {
+      this.#context.counters.framesAssembled += 1;
       return assembleFrame(
-        { announced: request.announced, filter: request.filter, ...stretch },
-        this.#environment.codec,
+        { announced: request.announced, filter: request.filter, ...batch },
+        this.#context.codec,
       );
     });
   }
@@ -178,9 +178,9 @@ export class PartitionTail {
     const before = this.#ring?.head;
     const ring = this.#extend(result);
     this.#logHead = result.head;
-    this.#pulledAtMs = this.#environment.clock.monotonicMs();
+    this.#pulledAtMs = this.#context.clock.monotonicMs();
     if (before === undefined || compareRevisions(before, ring.head) !== 0) {
-      this.#environment.onUpdate();
+      this.#context.onUpdate();
     }
     return { head: result.head, hasMore: compareRevisions(ring.head, result.head) < 0 };
   }
@@ -190,7 +190,7 @@ export class PartitionTail {
    * the store has deleted. A wrong clock is harmless, because the store then decides.
    */
   #age(): void {
-    const { clock, options } = this.#environment;
+    const { clock, options } = this.#context;
     const dueMs = clock.wallMs() - options.logRetentionMs;
     const hasAgedPages = this.#reader.age(dueMs);
     if (this.#ring?.age(dueMs) === true || hasAgedPages) this.#frames = new FrameCache();
@@ -199,10 +199,10 @@ export class PartitionTail {
   #extend(result: PullResult): EventRing {
     const ring = this.#ring;
     if (ring === undefined) {
-      this.#ring = new EventRing(this.#environment.options.ringCapacity, result.head);
+      this.#ring = new EventRing(this.#context.options.ringCapacity, result.head);
       return this.#ring;
     }
-    if (isNextStretch(ring, result)) {
+    if (isContiguous(ring, result)) {
       for (const event of result.events) {
         ring.append(this.#toEntry(event));
       }
@@ -213,24 +213,24 @@ export class PartitionTail {
   }
 
   #restart(ring: EventRing, at: Revision): void {
-    this.#environment.counters.restarts += 1;
+    this.#context.counters.restarts += 1;
     this.#reader.clear();
     ring.restart(at);
   }
 
   #toEntry(event: RevocationEvent): RingEntry {
-    this.#environment.counters.eventsEncoded += 1;
+    this.#context.counters.eventsEncoded += 1;
     return {
       revision: event.revision,
       atMs: event.atMs,
       tenantId: event.tenantId === "" ? undefined : event.tenantId,
-      bytes: this.#environment.codec.encodeEvent(event),
+      bytes: this.#context.codec.encodeEvent(event),
     };
   }
 }
 
 /** True if the result directly continues the ring buffer, in its generation and without gaps. */
-function isNextStretch(ring: EventRing, result: PullResult): boolean {
+function isContiguous(ring: EventRing, result: PullResult): boolean {
   const { head } = ring;
   return (
     result.verdict === "continue" &&

@@ -53,7 +53,7 @@ type Pulling = Started & {
  * The events that change the queue.
  *
  * - `request`: the hub wants a pull that starts after this event.
- * - `call`: a caller wants the head. It must get its pull number from `answeringPull` first.
+ * - `call`: a caller wants the head. It must get its pull number from `servingPull` first.
  * - `spaced`: the spacing timer has fired.
  * - `answered`: a pull succeeded. `hasMore` is true if the log has further events.
  * - `failed`: a pull failed or was abandoned.
@@ -77,12 +77,12 @@ interface PullTiming {
 export const NO_PULLS: PullQueue = { kind: "idle", pulls: 0, lastCalledAtMs: -Infinity };
 
 /** Returns the number of the pull that would serve a new caller, or undefined after a stop. */
-export function answeringPull(queue: PullQueue): number | undefined {
+export function servingPull(queue: PullQueue): number | undefined {
   return queue.kind === "stopped" ? undefined : queue.pulls + 1;
 }
 
 /** Returns the number of the pull in flight. Results of all other pulls must be ignored. */
-export function pullUnderWay(queue: PullQueue): number | undefined {
+export function pullInFlight(queue: PullQueue): number | undefined {
   return queue.kind === "pulling" ? queue.pulls : undefined;
 }
 
@@ -91,7 +91,7 @@ export function isSilent(queue: PullQueue, silentMs: number, nowMs: number): boo
   return queue.kind === "pulling" && nowMs - queue.startedAtMs >= silentMs;
 }
 
-/** Returns the queue after an event. If `pullUnderWay` has a new number, start that pull. */
+/** Returns the queue after an event. If `pullInFlight` has a new number, start that pull. */
 export function nextQueue(queue: PullQueue, event: PullQueueEvent, timing: PullTiming): PullQueue {
   if (queue.kind === "stopped" || event.kind === "stop") {
     return STOPPED;
@@ -109,7 +109,7 @@ export function nextQueue(queue: PullQueue, event: PullQueueEvent, timing: PullT
         : queue;
     case "answered":
       return queue.kind === "pulling" && event.pull === queue.pulls
-        ? afterAnswer(queue, event.hasMore, timing)
+        ? afterResponse(queue, event.hasMore, timing)
         : queue;
     case "failed":
       return queue.kind === "pulling" && event.pull === queue.pulls
@@ -133,7 +133,7 @@ function afterCall(queue: Running, timing: PullTiming): PullQueue {
   }
 }
 
-function afterAnswer(queue: Pulling, hasMore: boolean, timing: PullTiming): PullQueue {
+function afterResponse(queue: Pulling, hasMore: boolean, timing: PullTiming): PullQueue {
   return queue.isUpdateWanted || hasMore
     ? start(queue, queue.isCalled, timing)
     : afterPull(queue, timing);

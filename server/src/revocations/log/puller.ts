@@ -4,13 +4,13 @@ import type { Revision } from "../../session/revision.js";
 import type { PullResult } from "../../store/revocation-log.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import {
-  answeringPull,
+  servingPull,
   isSilent,
   nextQueue,
   NO_PULLS,
   type PullQueue,
   type PullQueueEvent,
-  pullUnderWay,
+  pullInFlight,
 } from "./pull-queue.js";
 
 /** The outcome of one successful pull. */
@@ -42,16 +42,16 @@ interface Waiter {
 /** Runs the pulls that `pull-queue.ts` schedules for a partition and resolves their waiters. */
 export class Puller {
   readonly #partition: number;
-  readonly #environment: PullerContext;
+  readonly #context: PullerContext;
   readonly #alarm: Alarm;
   #queue: PullQueue = NO_PULLS;
   // Keyed by pull number. There are at most two entries: the pull in flight and the next one.
   readonly #waiters = new Map<number, Waiter>();
 
-  constructor(partition: number, environment: PullerContext) {
+  constructor(partition: number, context: PullerContext) {
     this.#partition = partition;
-    this.#environment = environment;
-    this.#alarm = new Alarm(environment.clock, () => {
+    this.#context = context;
+    this.#alarm = new Alarm(context.clock, () => {
       this.#move({ kind: "spaced" });
     });
   }
@@ -63,7 +63,7 @@ export class Puller {
 
   /** Returns the log's head from a pull that starts after this call. Rejects if that pull fails. */
   freshHead(): Promise<Revision> {
-    const pull = answeringPull(this.#queue);
+    const pull = servingPull(this.#queue);
     if (pull === undefined) {
       return Promise.reject(this.#unavailable("the authority instance is shutting down"));
     }
@@ -75,11 +75,8 @@ export class Puller {
 
   /** Abandons a pull that has been pending for `silentMs`. Its late result is ignored. */
   abandonStalledPull(silentMs: number): void {
-    const pull = pullUnderWay(this.#queue);
-    if (
-      pull !== undefined &&
-      isSilent(this.#queue, silentMs, this.#environment.clock.monotonicMs())
-    ) {
+    const pull = pullInFlight(this.#queue);
+    if (pull !== undefined && isSilent(this.#queue, silentMs, this.#context.clock.monotonicMs())) {
       this.#onFailure(pull, this.#unavailable(`the store did not respond within ${silentMs} ms`));
     }
   }
@@ -93,25 +90,25 @@ export class Puller {
   }
 
   #move(event: PullQueueEvent): void {
-    const { clock, spacingMs } = this.#environment;
-    const before = pullUnderWay(this.#queue);
+    const { clock, spacingMs } = this.#context;
+    const before = pullInFlight(this.#queue);
     this.#queue = nextQueue(this.#queue, event, { nowMs: clock.monotonicMs(), spacingMs });
     if (this.#queue.kind === "spacing") {
       this.#alarm.set(this.#queue.startsAtMs);
     } else {
       this.#alarm.cancel();
     }
-    const pull = pullUnderWay(this.#queue);
+    const pull = pullInFlight(this.#queue);
     if (pull !== undefined && pull !== before) {
       this.#start(pull);
     }
   }
 
   #start(pull: number): void {
-    this.#environment.counters.pulls += 1;
-    this.#environment.pull().then(
+    this.#context.counters.pulls += 1;
+    this.#context.pull().then(
       (result) => {
-        this.#onAnswer(pull, result);
+        this.#onResponse(pull, result);
       },
       (error: unknown) => {
         this.#onFailure(pull, error);
@@ -119,13 +116,13 @@ export class Puller {
     );
   }
 
-  #onAnswer(pull: number, result: PullResult): void {
-    if (pull !== pullUnderWay(this.#queue)) {
+  #onResponse(pull: number, result: PullResult): void {
+    if (pull !== pullInFlight(this.#queue)) {
       return;
     }
     let update: PullUpdate;
     try {
-      update = this.#environment.ingest(result);
+      update = this.#context.ingest(result);
     } catch (error) {
       this.#onFailure(pull, error);
       return;
@@ -135,10 +132,10 @@ export class Puller {
   }
 
   #onFailure(pull: number, error: unknown): void {
-    if (pull !== pullUnderWay(this.#queue)) {
+    if (pull !== pullInFlight(this.#queue)) {
       return;
     }
-    this.#environment.counters.pullsFailed += 1;
+    this.#context.counters.pullsFailed += 1;
     this.#takeWaiter(pull)?.reject(error);
     this.#move({ kind: "failed", pull });
   }

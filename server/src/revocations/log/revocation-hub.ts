@@ -40,14 +40,14 @@ export class RevocationHub {
     restarts: 0,
     resets: { "too-old": 0, "history-forked": 0 },
   };
-  readonly #environment: HubContext;
+  readonly #context: HubContext;
   readonly #listeners = new Set<() => void>();
   #pullTimer: Timer | undefined;
   #unsubscribe: (() => void) | undefined;
 
-  constructor(environment: HubContext) {
-    this.#environment = environment;
-    const tail = { ...environment, counters: this.counters, onUpdate: this.#publish.bind(this) };
+  constructor(context: HubContext) {
+    this.#context = context;
+    const tail = { ...context, counters: this.counters, onUpdate: this.#publish.bind(this) };
     this.tails = Array.from(
       { length: PARTITION_COUNT },
       (_, partition) => new PartitionTail(partition, tail),
@@ -59,7 +59,7 @@ export class RevocationHub {
     if (this.#unsubscribe !== undefined) {
       return;
     }
-    this.#unsubscribe = this.#environment.log.onNotification((partition) => {
+    this.#unsubscribe = this.#context.log.onNotification((partition) => {
       this.tails[partition]?.requestPull();
     });
     this.#pullAll();
@@ -104,9 +104,9 @@ export class RevocationHub {
    * its pull fails or takes longer than `timeoutMs`.
    */
   async freshHeads(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
-    return await gather(
+    return await collect(
       this.tails.map(async (tail) => await tail.freshHead()),
-      { clock: this.#environment.clock, timeoutMs },
+      { clock: this.#context.clock, timeoutMs },
     );
   }
 
@@ -120,10 +120,10 @@ export class RevocationHub {
 
   #pullAll(): void {
     for (const tail of this.tails) {
-      tail.abandonStalledPull(this.#environment.options.maxStalenessMs);
+      tail.abandonStalledPull(this.#context.options.maxStalenessMs);
       tail.requestPull();
     }
-    const { clock, options } = this.#environment;
+    const { clock, options } = this.#context;
     this.#pullTimer = clock.setTimer(options.pullIntervalMs, () => {
       this.#pullAll();
     });
@@ -140,21 +140,21 @@ export class RevocationHub {
  * Collects the results by index until all promises have settled or `timeoutMs` has elapsed.
  * Rejected and late promises are omitted.
  */
-export async function gather<Value>(
+export async function collect<Value>(
   promises: readonly Promise<Value>[],
   { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number },
 ): Promise<ReadonlyMap<number, Value>> {
-  const answers = new Map<number, Value>();
+  const results = new Map<number, Value>();
   let missing = promises.length;
   if (missing === 0) {
-    return answers;
+    return results;
   }
   await new Promise<void>((resolve) => {
     const timer = clock.setTimer(timeoutMs, resolve);
     for (const [index, promise] of promises.entries()) {
       promise
         .then((value) => {
-          answers.set(index, value);
+          results.set(index, value);
         })
         .catch(() => undefined)
         .finally(() => {
@@ -167,5 +167,5 @@ export async function gather<Value>(
     }
   });
   // Return a copy, so that a late result cannot change the map that the caller is using.
-  return new Map(answers);
+  return new Map(results);
 }

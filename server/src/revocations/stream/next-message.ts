@@ -92,8 +92,8 @@ function send(message: StreamMessage): NextStep {
   return { kind: "say", message, changes: NO_CHANGES };
 }
 
-function goaway({ closePlan: departure }: StreamState): StreamMessage | undefined {
-  return departure.kind === "asking" ? { kind: "goaway", withinMs: departure.withinMs } : undefined;
+function goaway({ closePlan }: StreamState): StreamMessage | undefined {
+  return closePlan.kind === "asking" ? { kind: "goaway", withinMs: closePlan.withinMs } : undefined;
 }
 
 /** Builds one Reset for all pending partitions that share the first one's reason. */
@@ -121,34 +121,34 @@ function progress(cursors: readonly PartitionCursor[]): StreamMessage {
 /** Collects events from the partitions in round-robin order until the message is full. */
 function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: number): NextStep {
   const changes: CursorChange[] = [];
-  const parts: BatchPart[] = [];
+  const context: BatchPart[] = [];
   let events = 0;
   let bytes = 0;
   let readAtMs = Infinity;
-  for (let turn = 0; turn < PARTITION_COUNT; turn += 1) {
-    const partition = (state.nextPartition + turn) % PARTITION_COUNT;
+  for (let offset = 0; offset < PARTITION_COUNT; offset += 1) {
+    const partition = (state.nextPartition + offset) % PARTITION_COUNT;
     const cursor = state.cursors[partition];
     const tail = tails[partition];
     if (cursor === undefined || tail === undefined || isAtRest(cursor, tail)) continue;
-    const look = scanPartition(cursor, tail, { filter: state.filter, nowMs });
-    if (look.cursor !== cursor) {
-      changes.push({ partition, cursor: look.cursor });
+    const scan = scanPartition(cursor, tail, { filter: state.filter, nowMs });
+    if (scan.cursor !== cursor) {
+      changes.push({ partition, cursor: scan.cursor });
     }
-    if (look.batch !== undefined) {
-      events += look.batch.events;
-      bytes += look.batch.bytes.length;
-      if (parts.length > 0 && (events > FRAME_EVENTS_MAX || bytes > FRAME_BYTES_MAX)) break;
-      parts.push(look.batch);
+    if (scan.batch !== undefined) {
+      events += scan.batch.events;
+      bytes += scan.batch.bytes.length;
+      if (context.length > 0 && (events > FRAME_EVENTS_MAX || bytes > FRAME_BYTES_MAX)) break;
+      context.push(scan.batch);
     }
-    readAtMs = Math.min(readAtMs, look.readAtMs ?? Infinity);
+    readAtMs = Math.min(readAtMs, scan.readAtMs ?? Infinity);
   }
-  return parts.length > 0
-    ? { kind: "say", message: { kind: "batch", parts }, changes }
-    : afterLooking(state, { changes, readAtMs, nowMs });
+  return context.length > 0
+    ? { kind: "say", message: { kind: "batch", context }, changes }
+    : afterScan(state, { changes, readAtMs, nowMs });
 }
 
 /** Chooses the step if there are no events. A changed cursor may still need a Reset or Progress. */
-function afterLooking(
+function afterScan(
   state: StreamState,
   found: {
     readonly changes: readonly CursorChange[];
@@ -191,7 +191,7 @@ interface PartitionScan {
   readonly readAtMs?: number;
 }
 
-interface ScanEnvironment {
+interface ScanContext {
   readonly filter: TenantFilter;
   readonly nowMs: number;
 }
@@ -199,27 +199,27 @@ interface ScanEnvironment {
 function scanPartition(
   cursor: PartitionCursor,
   tail: TailView,
-  environment: ScanEnvironment,
+  context: ScanContext,
 ): PartitionScan {
   if (cursor.kind !== "absent") {
-    return cursor.kind === "following" ? continueScan(cursor, tail, environment) : { cursor };
+    return cursor.kind === "following" ? continueScan(cursor, tail, context) : { cursor };
   }
-  const joined = joinTail(cursor, tail.ring, environment.nowMs);
-  return joined.kind === "following" ? continueScan(joined, tail, environment) : { cursor: joined };
+  const joined = joinTail(cursor, tail.ring, context.nowMs);
+  return joined.kind === "following" ? continueScan(joined, tail, context) : { cursor: joined };
 }
 
 /** Advances past filtered-out events until there is something to send, read or wait for. */
 function continueScan(
   cursor: FollowingCursor,
   tail: TailView,
-  { filter, nowMs }: ScanEnvironment,
+  { filter, nowMs }: ScanContext,
 ): PartitionScan {
   const { announced, readAfterMs } = cursor;
   let at = cursor;
   for (;;) {
     const { scanned } = at;
-    const answer = tail.frame({ announced, scanned, filter });
-    switch (answer.kind) {
+    const result = tail.frame({ announced, scanned, filter });
+    switch (result.kind) {
       case "idle":
         return { cursor: at };
       case "unread":
@@ -227,9 +227,9 @@ function continueScan(
           ? { cursor: at, readAtMs: readAfterMs }
           : { cursor: { kind: "reading", announced, scanned } };
       case "reset":
-        return { cursor: { kind: "reset", at: answer.at, reason: answer.reason } };
+        return { cursor: { kind: "reset", at: result.at, reason: result.reason } };
       case "frame": {
-        const { bytes, through, events } = answer.frame;
+        const { bytes, through, events } = result.frame;
         if (bytes !== undefined) {
           return { cursor: at, batch: { through, bytes, events } };
         }

@@ -8,9 +8,9 @@ import type { CloseCause } from "./watcher-types.js";
 
 /** Returns the stream's earliest deadline, or Infinity if it has none. */
 export function nextDeadlineMs(state: StreamState): number {
-  const { closePlan: departure } = state;
+  const { closePlan } = state;
   return Math.min(
-    departure.kind === "staying" ? departure.ageAtMs : departure.endsAtMs,
+    closePlan.kind === "staying" ? closePlan.ageAtMs : closePlan.endsAtMs,
     slowAtMs(state),
     behindAtMs(state),
   );
@@ -18,8 +18,8 @@ export function nextDeadlineMs(state: StreamState): number {
 
 /** Returns the close cause of an expired deadline, or `aged` if the client must reconnect. */
 export function passedDeadline(state: StreamState, nowMs: number): CloseCause | "aged" | undefined {
-  const { closePlan: departure } = state;
-  if (plannedEndMs(departure) <= nowMs) {
+  const { closePlan } = state;
+  if (plannedEndMs(closePlan) <= nowMs) {
     return "drained";
   }
   if (slowAtMs(state) <= nowMs) {
@@ -28,7 +28,7 @@ export function passedDeadline(state: StreamState, nowMs: number): CloseCause | 
   if (behindAtMs(state) <= nowMs) {
     return "behind";
   }
-  return departure.kind === "staying" && departure.ageAtMs <= nowMs ? "aged" : undefined;
+  return closePlan.kind === "staying" && closePlan.ageAtMs <= nowMs ? "aged" : undefined;
 }
 
 /** Returns the time at which the pending write will have been blocked for L. */

@@ -56,8 +56,8 @@ export class StreamPacer {
 
   readonly #nextTurn = (): void => {
     this.#admitted = 0;
-    const earned = (this.#clock.monotonicMs() - this.#turnAtMs) * STREAMS_PER_MS;
-    for (const resume of this.#waiting.splice(0, Math.max(this.#perTurn(), earned))) {
+    const credit = (this.#clock.monotonicMs() - this.#turnAtMs) * STREAMS_PER_MS;
+    for (const resume of this.#waiting.splice(0, Math.max(this.#perTurn(), credit))) {
       this.#count();
       resume();
     }

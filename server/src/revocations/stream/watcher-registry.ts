@@ -9,7 +9,7 @@ import {
   type WatchSink,
   type WatchStart,
 } from "./watcher-types.js";
-import { Watcher, type WatcherEnvironment } from "./watcher.js";
+import { Watcher, type WatcherContext } from "./watcher.js";
 
 /** The authority instance has reached its limit of watch streams. */
 export class TooManyWatchersError extends Error {
@@ -57,17 +57,17 @@ export class WatcherRegistry {
     refused: 0,
     closed: { ended: 0, drained: 0, "too-slow": 0, behind: 0 },
   };
-  readonly #environment: WatcherEnvironment & { readonly pacer: StreamPacer };
+  readonly #context: WatcherContext & { readonly pacer: StreamPacer };
   readonly #watchers = new Map<Watcher, { readonly number: number; readonly openedAtMs: number }>();
   readonly #streaming = new Map<string, number>();
   #isDraining = false;
   #storeLostAtMs = -Infinity;
   #onEmpty: (() => void)[] = [];
 
-  constructor(environment: WatcherEnvironment) {
-    const { clock, codec, options } = environment;
+  constructor(context: WatcherContext) {
+    const { clock, codec, options } = context;
     const pacer = new StreamPacer(clock, options.streamsPerTurnMin, () => this.size);
-    this.#environment = { ...environment, codec: memoizingCodec(codec), pacer };
+    this.#context = { ...context, codec: memoizingCodec(codec), pacer };
   }
 
   /** The number of watchers now. */
@@ -77,7 +77,7 @@ export class WatcherRegistry {
 
   /** The maximum number of watchers. */
   get capacity(): number {
-    return this.#environment.options.watchersMax;
+    return this.#context.options.watchersMax;
   }
 
   /**
@@ -85,7 +85,7 @@ export class WatcherRegistry {
    * so that they resume at once if no other instance has the store either.
    */
   reportStoreLost(): void {
-    const nowMs = this.#environment.clock.monotonicMs();
+    const nowMs = this.#context.clock.monotonicMs();
     if (nowMs - this.#storeLostAtMs < STORE_LOST_INTERVAL_MS) return;
     this.#storeLostAtMs = nowMs;
     for (const watcher of this.#watchers.keys()) watcher.reportStoreLost();
@@ -98,7 +98,7 @@ export class WatcherRegistry {
         "Cannot open a watch stream: the authority instance is shutting down; retry on another",
       );
     }
-    const { watchersMax } = this.#environment.options;
+    const { watchersMax } = this.#context.options;
     if (this.#watchers.size >= watchersMax) {
       this.counters.refused += 1;
       throw new TooManyWatchersError(
@@ -112,10 +112,10 @@ export class WatcherRegistry {
   async serve(start: WatchStart, sink: WatchSink): Promise<CloseCause> {
     this.admit();
     const ageShare = (this.counters.opened * GOLDEN_RATIO) % 1;
-    const watcher = new Watcher(this.#environment, { ...start, ageShare }, sink);
+    const watcher = new Watcher(this.#context, { ...start, ageShare }, sink);
     this.counters.opened += 1;
     const { opened: number } = this.counters;
-    this.#watchers.set(watcher, { number, openedAtMs: this.#environment.clock.monotonicMs() });
+    this.#watchers.set(watcher, { number, openedAtMs: this.#context.clock.monotonicMs() });
     const key = clientKey(start.identity);
     this.#streaming.set(key, (this.#streaming.get(key) ?? 0) + 1);
     try {
@@ -158,14 +158,14 @@ export class WatcherRegistry {
 
   /** Lists every watcher, for operators. */
   list(): readonly WatcherSummary[] {
-    const nowMs = this.#environment.clock.monotonicMs();
+    const nowMs = this.#context.clock.monotonicMs();
     return [...this.#watchers].map(([watcher, { number, openedAtMs }]) => ({
       number,
       identity: watcher.identity,
       state: watcher.state,
       ageMs: nowMs - openedAtMs,
       position: watcher.position,
-      lagEvents: this.#environment.hub.lagOf(watcher.position),
+      lagEvents: this.#context.hub.lagOf(watcher.position),
     }));
   }
 

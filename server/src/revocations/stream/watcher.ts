@@ -11,7 +11,7 @@ import { nextDeadlineMs, passedDeadline } from "./stream-deadlines.js";
 import type { StreamPacer } from "./stream-pacer.js";
 import {
   announcedPosition,
-  askToReconnect,
+  requestReconnect,
   changeCursors,
   closeStream,
   createStreamState,
@@ -50,7 +50,7 @@ import type {
  */
 
 /** The dependencies that all watchers of an authority instance share. */
-export interface WatcherEnvironment {
+export interface WatcherContext {
   readonly hub: RevocationHub;
   readonly clock: Clock;
   readonly codec: WatchCodec;
@@ -60,7 +60,7 @@ export interface WatcherEnvironment {
 /** The server's side of one stream. */
 export class Watcher {
   readonly identity: WatcherIdentity;
-  readonly #environment: WatcherEnvironment;
+  readonly #context: WatcherContext;
   readonly #pacer: StreamPacer;
   readonly #deploymentId: string;
   readonly #coverage: Coverage;
@@ -72,14 +72,14 @@ export class Watcher {
 
   /** `start.ageShare`, from 0 to 1, is jitter that shortens the maximum age by up to 10 %. */
   constructor(
-    environment: WatcherEnvironment & { readonly pacer: StreamPacer },
+    context: WatcherContext & { readonly pacer: StreamPacer },
     start: WatchStart & { readonly ageShare: number },
     sink: WatchSink,
   ) {
-    const { clock, options } = environment;
+    const { clock, options } = context;
     this.identity = start.identity;
-    this.#environment = environment;
-    this.#pacer = environment.pacer;
+    this.#context = context;
+    this.#pacer = context.pacer;
     this.#coverage = start.filter.coverage;
     this.#deploymentId = start.deploymentId;
     this.#sink = sink;
@@ -120,7 +120,7 @@ export class Watcher {
    * no partition can be read at the start.
    */
   async run(): Promise<CloseCause> {
-    const { hub, options } = this.#environment;
+    const { hub, options } = this.#context;
     const unsubscribe = hub.onPublish(() => {
       this.#wake();
     });
@@ -145,7 +145,7 @@ export class Watcher {
 
   /** Tells the client to reconnect within `withinMs`, and ends the stream after that. */
   goaway(withinMs: number): void {
-    if (askToReconnect(this.#state, withinMs, this.#nowMs())) {
+    if (requestReconnect(this.#state, withinMs, this.#nowMs())) {
       this.#alarm.set(nextDeadlineMs(this.#state));
       this.#wake();
     }
@@ -167,7 +167,7 @@ export class Watcher {
   }
 
   #nowMs(): number {
-    return this.#environment.clock.monotonicMs();
+    return this.#context.clock.monotonicMs();
   }
 
   /** The write loop. */
@@ -196,7 +196,7 @@ export class Watcher {
   }
 
   #nextStep(): NextStep {
-    const { hub, options } = this.#environment;
+    const { hub, options } = this.#context;
     // A young stream may be on an old connection, so check the connection's age too. This runs
     // before every message, and therefore at least once per Progress interval.
     if (this.#sink.isRetiring) {
@@ -218,12 +218,12 @@ export class Watcher {
     if (cursor.kind === "reading") {
       this.#read(partition, cursor.scanned);
     } else if (cursor.kind === "reset") {
-      this.#environment.hub.counters.resets[cursor.reason] += 1;
+      this.#context.hub.counters.resets[cursor.reason] += 1;
     }
   }
 
   #read(partition: number, from: Revision): void {
-    this.#environment.hub.tails[partition]?.readLog(from, this.identity.caller).then(
+    this.#context.hub.tails[partition]?.readLog(from, this.identity.caller).then(
       () => {
         this.#onRead(partition, undefined);
       },
@@ -250,7 +250,7 @@ export class Watcher {
   }
 
   #encode(message: StreamMessage): Uint8Array {
-    const { codec, options } = this.#environment;
+    const { codec, options } = this.#context;
     switch (message.kind) {
       case "opened":
         return codec.opened({
@@ -260,7 +260,7 @@ export class Watcher {
           coverage: this.#coverage,
         });
       case "batch":
-        return codec.join(message.parts.map(({ bytes }) => bytes));
+        return codec.join(message.context.map(({ bytes }) => bytes));
       case "progress":
         return codec.progress(message.ranges);
       case "reset":
@@ -278,7 +278,7 @@ export class Watcher {
   #onAlarm(): void {
     const passed = passedDeadline(this.#state, this.#nowMs());
     if (passed === "aged") {
-      this.goaway(this.#environment.options.reconnectWithinMs);
+      this.goaway(this.#context.options.reconnectWithinMs);
     } else if (passed !== undefined) {
       this.close(passed);
     }

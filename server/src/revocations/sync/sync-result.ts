@@ -4,7 +4,7 @@ import { StoreUnavailableError } from "../../store/store-error.js";
 import { entriesAfter } from "../log/event-frame.js";
 import type { RingEntry } from "../log/event-ring.js";
 import type { PartitionTail } from "../log/partition-tail.js";
-import { gather, type RevocationHub } from "../log/revocation-hub.js";
+import { collect, type RevocationHub } from "../log/revocation-hub.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import type { EventRange, ResetReason } from "../log/watch-codec.js";
 import { SYNC_EVENTS_MAX } from "../log/watch-options.js";
@@ -48,7 +48,7 @@ export interface SyncResult {
   readonly resets: ReadonlyMap<ResetReason, readonly Revision[]>;
 }
 
-interface PartitionAnswer {
+interface PartitionResult {
   readonly head: Revision;
   readonly from: Revision;
   readonly through: Revision;
@@ -65,29 +65,29 @@ export async function buildSyncResult(
   { hub, clock, maxStalenessMs }: SyncContext,
   request: SyncRequest,
 ): Promise<SyncResult> {
-  const answers = await gather(
-    hub.tails.map(async (tail) => await answerPartition(tail, request)),
+  const results = await collect(
+    hub.tails.map(async (tail) => await syncPartition(tail, request)),
     { clock, timeoutMs: maxStalenessMs / 6 },
   );
-  if (answers.size === 0) {
+  if (results.size === 0) {
     throw new StoreUnavailableError(
       "Cannot serve the Sync: no partition could be read in time",
       "no",
     );
   }
   // Use partition order rather than arrival order, so that the response is deterministic.
-  const inOrder = hub.tails.map((_, index) => answers.get(index));
-  const answer = compose(inOrder.filter((each) => each !== undefined));
-  for (const [reason, at] of answer.resets) {
+  const inOrder = hub.tails.map((_, index) => results.get(index));
+  const result = compose(inOrder.filter((each) => each !== undefined));
+  for (const [reason, at] of result.resets) {
     hub.counters.resets[reason] += at.length;
   }
-  return answer;
+  return result;
 }
 
-async function answerPartition(
+async function syncPartition(
   tail: PartitionTail,
   { identity, position, filter }: SyncRequest,
-): Promise<PartitionAnswer | undefined> {
+): Promise<PartitionResult | undefined> {
   const head = await tail.freshHead();
   const from = position.get(tail.partition);
   if (from === undefined) {
@@ -141,30 +141,30 @@ async function readBacklog(tail: PartitionTail, from: Revision, caller: string):
   return { through, entries, reset: undefined };
 }
 
-function compose(answers: readonly PartitionAnswer[]): SyncResult {
+function compose(results: readonly PartitionResult[]): SyncResult {
   const ranges: EventRange[] = [];
   const events: Uint8Array[] = [];
   const heads: Revision[] = [];
   const resets = new Map<ResetReason, Revision[]>();
   // Start with the partitions that have the fewest events, so that others get their unused share.
-  const byNeed = answers.toSorted((a, b) => a.entries.length - b.entries.length);
-  for (const [index, answer] of byNeed.entries()) {
+  const byNeed = results.toSorted((a, b) => a.entries.length - b.entries.length);
+  for (const [index, result] of byNeed.entries()) {
     const share = Math.floor((SYNC_EVENTS_MAX - events.length) / (byNeed.length - index));
-    const entries = answer.entries.slice(0, share);
+    const entries = result.entries.slice(0, share);
     for (const { bytes } of entries) {
       events.push(bytes);
     }
-    heads.push(answer.head);
-    ranges.push({ fromExclusive: answer.from, through: cutThrough(answer, entries) });
-    if (answer.reset !== undefined) {
-      resets.set(answer.reset, [...(resets.get(answer.reset) ?? []), answer.head]);
+    heads.push(result.head);
+    ranges.push({ fromExclusive: result.from, through: cutThrough(result, entries) });
+    if (result.reset !== undefined) {
+      resets.set(result.reset, [...(resets.get(result.reset) ?? []), result.head]);
     }
   }
   return { ranges, events, heads, resets };
 }
 
-function cutThrough(answer: PartitionAnswer, entries: readonly RingEntry[]): Revision {
-  return entries.length === answer.entries.length
-    ? answer.through
-    : (entries.at(-1)?.revision ?? answer.from);
+function cutThrough(result: PartitionResult, entries: readonly RingEntry[]): Revision {
+  return entries.length === result.entries.length
+    ? result.through
+    : (entries.at(-1)?.revision ?? result.from);
 }

@@ -22,16 +22,16 @@ import { unary } from "../pipeline/unary.js";
 import { GET_STATS_RULES, LIST_AUDIT_RULES } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { batchRevokeSessions } from "./batch-revoke-sessions.js";
-import { eraseSubject, type ErasingEnvironment } from "./erase-subject.js";
+import { eraseSubject, type ErasureContext } from "./erase-subject.js";
 import { exportSubject } from "./export-subject.js";
 import { findSessions } from "./find-sessions.js";
 import { listAuditEvents } from "./list-audit-events.js";
-import { listWatchers, type WatchersEnvironment } from "./list-watchers.js";
+import { listWatchers, type WatchersContext } from "./list-watchers.js";
 import { readPeriod } from "./period-stats.js";
 import { reapSessions } from "./reap-sessions.js";
 import { reencryptSessions } from "./reencrypt-sessions.js";
-import { revokeAllSessions, type RevokingEnvironment } from "./revoke-all-sessions.js";
-import { type IncidentEnvironment, setIncidentMode } from "./set-incident-mode.js";
+import { revokeAllSessions, type RevokeContext } from "./revoke-all-sessions.js";
+import { type IncidentContext, setIncidentMode } from "./set-incident-mode.js";
 
 /** An authority instance's counters since it started, and its current state. */
 export interface AuthorityStats {
@@ -54,61 +54,53 @@ export interface AuthorityStats {
 }
 
 /** The dependencies of the admin service's handlers. */
-interface AdminEnvironment extends IncidentEnvironment, WatchersEnvironment {
+interface AdminContext extends IncidentContext, WatchersContext {
   readonly store: Store;
   readonly keyring: () => Keyring;
-  readonly counters: RevokingEnvironment["counters"];
-  readonly waits: RevokingEnvironment["waits"];
-  readonly rates: ErasingEnvironment["rates"];
-  readonly retentionMs: ErasingEnvironment["retentionMs"];
+  readonly counters: RevokeContext["counters"];
+  readonly waits: RevokeContext["waits"];
+  readonly rates: ErasureContext["rates"];
+  readonly retentionMs: ErasureContext["retentionMs"];
   readonly stats: () => Promise<AuthorityStats>;
 }
 
 /** Creates the handlers of `AdminService`. Each delegates to a file in this folder. */
 export function createAdminService(
-  environment: AdminEnvironment,
+  context: AdminContext,
   calls: PipelineContext,
 ): Required<AdminServiceServer> {
-  const { store, counters, waits, rates, retentionMs } = environment;
+  const { store, counters, waits, rates, retentionMs } = context;
   const revoking = { store: store.sessions, counters, waits };
   const erasing = { ...revoking, rates, retentionMs, nowMs: () => store.now() };
   return {
-    getStats: unary(calls, async (request, context) => {
+    getStats: unary(calls, async (request, call) => {
       enforceRules(GET_STATS_RULES, request);
       return {
         ...GetStatsResponse.create(),
-        ...(request.tenantId === "" && toWireStats(await environment.stats())),
-        ...(request.days > 0 && (await readPeriod(store, request, context))),
+        ...(request.tenantId === "" && toWireStats(await context.stats())),
+        ...(request.days > 0 && (await readPeriod(store, request, call))),
       };
     }),
-    reapSessions: unary(calls, (request, context) => reapSessions(store, request, context)),
-    listAuditEvents: unary(calls, (request, context) =>
-      listAuditEvents(store.audit, datedBy(store, request), context),
+    reapSessions: unary(calls, (request, call) => reapSessions(store, request, call)),
+    listAuditEvents: unary(calls, (request, call) =>
+      listAuditEvents(store.audit, datedBy(store, request), call),
     ),
-    listWatchers: unary(calls, (request) => Promise.resolve(listWatchers(environment, request))),
-    findSessions: unary(calls, (request, context) =>
-      findSessions({ store: store.sessions, keyring: environment.keyring() }, request, context),
+    listWatchers: unary(calls, (request) => Promise.resolve(listWatchers(context, request))),
+    findSessions: unary(calls, (request, call) =>
+      findSessions({ store: store.sessions, keyring: context.keyring() }, request, call),
     ),
-    reencryptSessions: unary(calls, (request, context) =>
-      reencryptSessions(
-        { store: store.sessions, keyring: environment.keyring() },
-        request,
-        context,
-      ),
+    reencryptSessions: unary(calls, (request, call) =>
+      reencryptSessions({ store: store.sessions, keyring: context.keyring() }, request, call),
     ),
-    batchRevokeSessions: unary(calls, (request, context) =>
-      batchRevokeSessions(revoking, request, context),
+    batchRevokeSessions: unary(calls, (request, call) =>
+      batchRevokeSessions(revoking, request, call),
     ),
-    revokeAllSessions: unary(calls, (request, context) =>
-      revokeAllSessions(revoking, request, context),
+    revokeAllSessions: unary(calls, (request, call) => revokeAllSessions(revoking, request, call)),
+    setIncidentMode: unary(calls, (request, call) => setIncidentMode(context, request, call)),
+    exportSubject: unary(calls, (request, call) =>
+      exportSubject({ store, keyring: context.keyring() }, request, call),
     ),
-    setIncidentMode: unary(calls, (request, context) =>
-      setIncidentMode(environment, request, context),
-    ),
-    exportSubject: unary(calls, (request, context) =>
-      exportSubject({ store, keyring: environment.keyring() }, request, context),
-    ),
-    eraseSubject: unary(calls, (request, context) => eraseSubject(erasing, request, context)),
+    eraseSubject: unary(calls, (request, call) => eraseSubject(erasing, request, call)),
   };
 }
 

@@ -13,10 +13,10 @@ const CHAIN_MAX = 1000;
  */
 export async function anonymousPredecessors(
   store: Pick<SessionStore, "read">,
-  { data: facts }: SessionRecord,
+  { data }: SessionRecord,
 ): Promise<string[]> {
   const chain: string[] = [];
-  let sessionId = Session.decode(facts).replacesSessionId;
+  let sessionId = Session.decode(data).replacesSessionId;
   while (sessionId !== "" && chain.length < CHAIN_MAX) {
     const record = await store.read(sessionId);
     const session = record === undefined ? Session.create() : Session.decode(record.data);

@@ -17,7 +17,7 @@ import { causeEffect, causeOf } from "../common/revocation.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { BATCH_REVOKE_RULES } from "../validation/revoke-rules.js";
-import type { RevokingEnvironment } from "./revoke-all-sessions.js";
+import type { RevokeContext } from "./revoke-all-sessions.js";
 
 /** The revocation results for one partition. */
 interface Ended {
@@ -35,9 +35,9 @@ interface Ended {
  * admin can fill the log by revoking tenants anyway.
  */
 export async function batchRevokeSessions(
-  { store, counters, waits }: RevokingEnvironment,
+  { store, counters, waits }: RevokeContext,
   request: BatchRevokeSessionsRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<BatchRevokeSessionsResponse> {
   enforceRules(BATCH_REVOKE_RULES, request);
   const sessionIds = [...new Set(request.sessionIds)];
@@ -49,7 +49,7 @@ export async function batchRevokeSessions(
       const step = store.revoke({
         sessionId,
         presentedDigest: undefined,
-        precondition: preconditionOf(context.caller, request),
+        precondition: preconditionOf(call.caller, request),
         cause,
         notifiesCaches: true,
         request: requestRecord({
@@ -59,7 +59,7 @@ export async function batchRevokeSessions(
           effect: causeEffect(caused),
         }),
         eventId: randomBase62(22),
-        audit: context.origin,
+        audit: call.origin,
       });
       const result = refuseReusedId(ended.revoked === 0 ? await step : await afterFirstWrite(step));
       if (result.kind === "caches-notified") counters.countEvents(1);
@@ -80,7 +80,7 @@ export async function batchRevokeSessions(
     alreadyRevoked,
     notFound: sessionIds.length - revoked - alreadyRevoked,
     revisions: revisions.map(toWireRevision),
-    ...(await waits.waitFor(request.propagation, { revisions, leaseMaxMs }, context)),
+    ...(await waits.waitFor(request.propagation, { revisions, leaseMaxMs }, call)),
   };
 }
 

@@ -13,7 +13,7 @@ import { subjectPartition } from "../../session/partition.js";
 import { compareRevisions, type Revision } from "../../session/revision.js";
 import type { RevocationCause, RevokeScopeResult } from "../../store/commands/revoke-sessions.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
-import { AGEING_MARGIN_MS } from "../../store/reaper.js";
+import { TRIM_MARGIN_MS } from "../../store/reaper.js";
 import { afterFirstWrite } from "../../store/steps.js";
 import { refuseReusedId, requestRecord } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
@@ -22,7 +22,7 @@ import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { ERASE_SUBJECT_RULES } from "../validation/privacy-rules.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { anonymousPredecessors } from "./anonymous-predecessors.js";
-import type { RevokingEnvironment } from "./revoke-all-sessions.js";
+import type { RevokeContext } from "./revoke-all-sessions.js";
 
 /*
  * EraseSubject revokes a subject's sessions with one cutoff, and then deletes the records of the
@@ -35,7 +35,7 @@ import type { RevokingEnvironment } from "./revoke-all-sessions.js";
  */
 
 /** The dependencies of an erasure. */
-export interface ErasingEnvironment extends RevokingEnvironment {
+export interface ErasureContext extends RevokeContext {
   readonly rates: Pick<RateLimits, "admitEmptyRevocation">;
   /** Reads the store's time. */
   readonly nowMs: () => number;
@@ -47,9 +47,9 @@ export interface ErasingEnvironment extends RevokingEnvironment {
 }
 
 /** An erasure whose revocation is stored. */
-interface Erasure extends RevokingEnvironment {
+interface Erasure extends RevokeContext {
   readonly request: EraseSubjectRequest;
-  readonly context: AdmittedCall;
+  readonly call: AdmittedCall;
   readonly revision: Revision;
   readonly tally: { erased: number; readonly newer: Set<string> };
 }
@@ -71,9 +71,9 @@ const PAGE_TOKEN = /^(\d{1,16}-\d{1,16})\.(sessions|archive)\.(\d{1,16}-[a-z]?(\
 
 /** Revokes a subject's sessions and deletes their records, or one page of them. */
 export async function eraseSubject(
-  environment: ErasingEnvironment,
+  context: ErasureContext,
   request: EraseSubjectRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<EraseSubjectResponse> {
   enforceRules(ERASE_SUBJECT_RULES, request);
   // Without an id, every page would store a new cutoff and start over.
@@ -81,22 +81,18 @@ export async function eraseSubject(
     throw invalidField("request_id", "set if page_size is set");
   }
   const resumed = parsePageToken(request.pageToken);
-  const { revision, leaseMaxMs, countEstimate } = await revokeSubject(
-    environment,
-    request,
-    context,
-  );
+  const { revision, leaseMaxMs, countEstimate } = await revokeSubject(context, request, call);
   const cutoff = `${revision.generation}-${revision.sequence}`;
   // Another cutoff can mean that a failover lost the first, and the earlier pages' deletions too.
   const from = resumed?.cutoff === cutoff ? resumed : START;
   if (from === START) {
-    environment.counters.countEvents(1);
-    environment.counters.countEnded("admin", countEstimate);
+    context.counters.countEvents(1);
+    context.counters.countEnded("admin", countEstimate);
   }
   const tally = { erased: 0, newer: new Set<string>() };
-  const erasure = { ...environment, request, context, revision, tally };
+  const erasure = { ...context, request, call, revision, tally };
   const next = await afterFirstWrite(erasePage(erasure, from));
-  const completeAtMs = environment.nowMs() + environment.retentionMs() + AGEING_MARGIN_MS;
+  const completeAtMs = context.nowMs() + context.retentionMs() + TRIM_MARGIN_MS;
   const stage = next === undefined ? request.propagation : Propagation.COMMITTED;
   return {
     sessionsErased: BigInt(tally.erased),
@@ -105,7 +101,7 @@ export async function eraseSubject(
     completeAt: next ? undefined : millisToTimestamp(Math.ceil(completeAtMs / 1000) * 1000),
     revision: toWireRevision(revision),
     nextPageToken: next === undefined ? "" : [cutoff, next.scan, next.after ?? ""].join("."),
-    ...(await environment.waits.waitFor(stage, { revisions: [revision], leaseMaxMs }, context)),
+    ...(await context.waits.waitFor(stage, { revisions: [revision], leaseMaxMs }, call)),
   };
 }
 
@@ -123,9 +119,9 @@ function causeOf({ reasonAdmin }: EraseSubjectRequest): RevocationCause {
 }
 
 async function revokeSubject(
-  { store, rates }: ErasingEnvironment,
+  { store, rates }: ErasureContext,
   request: EraseSubjectRequest,
-  context: AdmittedCall,
+  admitted: AdmittedCall,
 ): Promise<Extract<RevokeScopeResult, { kind: "revoked" }>> {
   const { tenantId, subject, requestId, reasonAdmin } = request;
   const call = { method: "EraseSubject", scope: [tenantId], requestId };
@@ -136,13 +132,13 @@ async function revokeSubject(
       cause: causeOf(request),
       request: requestRecord({ ...call, effect: [subject, reasonAdmin] }),
       eventId: randomBase62(22),
-      audit: context.origin,
+      audit: admitted.origin,
       skipsArchive: true,
     });
   }
   let result = refuseReusedId(await revoke(true));
   if (result.kind === "no-sessions") {
-    await rates.admitEmptyRevocation(context.callerKey);
+    await rates.admitEmptyRevocation(admitted.callerKey);
     result = refuseReusedId(await revoke(false));
   }
   if (result.kind !== "revoked") throw internalError();
@@ -151,13 +147,13 @@ async function revokeSubject(
 
 /** Returns the start of the next page, or undefined if the erasure is finished. */
 async function erasePage(erasure: Erasure, from: Cursor): Promise<Cursor | undefined> {
-  const { request, context, tally } = erasure;
+  const { request, call, tally } = erasure;
   const endsAtMs = systemClock.monotonicMs() + PAGE_MS;
   let next = await eraseStep(erasure, from);
   while (next !== undefined) {
     const isFull = tally.erased >= request.pageSize || systemClock.monotonicMs() >= endsAtMs;
     if (request.pageSize > 0 && isFull) break;
-    if (!context.isAwaited()) {
+    if (!call.isAwaited()) {
       throw new RpcError(
         "STORE_OUTCOME_UNKNOWN",
         `The sessions are revoked, but the call stopped after erasing ${tally.erased} of them; ` +
@@ -171,10 +167,10 @@ async function erasePage(erasure: Erasure, from: Cursor): Promise<Cursor | undef
 
 async function eraseStep(erasure: Erasure, { scan, after }: Cursor): Promise<Cursor | undefined> {
   const { store, request } = erasure;
-  const whose = { tenantId: request.tenantId, subject: request.subject };
-  const archivedWith = Buffer.from(Session.encode(Session.create(whose)).finish());
+  const owner = { tenantId: request.tenantId, subject: request.subject };
+  const archivedWith = Buffer.from(Session.encode(Session.create(owner)).finish());
   const step = await store.scanSubject({
-    ...{ ...whose, after },
+    ...{ ...owner, after },
     ...(scan === "archive" && { archivedWith }),
   });
   // The sessions of one step are independent. If one fails, the call still waits for the others.
@@ -212,7 +208,7 @@ async function eraseOwn(erasure: Erasure, record: SessionRecord): Promise<void> 
 }
 
 async function erase(
-  { store, request, context, counters, tally }: Erasure,
+  { store, request, call, counters, tally }: Erasure,
   sessionId: string,
 ): Promise<void> {
   let result = await store.erase(sessionId);
@@ -220,7 +216,7 @@ async function erase(
     // The cutoff does not cover an anonymous session whose login stopped before replacing it.
     await store.revoke({
       ...{ sessionId, presentedDigest: undefined, request: undefined },
-      ...{ cause: causeOf(request), eventId: randomBase62(22), audit: context.origin },
+      ...{ cause: causeOf(request), eventId: randomBase62(22), audit: call.origin },
     });
     counters.countEvents(1);
     result = await store.erase(sessionId);

@@ -34,7 +34,7 @@ const AUDIT_PAGE_SIZE = 500;
 const WHOLE = { history: true, privateData: true };
 
 /** A store that returns session data without decrypting it, and the keys. */
-interface Exporting {
+interface ExportContext {
   readonly store: Pick<Store, "sessions" | "audit">;
   readonly keyring: Keyring;
 }
@@ -49,18 +49,18 @@ interface ScanCursor {
 
 /** Reads a page of a subject's data. */
 export async function exportSubject(
-  environment: Exporting,
+  context: ExportContext,
   request: ExportSubjectRequest,
-  context: Pick<AdmittedCall, "check">,
+  call: Pick<AdmittedCall, "check">,
 ): Promise<ExportSubjectResponse> {
   enforceRules(EXPORT_SUBJECT_RULES, request);
   const { tenantId, subject, pageToken } = request;
-  if (!pageToken.startsWith(AUDIT_TOKEN)) return await readSessions(environment, request, context);
+  if (!pageToken.startsWith(AUDIT_TOKEN)) return await readSessions(context, request, call);
   const query = ListAuditEventsRequest.create({
     ...{ tenantId, subject, pageSize: AUDIT_PAGE_SIZE },
     pageToken: pageToken.slice(AUDIT_TOKEN.length),
   });
-  const { events, nextPageToken } = await listAuditEvents(environment.store.audit, query, context);
+  const { events, nextPageToken } = await listAuditEvents(context.store.audit, query, call);
   return {
     sessions: [],
     auditEvents: events,
@@ -69,14 +69,14 @@ export async function exportSubject(
 }
 
 async function readSessions(
-  { store: { sessions: store }, keyring }: Exporting,
+  { store: { sessions: store }, keyring }: ExportContext,
   { tenantId, subject, pageToken }: ExportSubjectRequest,
-  context: Pick<AdmittedCall, "check">,
+  call: Pick<AdmittedCall, "check">,
 ): Promise<ExportSubjectResponse> {
   const cursor = parsePageToken(pageToken);
   const records: SessionRecord[] = [];
   for (let step = 0; step < STEPS_MAX && sizeOf(records) < PAGE_BYTES; step += 1) {
-    context.check();
+    call.check();
     const sessionId = cursor.pending.shift();
     if (sessionId === undefined) {
       if (cursor.after === undefined) break;
@@ -103,22 +103,22 @@ async function readSessions(
 
 function sizeOf(records: readonly SessionRecord[]): number {
   const versions = records.flatMap((record) => [record, ...(record.history ?? [])]);
-  return versions.reduce((sum, { data: facts }) => sum + facts.length, 0);
+  return versions.reduce((sum, { data }) => sum + data.length, 0);
 }
 
 function toExported(keyring: Keyring, record: SessionRecord): ExportedSession {
   const { sessionId } = record;
   let unreadable = false;
   function open(stored: Parameters<typeof decryptSessionData>[1]): Buffer {
-    const facts = decryptSessionData(keyring, stored);
-    unreadable ||= facts === undefined;
-    return facts ?? stored.data;
+    const data = decryptSessionData(keyring, stored);
+    unreadable ||= data === undefined;
+    return data ?? stored.data;
   }
   const session = sessionOf({ ...record, data: open(record) });
-  const entries = (record.history ?? []).map(({ version, updatedAtMs, data: facts }) => ({
+  const entries = (record.history ?? []).map(({ version, updatedAtMs, data }) => ({
     version: BigInt(version),
     updatedAt: millisToTimestamp(updatedAtMs),
-    attributes: Session.decode(open({ sessionId, data: facts })).attributes,
+    attributes: Session.decode(open({ sessionId, data })).attributes,
   }));
   const part = privateDataOf(record);
   const privateAttributeNames = part ? [...Session.decode(open(part)).attributes.keys()] : [];

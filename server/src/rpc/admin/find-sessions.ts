@@ -52,7 +52,7 @@ interface SearchCursor {
 export async function findSessions(
   { store, keyring }: { readonly store: Pick<SessionStore, "find">; readonly keyring: Keyring },
   request: FindSessionsRequest,
-  context: Pick<AdmittedCall, "check">,
+  call: Pick<AdmittedCall, "check">,
 ): Promise<FindSessionsResponse> {
   enforceRules(FIND_RULES, request);
   const { tenantId, createdBefore } = request;
@@ -62,7 +62,7 @@ export async function findSessions(
     createdBeforeMs: createdBefore && ceilMillis(createdBefore),
     dataContains: encodeFilter(request),
   };
-  const wanted = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
+  const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const sessions: Session[] = [];
   const unreadable = new Set<string>();
   let bytes = 0;
@@ -70,22 +70,22 @@ export async function findSessions(
   let cursor = parsePageToken(request.pageToken);
   if (cursor.partition < first) cursor = { partition: first, after: undefined };
   for (let step = 0; step < STEPS_MAX && cursor.partition < end; step += 1) {
-    context.check();
+    call.check();
     const { partition } = cursor;
-    const found = await store.find({ ...cursor, filter, limit: wanted - sessions.length });
+    const found = await store.find({ ...cursor, filter, limit: pageSize - sessions.length });
     const read = found.records.map((record) => {
       bytes += record.data.length;
       // Return a session even if it cannot be decrypted, because revoking it needs no key.
-      const facts = decryptSessionData(keyring, record);
-      if (facts === undefined) unreadable.add(record.sessionId);
-      return sessionOf({ ...record, data: facts ?? record.data });
+      const data = decryptSessionData(keyring, record);
+      if (data === undefined) unreadable.add(record.sessionId);
+      return sessionOf({ ...record, data: data ?? record.data });
     });
     sessions.push(...read.filter((session) => matchesFilter(session, request)));
     cursor =
       found.next === undefined
         ? { partition: partition + 1, after: undefined }
         : { partition, after: found.next };
-    if (sessions.length >= wanted || bytes > PAGE_BYTES) break;
+    if (sessions.length >= pageSize || bytes > PAGE_BYTES) break;
   }
   const partitionsLeft = Math.max(0, end - cursor.partition);
   return {

@@ -38,7 +38,7 @@ const PAGE_SIZE_DEFAULT = 50;
 const SCAN_MAX = 4_000;
 
 /** The maximum number of entries per read if there is no filter. */
-const STRETCH_MAX = 100;
+const BATCH_MAX = 100;
 
 /** All audit streams, in the order that breaks ties between entries with the same timestamp. */
 const SOURCES = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
@@ -70,7 +70,7 @@ interface Listed extends Cursor {
 export async function listAuditEvents(
   trail: Pick<AuditTrail, "read">,
   request: ListAuditEventsRequest,
-  context: Pick<AdmittedCall, "check">,
+  call: Pick<AdmittedCall, "check">,
 ): Promise<ListAuditEventsResponse> {
   enforceRules(LIST_AUDIT_RULES, request);
   const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
@@ -78,7 +78,7 @@ export async function listAuditEvents(
   let readings = readingsOf(request);
   const scanLimit = isFiltered(request)
     ? Math.min(AUDIT_SCAN_MAX, Math.floor(SCAN_MAX / readings.length))
-    : Math.min(STRETCH_MAX, pageSize + 1);
+    : Math.min(BATCH_MAX, pageSize + 1);
   const query = {
     filter: request,
     sinceMs: request.since === undefined ? 0 : floorMillis(request.since),
@@ -87,18 +87,18 @@ export async function listAuditEvents(
   };
 
   const listed: Listed[] = [];
-  let lookedAt = 0;
+  let scannedTotal = 0;
   for (;;) {
     const [next, ...others] = readings.toSorted(leastReadFirst);
     const ready = listed.filter((one) => next === undefined || isAbove(one, next.end));
-    if (next === undefined || ready.length > pageSize || lookedAt + scanLimit > SCAN_MAX) {
+    if (next === undefined || ready.length > pageSize || scannedTotal + scanLimit > SCAN_MAX) {
       return toPage(ready.sort(newestFirst), pageSize, next?.end);
     }
-    context.check();
+    call.check();
     const { partition, stream, source, end = startOf(start, source) } = next;
     const page = await trail.read({ ...query, partition, stream, before: end });
-    const { entries, through, scanned: looked } = page;
-    lookedAt += looked;
+    const { entries, through, scanned } = page;
+    scannedTotal += scanned;
     listed.push(...entries.map((entry) => ({ ...entry.offset, source, entry })));
     readings =
       through === undefined ? others : [...others, { ...next, end: { ...through, source } }];

@@ -12,7 +12,7 @@ import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../validation/admin-rule
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 
 /** The dependencies of the ListWatchers handler. */
-export interface WatchersEnvironment {
+export interface WatchersContext {
   readonly watchers: WatcherRegistry;
   readonly instances: SyncClientRegistry;
   readonly hub: RevocationHub;
@@ -21,7 +21,7 @@ export interface WatchersEnvironment {
 /** One row of the list. It is converted only if it is on the requested page. */
 interface Line {
   /** The row's sort key, compared as a string. */
-  readonly place: string;
+  readonly sortKey: string;
   readonly toWire: () => Watcher;
 }
 
@@ -31,27 +31,27 @@ interface Line {
  * are stable, so changes between two pages do not duplicate or skip other rows.
  */
 export function listWatchers(
-  environment: WatchersEnvironment,
+  context: WatchersContext,
   request: ListWatchersRequest,
 ): ListWatchersResponse {
   enforceRules(LIST_WATCHERS_RULES, request);
   const after = parsePageToken(request.pageToken);
-  const lines = linesOf(environment);
+  const lines = linesOf(context);
   const left = lines
-    .filter(({ place }) => place > after)
-    .sort((a, b) => (a.place < b.place ? -1 : 1));
+    .filter(({ sortKey }) => sortKey > after)
+    .sort((a, b) => (a.sortKey < b.sortKey ? -1 : 1));
   const page = left.slice(0, request.pageSize === 0 ? WATCHERS_PAGE_MAX : request.pageSize);
   return {
     watchers: page.map(({ toWire }) => toWire()),
-    nextPageToken: left.length > page.length ? formatPageToken(page.at(-1)?.place ?? "") : "",
+    nextPageToken: left.length > page.length ? formatPageToken(page.at(-1)?.sortKey ?? "") : "",
     totalSize: lines.length,
   };
 }
 
-function linesOf({ watchers, instances, hub }: WatchersEnvironment): Line[] {
+function linesOf({ watchers, instances, hub }: WatchersContext): Line[] {
   const synced = new Map(instances.list().map((one) => [clientKey(one.identity), one]));
   const streams = watchers.list().map(({ number, identity, position, lagEvents }): Line => ({
-    place: `1 ${String(number).padStart(PLACE_DIGITS, "0")}`,
+    sortKey: `1 ${String(number).padStart(SORT_KEY_DIGITS, "0")}`,
     toWire: () => ({
       ...describe(identity, synced.get(clientKey(identity))),
       position: position.map(toWireRevision),
@@ -62,7 +62,7 @@ function linesOf({ watchers, instances, hub }: WatchersEnvironment): Line[] {
   const others = [...synced]
     .filter(([key]) => !watchers.isStreaming(key))
     .map(([key, instance]): Line => ({
-      place: `2 ${key}`,
+      sortKey: `2 ${key}`,
       toWire: () => ({
         ...describe(instance.identity, instance),
         position: instance.position.map(toWireRevision),
@@ -91,19 +91,19 @@ function describe(
 }
 
 // The number of digits in the largest safe integer.
-const PLACE_DIGITS = 16;
+const SORT_KEY_DIGITS = 16;
 /** The maximum length of a page token, which must fit a watcher's identity. */
 const PAGE_TOKEN_CHARS_MAX = 2048;
 
-function formatPageToken(place: string): string {
-  return Buffer.from(place).toString("base64url");
+function formatPageToken(sortKey: string): string {
+  return Buffer.from(sortKey).toString("base64url");
 }
 
 // A page token is only a position in the list, so forging one grants no access.
 function parsePageToken(text: string): string {
-  const place = Buffer.from(text.slice(0, PAGE_TOKEN_CHARS_MAX), "base64url").toString();
-  if (text !== "" && (text.length > PAGE_TOKEN_CHARS_MAX || !/^[12] ./.test(place))) {
+  const sortKey = Buffer.from(text.slice(0, PAGE_TOKEN_CHARS_MAX), "base64url").toString();
+  if (text !== "" && (text.length > PAGE_TOKEN_CHARS_MAX || !/^[12] ./.test(sortKey))) {
     throw invalidField("page_token", "empty or the next_page_token of the previous response");
   }
-  return place;
+  return sortKey;
 }

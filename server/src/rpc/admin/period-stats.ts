@@ -34,12 +34,12 @@ const HOURS = DAY_MS / HOUR_MS;
 export async function readPeriod(
   store: Pick<Store, "readStatistics" | "now">,
   { tenantId, days }: GetStatsRequest,
-  context: Pick<AdmittedCall, "check">,
+  call: Pick<AdmittedCall, "check">,
 ): Promise<Pick<Required<GetStatsResponse>, "activeSessions" | "period" | "days">> {
   const firstDay = Math.floor(store.now() / DAY_MS) - days + 1;
   const parts: PartitionStatistics[] = [];
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
-    context.check();
+    call.check();
     parts.push(await store.readStatistics({ partition, tenantId, firstDay, days }));
   }
   const hourly = parts.map(hourlyPeaks);

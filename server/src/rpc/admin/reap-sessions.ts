@@ -11,13 +11,13 @@ import { enforceRules } from "../validation/field-rules.js";
 export async function reapSessions(
   store: Store,
   request: ReapSessionsRequest,
-  context: Pick<AdmittedCall, "check">,
+  call: Pick<AdmittedCall, "check">,
 ): Promise<ReapSessionsResponse> {
   enforceRules(REAP_RULES, request);
   const before = new Map((await store.measure()).map((size) => [size.partition, size]));
   let more = false;
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
-    context.check();
+    call.check();
     more = (await reapRound(store.sessions, partition)) || more;
   }
   let removed = 0;

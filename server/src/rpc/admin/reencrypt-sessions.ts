@@ -25,20 +25,20 @@ const REWRITE_ATTEMPTS_MAX = 3;
 const ALL = { tenantId: undefined, state: undefined, createdBeforeMs: undefined, dataContains: [] };
 
 /** The keys, and a store that returns session data without decrypting it. */
-interface Reencrypting {
+interface ReencryptContext {
   readonly store: Pick<SessionStore, "find" | "read" | "rewrite">;
   readonly keyring: Keyring;
 }
 
 /** Re-encrypts one page of sessions with the current write key. */
 export async function reencryptSessions(
-  environment: Reencrypting,
+  context: ReencryptContext,
   request: ReencryptSessionsRequest,
-  context: Pick<AdmittedCall, "check">,
+  call: Pick<AdmittedCall, "check">,
 ): Promise<ReencryptSessionsResponse> {
   enforceRules(REENCRYPT_RULES, request);
   // An authority instance with an outdated configuration would undo the work of the others.
-  const keyId = environment.keyring.writeKey?.id ?? "";
+  const keyId = context.keyring.writeKey?.id ?? "";
   if (request.keyId !== keyId) {
     throw invalidField(
       "key_id",
@@ -47,11 +47,11 @@ export async function reencryptSessions(
     );
   }
   const cursor = parsePageToken(request.pageToken);
-  const found = await environment.store.find({ ...cursor, filter: ALL, limit: PAGE_SESSIONS });
+  const found = await context.store.find({ ...cursor, filter: ALL, limit: PAGE_SESSIONS });
   const counts = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
   for (const { sessionId } of found.records) {
-    context.check();
-    counts[await reencrypt(environment, sessionId)] += 1;
+    call.check();
+    counts[await reencrypt(context, sessionId)] += 1;
   }
   const partition = cursor.partition + (found.next === undefined ? 1 : 0);
   const partitionsLeft = PARTITION_COUNT - partition;
@@ -62,15 +62,15 @@ export async function reencryptSessions(
   };
 }
 
-async function reencrypt({ store, keyring }: Reencrypting, sessionId: string) {
+async function reencrypt({ store, keyring }: ReencryptContext, sessionId: string) {
   for (let attempt = 0; attempt < REWRITE_ATTEMPTS_MAX; attempt += 1) {
     const record = await store.read(sessionId, undefined, { history: true, privateData: true });
     if (record === undefined) return "unchanged";
-    const facts = reencryptSessionData(keyring, record);
-    if (facts === undefined) return "unreadable";
+    const data = reencryptSessionData(keyring, record);
+    if (data === undefined) return "unreadable";
     const part = privateDataOf(record);
     const privateData = part && reencryptSessionData(keyring, part);
-    let isChanged = facts !== record.data;
+    let isChanged = data !== record.data;
     isChanged ||= privateData !== undefined && privateData !== record.privateData;
     let isWhole = part === undefined || privateData !== undefined;
     const history: EarlierVersion[] = [];
@@ -81,7 +81,7 @@ async function reencrypt({ store, keyring }: Reencrypting, sessionId: string) {
       isChanged ||= resealed !== undefined && resealed !== entry.data;
       history.push({ ...entry, data: resealed ?? entry.data });
     }
-    const command = { sessionId, expectedVersion: record.version, data: facts, privateData, history };
+    const command = { sessionId, expectedVersion: record.version, data, privateData, history };
     const result = isChanged ? await store.rewrite(command) : "unchanged";
     if (result !== "overtaken") return isWhole ? result : "unreadable";
   }

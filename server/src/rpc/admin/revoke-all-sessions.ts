@@ -15,7 +15,7 @@ import { REVOKE_ALL_RULES } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
 
 /** The dependencies of the admin handlers that revoke sessions. */
-export interface RevokingEnvironment {
+export interface RevokeContext {
   readonly store: SessionStore;
   readonly counters: {
     countEvents(events: number): void;
@@ -26,9 +26,9 @@ export interface RevokingEnvironment {
 
 /** Ends every session of every tenant, by one cutoff in each partition. */
 export async function revokeAllSessions(
-  { store, counters, waits }: RevokingEnvironment,
+  { store, counters, waits }: RevokeContext,
   request: RevokeAllSessionsRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RevokeAllSessionsResponse> {
   enforceRules(REVOKE_ALL_RULES, request);
   const caused = { ...request, initiatingEntity: InitiatingEntity.ADMIN };
@@ -41,11 +41,11 @@ export async function revokeAllSessions(
       requestId: request.requestId,
       effect: causeEffect(caused),
     },
-    audit: context.origin,
+    audit: call.origin,
   });
   counters.countEvents(cut.revisions.length);
   return {
     revisions: cut.revisions.map(toWireRevision),
-    ...(await waits.waitFor(request.propagation, cut, context)),
+    ...(await waits.waitFor(request.propagation, cut, call)),
   };
 }

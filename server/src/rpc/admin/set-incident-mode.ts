@@ -12,7 +12,7 @@ import { incidentRules } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
 
 /** The dependencies of the SetIncidentMode handler. */
-export interface IncidentEnvironment {
+export interface IncidentContext {
   readonly store: Pick<Store, "setIncident" | "stalePrimaryWindowMs">;
   /** The configured staleness bound L, which applies outside incident mode, in ms. */
   readonly maxStalenessMs: number;
@@ -25,11 +25,11 @@ export interface IncidentEnvironment {
  * setting returns to its configured value.
  */
 export async function setIncidentMode(
-  environment: IncidentEnvironment,
+  context: IncidentContext,
   request: SetIncidentModeRequest,
   { origin }: AdmittedCall,
 ): Promise<SetIncidentModeResponse> {
-  const { store, maxStalenessMs } = environment;
+  const { store, maxStalenessMs } = context;
   enforceRules(incidentRules(maxStalenessMs), request);
   const mode = {
     lastsMs: request.lasts === undefined ? 0 : ceilMillis(request.lasts),
@@ -42,18 +42,18 @@ export async function setIncidentMode(
   const set = await setEverywhere(store, { ...mode, audit: origin, reasonAdmin: describe(mode) });
   const ends = set.flatMap(({ endsAtMs }) => (endsAtMs === undefined ? [] : [endsAtMs]));
   const leaseMaxMs = Math.max(...set.map((one) => one.leaseMaxMs));
-  const heardMs =
+  const deliveryMs =
     effectiveWithinMs(leaseMaxMs, store.stalePrimaryWindowMs()) + INCIDENT_MODE_MAX_AGE_MS;
   return {
     endsAt: ends.length === 0 ? undefined : millisToTimestamp(Math.max(...ends)),
-    effectiveWithin: toEffectiveWithin(heardMs),
+    effectiveWithin: toEffectiveWithin(deliveryMs),
   };
 }
 
 type Setting = Omit<SetIncidentCommand, "partition" | "rank" | "leads">;
 
 async function setEverywhere(
-  store: IncidentEnvironment["store"],
+  store: IncidentContext["store"],
   setting: Setting,
 ): Promise<readonly SetIncidentResult[]> {
   const lead = await setRanked(store, setting, 0);
@@ -67,7 +67,7 @@ async function setEverywhere(
 
 /** Takes a rank from partition 0, then writes the mode to the others with that rank. */
 async function setRanked(
-  store: IncidentEnvironment["store"],
+  store: IncidentContext["store"],
   setting: Setting,
   rankMin: number,
 ): Promise<{ set: readonly SetIncidentResult[]; rank: number; highest: number }> {

@@ -38,20 +38,20 @@ export function requireTenant(caller: Caller, tenantId: string): void {
 }
 
 /**
- * Returns the tenants whose events a caller receives, or undefined for all tenants. `asked` lists
+ * Returns the tenants whose events a caller receives, or undefined for all tenants. `requested` lists
  * the requested tenants. If it is empty, the caller gets all tenants that it may access.
  */
 export function tenantsToWatch(
   { tenants }: Caller,
-  asked: readonly string[],
+  requested: readonly string[],
 ): readonly string[] | undefined {
-  return asked.length > 0 ? asked : tenants && [...tenants].sort();
+  return requested.length > 0 ? requested : tenants && [...tenants].sort();
 }
 
 /** True if the stream covers the same tenants under the caller's old and new permissions. */
-export function seesTheSame(request: unknown, before: Caller, now: Caller): boolean {
-  const asked = tenantIdsIn(request);
-  const [then, today] = [before, now].map((caller) => tenantsToWatch(caller, asked));
+export function hasSameAccess(request: unknown, before: Caller, now: Caller): boolean {
+  const requested = tenantIdsIn(request);
+  const [then, today] = [before, now].map((caller) => tenantsToWatch(caller, requested));
   return JSON.stringify(then) === JSON.stringify(today);
 }
 

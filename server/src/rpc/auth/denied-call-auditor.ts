@@ -64,14 +64,14 @@ interface AuditorContext {
  * be written because the store is unreachable, are counted as dropped.
  */
 export class DeniedCallAuditor {
-  readonly #environment: AuditorContext;
+  readonly #context: AuditorContext;
   #waiting: DeniedCall[] = [];
   readonly #waitingOf = new Map<string, number>();
   #dropped = 0;
   #isFlushing = false;
 
-  constructor(environment: AuditorContext) {
-    this.#environment = environment;
+  constructor(context: AuditorContext) {
+    this.#context = context;
   }
 
   /** The number of denials that could not be written to the audit trail. */
@@ -96,8 +96,8 @@ export class DeniedCallAuditor {
    * Records that a token failed its session's binding check, which suggests theft (S-31). The call
    * itself succeeds, so the entry has the status OK.
    */
-  recordMismatch(origin: AuditOrigin, asked: CallTarget, reason = "BINDING_MISMATCH"): void {
-    this.#record(origin, asked, { reason, code: GrpcCode.OK });
+  recordMismatch(origin: AuditOrigin, target: CallTarget, reason = "BINDING_MISMATCH"): void {
+    this.#record(origin, target, { reason, code: GrpcCode.OK });
   }
 
   #record(
@@ -106,7 +106,7 @@ export class DeniedCallAuditor {
     { reason, code }: Refusal,
   ): void {
     const waitingOf = this.#waitingOf.get(origin.caller) ?? 0;
-    const { capacity = CALLS } = this.#environment;
+    const { capacity = CALLS } = this.#context;
     if (this.#waiting.length >= capacity.all || waitingOf >= capacity.ofCaller) {
       this.#dropped += 1;
       return;
@@ -126,7 +126,7 @@ export class DeniedCallAuditor {
   /** Returns the caller's name, or an empty string if the caller is not authenticated. */
   #nameOf(call: IncomingCall): string {
     try {
-      return this.#environment.authentication.identify(call).name;
+      return this.#context.authentication.identify(call).name;
     } catch {
       return "";
     }
@@ -144,7 +144,7 @@ export class DeniedCallAuditor {
     }
     this.#isFlushing = true;
     const next = this.#goOn.bind(this);
-    this.#environment.clock.setTimer(FLUSH_MS, () => {
+    this.#context.clock.setTimer(FLUSH_MS, () => {
       this.#flush().then(next, next);
     });
   }
@@ -165,10 +165,10 @@ export class DeniedCallAuditor {
     await Promise.all(
       [...groups].map(async ([partition, calls]) => {
         try {
-          await this.#environment.trail.appendDenied(partition, calls);
+          await this.#context.trail.appendDenied(partition, calls);
         } catch {
           this.#dropped += calls.length;
-          this.#environment.log.warn(
+          this.#context.log.warn(
             { calls: calls.length, dropped: this.#dropped },
             "could not write denied calls to the audit trail; these entries may be lost",
           );

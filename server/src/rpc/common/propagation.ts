@@ -76,11 +76,11 @@ interface PropagationOptions {
 const REPLICATION_WAIT_MAX_MS = 10_000;
 
 /** The time reserved for the response to reach the caller before its deadline, in ms. */
-const ANSWER_MS = 100;
+const RESPONSE_MS = 100;
 
 /**
  * The largest share of a call's remaining time for one wait for Redis replicas. A missing replica
- * uses up the whole wait, and on a busy machine the response can take longer than `ANSWER_MS`.
+ * uses up the whole wait, and on a busy machine the response can take longer than `RESPONSE_MS`.
  */
 const REPLICATION_SHARE = 0.95;
 
@@ -106,28 +106,29 @@ export class PropagationWaiter {
   async waitFor(
     stage: Propagation,
     { revisions, leaseMaxMs }: Committed,
-    context: Pick<AdmittedCall, "leave" | "leftMs">,
+    call: Pick<AdmittedCall, "leave" | "leftMs">,
   ): Promise<Reached> {
     const { store, clock, waitingMax } = this.#options;
-    const leftMs = context.leftMs() - ANSWER_MS;
+    const leftMs = call.leftMs() - RESPONSE_MS;
     let waitedMs = 0;
     let replication: Replication = "pending";
     const replacedForMs = store.stalePrimaryWindowMs();
-    function goneInMs(): number {
+    function effectiveInMs(): number {
       // A bound that appears or shrinks during the wait does not cover the time before.
       const longestMs = Math.max(replacedForMs, store.stalePrimaryWindowMs());
       return Math.max(0, effectiveWithinMs(leaseMaxMs, longestMs) - waitedMs);
     }
-    const isAsked = stage > Propagation.COMMITTED && leftMs > 0;
-    if (isAsked && this.#ends.size < waitingMax && !this.#hasEnded) {
+    const isRequested = stage > Propagation.COMMITTED && leftMs > 0;
+    if (isRequested && this.#ends.size < waitingMax && !this.#hasEnded) {
       // A call that only waits should not count towards the in-flight limit.
-      context.leave();
+      call.leave();
       const committedAtMs = clock.monotonicMs();
-      const pauseMs = replacedForMs === Infinity ? effectiveWithinMs(leaseMaxMs, 0) : goneInMs();
+      const pauseMs =
+        replacedForMs === Infinity ? effectiveWithinMs(leaseMaxMs, 0) : effectiveInMs();
       const confirm = async (): Promise<void> => {
         const withinMs = leftMs - (clock.monotonicMs() - committedAtMs);
-        const askedMs = Math.min(withinMs, leftMs * REPLICATION_SHARE, REPLICATION_WAIT_MAX_MS);
-        replication = await this.#replicate(revisions, askedMs);
+        const requestedMs = Math.min(withinMs, leftMs * REPLICATION_SHARE, REPLICATION_WAIT_MAX_MS);
+        replication = await this.#replicate(revisions, requestedMs);
       };
       await this.#untilEnd(async () => {
         if (stage !== Propagation.EVERYWHERE) {
@@ -143,12 +144,12 @@ export class PropagationWaiter {
       });
       waitedMs = clock.monotonicMs() - committedAtMs;
     }
-    const goneMs = goneInMs();
-    const reached = achieved(stage, replication, goneMs);
+    const effectiveMs = effectiveInMs();
+    const reached = achieved(stage, replication, effectiveMs);
     if (stage > Propagation.COMMITTED) this.results[reached < stage ? "short" : "reached"] += 1;
     return {
       achieved: reached,
-      effectiveWithin: toEffectiveWithin(goneMs),
+      effectiveWithin: toEffectiveWithin(effectiveMs),
     };
   }
 
@@ -189,9 +190,13 @@ export class PropagationWaiter {
 }
 
 /** Returns the propagation level that was reached, which never exceeds the requested one. */
-function achieved(stage: Propagation, replication: Replication, goneInMs: number): Propagation {
+function achieved(
+  stage: Propagation,
+  replication: Replication,
+  effectiveInMs: number,
+): Propagation {
   // If Redis has no replicas, a failover cannot lose the revocation, so it counts as confirmed.
-  if (stage === Propagation.EVERYWHERE && goneInMs === 0 && replication !== "pending") {
+  if (stage === Propagation.EVERYWHERE && effectiveInMs === 0 && replication !== "pending") {
     return Propagation.EVERYWHERE;
   }
   return replication === "replicated" ? Propagation.REPLICATED : Propagation.COMMITTED;

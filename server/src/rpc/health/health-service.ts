@@ -78,7 +78,7 @@ type HealthStream = ServerWritableStream<HealthRequest, HealthResponse>;
 
 /** Answers `grpc.health.v1.Health`. */
 export class HealthService {
-  readonly #environment: HealthContext;
+  readonly #context: HealthContext;
   readonly #watches = new Set<HealthStream>();
   #isReady: boolean | undefined;
   #isDraining = false;
@@ -90,9 +90,9 @@ export class HealthService {
   #evaluatedAtMs: readonly number[] = [];
   #wasStoreLost = false;
 
-  constructor(environment: HealthContext) {
-    this.#environment = environment;
-    this.#report = new StateReporter(environment.clock, (state) => {
+  constructor(context: HealthContext) {
+    this.#context = context;
+    this.#report = new StateReporter(context.clock, (state) => {
       this.#logState(state);
     });
     this.#update();
@@ -113,7 +113,7 @@ export class HealthService {
    * calls `onStoreLost`.
    */
   start(onStoreLost?: () => void): void {
-    const { clock, intervalMs } = this.#environment;
+    const { clock, intervalMs } = this.#context;
     this.#evaluatedAtMs = [...this.#evaluatedAtMs, clock.monotonicMs()].slice(-LOST_EVALUATIONS);
     this.#update();
     if (this.#wasStoreLost) onStoreLost?.();
@@ -133,8 +133,8 @@ export class HealthService {
 
   readonly #check: handleUnaryCall<HealthRequest, HealthResponse> = (call, callback) => {
     try {
-      const answer = this.#answer(call.request.service);
-      if (answer.status === "SERVICE_UNKNOWN") {
+      const respond = this.#respond(call.request.service);
+      if (respond.status === "SERVICE_UNKNOWN") {
         callback({
           code: GrpcCode.NOT_FOUND,
           details: 'Unknown service name; use "" for readiness or "liveness" for liveness',
@@ -145,7 +145,7 @@ export class HealthService {
           headers.set(INSTANCE_HEADER, this.#instanceId);
           call.sendMetadata(headers);
         }
-        callback(null, answer);
+        callback(null, respond);
       }
     } catch (error) {
       callback(toServiceError(toRpcError(error)));
@@ -155,7 +155,7 @@ export class HealthService {
   readonly #watch: handleServerStreamingCall<HealthRequest, HealthResponse> = (call) => {
     try {
       this.#hold(call);
-      call.write(this.#answer(call.request.service));
+      call.write(this.#respond(call.request.service));
     } catch (error) {
       call.emit("error", toServiceError(toRpcError(error)));
     }
@@ -163,12 +163,12 @@ export class HealthService {
 
   readonly #list: handleUnaryCall<unknown, unknown> = (_call, callback) => {
     const statuses = [...READINESS, LIVENESS, STORE].map(
-      (name) => [name, this.#answer(name)] as const,
+      (name) => [name, this.#respond(name)] as const,
     );
     callback(null, { statuses: Object.fromEntries(statuses) });
   };
 
-  #answer(service: string): HealthResponse {
+  #respond(service: string): HealthResponse {
     if (service === LIVENESS) return { status: "SERVING" };
     if (service === STORE) return { status: this.#isStoreLost() ? "NOT_SERVING" : "SERVING" };
     if (!READINESS.includes(service)) return { status: "SERVICE_UNKNOWN" };
@@ -176,7 +176,7 @@ export class HealthService {
   }
 
   #isStoreLost(): boolean {
-    const { clock, unservedMs } = this.#environment;
+    const { clock, unservedMs } = this.#context;
     const sinceMs = this.#evaluatedAtMs.at(-LOST_EVALUATIONS) ?? -Infinity;
     return Math.min(...unservedMs()) >= clock.monotonicMs() - sinceMs;
   }
@@ -206,7 +206,7 @@ export class HealthService {
   }
 
   #update(): void {
-    const { unservedMs, readyWithinMs } = this.#environment;
+    const { unservedMs, readyWithinMs } = this.#context;
     this.#latePartitions = unservedMs().filter((ageMs) => ageMs >= readyWithinMs).length;
     const isReady = !this.#isDraining && this.#latePartitions === 0;
     const isStoreLost = this.#isStoreLost();
@@ -218,20 +218,15 @@ export class HealthService {
     this.#wasStoreLost = isStoreLost;
     if (changed.length === 0) return;
     for (const call of this.#watches) {
-      if (changed.includes(call.request.service)) call.write(this.#answer(call.request.service));
+      if (changed.includes(call.request.service)) call.write(this.#respond(call.request.service));
     }
   }
 
-  #logState({
-    problem: trouble,
-    problemMs: troubledMs,
-    isRepeat,
-    changesUntold,
-  }: ReportedState): void {
-    const { log, readyWithinMs } = this.#environment;
+  #logState({ problem, problemMs, isRepeat, changesUntold }: ReportedState): void {
+    const { log, readyWithinMs } = this.#context;
     const unlogged = changesUntold === 0 ? {} : { changesUntold };
-    const forMs = Math.round(troubledMs);
-    if (trouble === undefined) {
+    const forMs = Math.round(problemMs);
+    if (problem === undefined) {
       log.info({ afterMs: forMs, ...unlogged }, "ready: health checks now return SERVING");
       return;
     }

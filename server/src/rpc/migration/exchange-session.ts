@@ -25,16 +25,16 @@ import { EXCHANGE_RULES } from "../validation/migration-rules.js";
  * response arrives, and all of them must get the same token.
  */
 export async function exchangeSession(
-  environment: SessionContext,
+  context: SessionContext,
   request: ExchangeSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<ExchangeSessionResponse> {
   enforceRules(EXCHANGE_RULES, request);
   const mapping = exchangeMapping(request);
-  const sessionId = (await environment.store.upsertImportMapping(mapping)) ?? VOID_MAPPING;
+  const sessionId = (await context.store.upsertImportMapping(mapping)) ?? VOID_MAPPING;
   if (sessionId === VOID_MAPPING) {
-    await environment.rateLimits.countMiss({
-      caller: context.callerKey,
+    await context.rateLimits.countMiss({
+      caller: call.callerKey,
       sessionId: mapping.mappingKey,
     });
     return { sessionId, rotation: refuse("not-found", undefined) };
@@ -47,5 +47,5 @@ export async function exchangeSession(
     presentedDigest: foreignDigest(request),
     harmlessIfLate: request.harmlessIfLate,
   };
-  return { sessionId, rotation: await rotateInPlace(environment, rotation, context) };
+  return { sessionId, rotation: await rotateInPlace(context, rotation, call) };
 }

@@ -29,7 +29,7 @@ import {
   checkAttributes,
   countCreation,
   type Created,
-  factsOf,
+  sessionDataOf,
   partitionFor,
   refuseUnlessCreated,
   storeNewSession,
@@ -67,10 +67,10 @@ const FOREIGN_LIFE_MAX_MS = 400 * DAY_MS;
 
 /** One ImportSessions call, with the validation rules of CreateSession. */
 interface ImportCall {
-  readonly environment: SessionContext;
+  readonly context: SessionContext;
   readonly rules: RuleTable<CreateSessionRequest>;
   readonly request: ImportSessionsRequest;
-  readonly context: AdmittedCall;
+  readonly call: AdmittedCall;
 }
 
 /** The data needed to import one session. */
@@ -95,28 +95,28 @@ interface Found {
  */
 export async function importSession(call: ImportCall, item: ForeignSession): Promise<ImportResult> {
   enforceRules(IMPORT_ITEM_RULES, item);
-  const { environment, request } = call;
-  const { session: given = CreateSessionRequest.create(), foreignId, idleExpiresAt } = item;
+  const { context, request } = call;
+  const { session: input = CreateSessionRequest.create(), foreignId, idleExpiresAt } = item;
   const { tenantId } = request;
-  const leftMs = Math.min(msUntil(call, idleExpiresAt), msUntil(call, given.lifetime?.notAfter));
+  const leftMs = Math.min(msUntil(call, idleExpiresAt), msUntil(call, input.lifetime?.notAfter));
   if (leftMs <= 0) return answer(ImportOutcome.EXPIRED);
 
   const id = { tenantId, foreignId };
-  const mappingKey = creationMappingKey(id, given.subject);
-  const session = { ...given, tenantId, policy: policyNameOf(given.policy), requestId: mappingKey };
+  const mappingKey = creationMappingKey(id, input.subject);
+  const session = { ...input, tenantId, policy: policyNameOf(input.policy), requestId: mappingKey };
   enforceRules(call.rules, session);
   const mapping = { partition: partitionFor(session), mappingKey };
   const keepMs = Math.min(leftMs, FOREIGN_LIFE_MAX_MS) + MAPPING_MARGIN_MS;
   const one = { ...call, id, session, idleExpiresAt, mapping, keepMs };
   if (request.dryRun) return await preview(one);
 
-  const known = await environment.store.upsertImportMapping({ ...mapping, keepMs });
+  const known = await context.store.upsertImportMapping({ ...mapping, keepMs });
   const found = known === undefined ? await create(one) : await lookUp(one, known);
   return await afterFirstWrite(publish(one, found));
 }
 
 async function preview(one: Import): Promise<ImportResult> {
-  const { store } = one.environment;
+  const { store } = one.context;
   const known = await store.upsertImportMapping(one.mapping);
   const published = await store.upsertImportMapping(exchangeMapping(one.id));
   if (known === VOID_MAPPING) return answer(ImportOutcome.ENDED);
@@ -127,9 +127,10 @@ async function preview(one: Import): Promise<ImportResult> {
 }
 
 function isShortened(one: Import, { idleTimeoutMs, absoluteTimeoutMs }: SessionPolicy): boolean {
-  const hereMs = Math.min(idleTimeoutMs === 0 ? Infinity : idleTimeoutMs, absoluteTimeoutMs);
+  const policyMs = Math.min(idleTimeoutMs === 0 ? Infinity : idleTimeoutMs, absoluteTimeoutMs);
   return (
-    hereMs < Math.min(msUntil(one, one.idleExpiresAt), msUntil(one, one.session.lifetime?.notAfter))
+    policyMs <
+    Math.min(msUntil(one, one.idleExpiresAt), msUntil(one, one.session.lifetime?.notAfter))
   );
 }
 
@@ -137,23 +138,23 @@ function isShortened(one: Import, { idleTimeoutMs, absoluteTimeoutMs }: SessionP
  * Returns the policy for an imported session, or throws if the session is not allowed. An import
  * never evicts existing sessions, because they are newer and in use.
  */
-function admitTerms({ environment, session }: Import): SessionPolicy {
-  const policy = termsOf(environment, session);
-  checkAttributes(environment, session);
+function admitTerms({ context, session }: Import): SessionPolicy {
+  const policy = termsOf(context, session);
+  checkAttributes(context, session);
   return { ...policy, limitAction: "deny", deviceLimitAction: "deny" };
 }
 
 async function create(one: Import): Promise<Found> {
-  const { environment, context, session, mapping, keepMs } = one;
+  const { context, call, session, mapping, keepMs } = one;
   const { tenantId, subject } = session;
-  refuseWhileStopped(environment);
+  refuseWhileStopped(context);
   const policy = admitTerms(one);
-  await environment.rateLimits.admitCreate({ caller: context.callerKey, tenantId, subject });
+  await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });
   const unusedMs = Math.max(0, policy.idleTimeoutMs - msUntil(one, one.idleExpiresAt));
   const result = await storeNewSession(
-    environment,
+    context,
     {
-      facts: factsOf(mintSessionId(mapping.partition), session),
+      data: sessionDataOf(mintSessionId(mapping.partition), session),
       privateAttributes: session.privateAttributes,
       policy,
       nonce: randomBytes(32),
@@ -161,15 +162,15 @@ async function create(one: Import): Promise<Found> {
       recoveryToken: undefined,
       request: undefined,
       imported: { mappingKey: mapping.mappingKey, keepMs, unusedMs },
-      audit: { ...context.origin, origin: session.origin },
+      audit: { ...call.origin, origin: session.origin },
     },
-    context,
+    call,
   );
   if (result.kind === "claimed") return await lookUp(one, result.sessionId);
   if (result.kind === "limit-reached" || result.kind === "device-full") {
     // Void the mapping so that later imports also skip this session. Otherwise it could be imported
     // after "log out everywhere" frees capacity.
-    const held = await environment.store.upsertImportMapping({
+    const held = await context.store.upsertImportMapping({
       ...mapping,
       keepMs,
       sessionId: VOID_MAPPING,
@@ -179,7 +180,7 @@ async function create(one: Import): Promise<Found> {
       : await lookUp(one, held);
   }
   const created = refuseUnlessCreated(result);
-  countCreation(environment, created);
+  countCreation(context, created);
   const imported = answer(ImportOutcome.IMPORTED, created.sessionId);
   return { result: { ...imported, shortened: isShortened(one, policy) }, record: created.record };
 }
@@ -189,8 +190,8 @@ async function recordOf({ store }: SessionContext, sessionId: string) {
   return await store.read(sessionId, undefined, { decrypt: false });
 }
 
-async function lookUp({ environment }: Import, sessionId = VOID_MAPPING): Promise<Found> {
-  const record = await recordOf(environment, sessionId);
+async function lookUp({ context }: Import, sessionId = VOID_MAPPING): Promise<Found> {
+  const record = await recordOf(context, sessionId);
   const outcome = record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED;
   return { result: answer(outcome, sessionId), record };
 }
@@ -201,7 +202,7 @@ async function lookUp({ environment }: Import, sessionId = VOID_MAPPING): Promis
  * first subject's session. Both the mapped session and this one are then revoked.
  */
 async function publish(one: Import, { result, record }: Found): Promise<ImportResult> {
-  const { environment, session, mapping, keepMs } = one;
+  const { context, session, mapping, keepMs } = one;
   const { sessionId } = result;
   const command = { ...exchangeMapping(one.id), keepMs };
   const imported = record && {
@@ -212,32 +213,32 @@ async function publish(one: Import, { result, record }: Found): Promise<ImportRe
   // A repeated import only extends the mapping, so that the store does not journal it again.
   const isNew = result.outcome === ImportOutcome.IMPORTED;
   const published =
-    (isNew ? undefined : await environment.store.upsertImportMapping(command)) ??
-    (await environment.store.upsertImportMapping({ ...command, sessionId, imported }));
+    (isNew ? undefined : await context.store.upsertImportMapping(command)) ??
+    (await context.store.upsertImportMapping({ ...command, sessionId, imported }));
   if (published === sessionId) return result;
   await end(one, published);
   await end(one, sessionId);
   return answer(ImportOutcome.ENDED);
 }
 
-async function end({ environment, context }: Import, sessionId = VOID_MAPPING): Promise<void> {
+async function end({ context, call }: Import, sessionId = VOID_MAPPING): Promise<void> {
   // Skip a session whose record is gone. Revoking it would append a log event on every import.
-  if ((await recordOf(environment, sessionId)) === undefined) return;
+  if ((await recordOf(context, sessionId)) === undefined) return;
   const request = RevokeSessionRequest.create({
     target: { $case: "sessionId", value: sessionId },
     reason: RevocationReason.USER_LOGOUT,
     initiatingEntity: InitiatingEntity.SYSTEM,
   });
-  await revokeSession(environment, request, context);
+  await revokeSession(context, request, call);
 }
 
 /**
  * Returns the ms until `at`, minus the time allowed for creating the session. Returns Infinity if
  * `at` is undefined.
  */
-function msUntil({ environment }: ImportCall, at: Timestamp | undefined): number {
+function msUntil({ context }: ImportCall, at: Timestamp | undefined): number {
   if (at === undefined) return Infinity;
-  return Math.floor(floorMillis(at) - environment.clock.wallMs() - CREATION_ALLOWANCE_MS);
+  return Math.floor(floorMillis(at) - context.clock.wallMs() - CREATION_ALLOWANCE_MS);
 }
 
 function answer(outcome: ImportOutcome, sessionId = VOID_MAPPING): ImportResult {

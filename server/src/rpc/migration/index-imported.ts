@@ -23,18 +23,18 @@ export async function importAndIndex(
   call: Parameters<typeof importSession>[0],
   item: ForeignSession,
 ): Promise<ImportResult> {
-  const { environment, request, context } = call;
+  const { context, request, call: admitted } = call;
   const provider = item.session?.provider;
   if (provider === undefined || request.dryRun) return await importSession(call, item);
-  await admitLogin(environment, { tenantId: request.tenantId, provider });
+  await admitLogin(context, { tenantId: request.tenantId, provider });
   const result = await importSession(call, item);
   if (result.outcome !== ImportOutcome.IMPORTED && result.outcome !== ImportOutcome.PRESENT) {
     return result;
   }
   const record = await afterFirstWrite(
-    environment.store.read(result.sessionId, undefined, { decrypt: false }),
+    context.store.read(result.sessionId, undefined, { decrypt: false }),
   );
-  const isLive = await indexSession(environment, record && sessionOf(record), context);
+  const isLive = await indexSession(context, record && sessionOf(record), admitted);
   return isLive ? result : { ...result, outcome: ImportOutcome.ENDED, shortened: false };
 }
 
@@ -43,11 +43,11 @@ export async function importAndIndex(
  * have stopped before that step.
  */
 export async function exchangeAndIndex(
-  environment: SessionContext,
+  context: SessionContext,
   request: ExchangeSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<ExchangeSessionResponse> {
-  const response = await exchangeSession(environment, request, context);
-  const isLive = await indexSession(environment, response.rotation?.session, context);
+  const response = await exchangeSession(context, request, call);
+  const isLive = await indexSession(context, response.rotation?.session, call);
   return isLive ? response : { ...response, rotation: refuse("revoked", undefined) };
 }

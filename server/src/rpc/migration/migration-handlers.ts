@@ -14,26 +14,26 @@ import { revokeImportedSession } from "./revoke-imported-session.js";
 
 /** Creates the `SessionService` handlers for migrating sessions from another store. */
 export function createMigrationHandlers(
-  environment: SessionContext,
+  context: SessionContext,
   calls: PipelineContext,
 ): Pick<Required<SessionServiceServer>, MigrationMethod> {
-  const rules = timedRules(() => environment.clock.wallMs()).create;
+  const rules = timedRules(() => context.clock.wallMs()).create;
   function failed(error: unknown): ImportResult {
     const rpcError = toLoggedRpcError(error, SessionServiceService.importSessions.path, calls.log);
     return ImportResult.create({ error: toRpcStatus(rpcError) });
   }
   return {
-    importSessions: unary(calls, async (request, context) => {
+    importSessions: unary(calls, async (request, call) => {
       enforceRules(IMPORT_RULES, request);
-      const call = { environment: withTracedStore(environment), rules, request, context };
-      const results = request.items.map((item) => importAndIndex(call, item).catch(failed));
+      const batch = { context: withTracedStore(context), rules, request, call };
+      const results = request.items.map((item) => importAndIndex(batch, item).catch(failed));
       return { results: await Promise.all(results) };
     }),
-    exchangeSession: unary(calls, (request, context) =>
-      exchangeAndIndex(withTracedStore(environment), request, context),
+    exchangeSession: unary(calls, (request, call) =>
+      exchangeAndIndex(withTracedStore(context), request, call),
     ),
-    revokeImportedSession: unary(calls, (request, context) =>
-      revokeImportedSession(withTracedStore(environment), request, context),
+    revokeImportedSession: unary(calls, (request, call) =>
+      revokeImportedSession(withTracedStore(context), request, call),
     ),
   };
 }

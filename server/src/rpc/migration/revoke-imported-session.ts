@@ -18,27 +18,27 @@ import { REVOKE_IMPORTED_RULES } from "../validation/migration-rules.js";
  * the old session just before the logout. The time is short because anyone can log out with an
  * invented id.
  */
-const LOGOUT_KEPT_MAX_MS = 3_600_000;
+const LOGOUT_RETENTION_MAX_MS = 3_600_000;
 
 /**
  * Revokes the session that was imported under an old id. If the id has not been imported yet,
  * stores a void mapping so that an import in progress cannot revive the session.
  */
 export async function revokeImportedSession(
-  environment: SessionContext,
+  context: SessionContext,
   request: RevokeImportedSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RevokeImportedSessionResponse> {
   enforceRules(REVOKE_IMPORTED_RULES, request);
-  const { store, rateLimits: rates } = environment;
+  const { store, rateLimits: rates } = context;
   const mapping = exchangeMapping(request);
   let sessionId = await store.upsertImportMapping(mapping);
   if (sessionId === undefined) {
-    await rates.admitUnknownSession(context.callerKey, 1);
+    await rates.admitUnknownSession(call.callerKey, 1);
     sessionId = await store.upsertImportMapping({
       ...mapping,
       sessionId: VOID_MAPPING,
-      keepMs: LOGOUT_KEPT_MAX_MS,
+      keepMs: LOGOUT_RETENTION_MAX_MS,
     });
   }
   if (sessionId === undefined || sessionId === VOID_MAPPING) {
@@ -50,5 +50,5 @@ export async function revokeImportedSession(
     reason: RevocationReason.USER_LOGOUT,
     initiatingEntity: InitiatingEntity.USER,
   });
-  return { sessionId, revocation: await revokeSession(environment, logout, context) };
+  return { sessionId, revocation: await revokeSession(context, logout, call) };
 }

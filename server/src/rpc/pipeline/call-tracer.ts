@@ -174,16 +174,16 @@ function parentOf(header: unknown): Context {
 /**
  * Returns the environment to use for the current call. If the call is sampled, the store's methods
  * are bound to its trace, so that scripts that run after an `await` also get spans. Otherwise the
- * environment is returned unchanged.
+ * context is returned unchanged.
  */
-export function withTracedStore<Environment extends { readonly store: SessionStore }>(
-  environment: Environment,
-): Environment {
-  if (activeTraces().length === 0) return environment;
-  const operations = Object.entries(environment.store) as [string, () => unknown][];
+export function withTracedStore<Dependencies extends { readonly store: SessionStore }>(
+  context: Dependencies,
+): Dependencies {
+  if (activeTraces().length === 0) return context;
+  const operations = Object.entries(context.store) as [string, () => unknown][];
   const store = Object.fromEntries(operations.map(([name, run]) => [name, bindTraces(run)]));
   // Use a proxy, because a copy would not see changes when the configuration file is reloaded.
-  return new Proxy(environment, {
+  return new Proxy(context, {
     get: (target, name): unknown => (name === "store" ? store : Reflect.get(target, name)),
   });
 }

@@ -14,7 +14,7 @@ export class CallSink<Request, Response> implements WatchSink {
   readonly #call: ServerWritableStream<Request, Response | Buffer>;
   readonly #transport: CallStream | undefined;
   #isOver = false;
-  #settle: ((isWritten: boolean) => void) | undefined;
+  #resolveWrite: ((isWritten: boolean) => void) | undefined;
 
   constructor(call: ServerWritableStream<Request, Response | Buffer>) {
     this.#call = call;
@@ -36,7 +36,7 @@ export class CallSink<Request, Response> implements WatchSink {
       return false;
     }
     return await new Promise<boolean>((resolve) => {
-      this.#settle = resolve;
+      this.#resolveWrite = resolve;
       const bytes = Buffer.from(message.buffer, message.byteOffset, message.byteLength);
       this.#call.write(bytes, (error: Error | null | undefined) => {
         resolve(error === null || error === undefined);
@@ -47,6 +47,6 @@ export class CallSink<Request, Response> implements WatchSink {
   /** Resolves the pending write with false and makes all later writes return false. */
   release(): void {
     this.#isOver = true;
-    this.#settle?.(false);
+    this.#resolveWrite?.(false);
   }
 }

@@ -28,7 +28,7 @@ import type { PipelineContext } from "./pipeline-context.js";
  * Creates an interceptor that rejects a call before its message is read if the caller is unknown or
  * there is no capacity for the call.
  */
-export function refuseUnauthenticated(environment: PipelineContext): ServerInterceptor {
+export function refuseUnauthenticated(context: PipelineContext): ServerInterceptor {
   return (method, call) => {
     // Health and reflection are not in the method table and need no authentication.
     if (methodByPath(method.path) === undefined) {
@@ -46,20 +46,17 @@ export function refuseUnauthenticated(environment: PipelineContext): ServerInter
               getAuthContext: () => call.getAuthContext(),
             };
             try {
-              const caller = environment.admission.identify(incoming);
+              const caller = context.admission.identify(incoming);
               if (SHEDDING_CLASS_OF[method.path] !== undefined) {
-                environment.admission.requireCapacity(
-                  method.path,
-                  callerKey(caller, call.getPeer()),
-                );
+                context.admission.requireCapacity(method.path, callerKey(caller, call.getPeer()));
               }
             } catch (error) {
               const rpcError = toRpcError(error);
-              measureCall(environment, incoming)(rpcError);
-              environment.deniedCalls.recordCall(incoming, undefined, rpcError);
+              measureCall(context, incoming)(rpcError);
+              context.deniedCalls.recordCall(incoming, undefined, rpcError);
               const { code, details, metadata: trailers } = toServiceError(rpcError);
               call.sendStatus({ code, details, metadata: trailers });
-              resetIfStuck(incoming, environment.clock);
+              resetIfStuck(incoming, context.clock);
               return;
             }
             proceed(metadata);

@@ -5,7 +5,7 @@ import { streamKey } from "../../overload/limits/caller-key.js";
 import { resetIfStuck } from "../../overload/limits/reset-stream.js";
 import type { WatchSink } from "../../revocations/stream/watcher-types.js";
 import type { IncomingCall } from "../auth/authentication.js";
-import { seesTheSame } from "../auth/authorization.js";
+import { hasSameAccess } from "../auth/authorization.js";
 import { RpcError, toLoggedRpcError, toServiceError } from "../wire/status.js";
 import { measureCall } from "./call-meter.js";
 import { CallSink } from "./grpc-watch-sink.js";
@@ -32,39 +32,39 @@ export interface AdmittedStream {
 }
 
 /** Serves one stream until the promise settles. A rejection becomes the gRPC status. */
-type StreamWork<Request> = (request: Request, context: AdmittedStream) => Promise<void>;
+type StreamWork<Request> = (request: Request, admitted: AdmittedStream) => Promise<void>;
 
 /** Wraps `work` as a grpc-js handler for a server-streaming method. */
 export function stream<Request, Response>(
-  environment: PipelineContext,
+  context: PipelineContext,
   work: StreamWork<Request>,
 ): handleServerStreamingCall<Request, Response | Buffer> {
   return (call) => {
     const sink = new CallSink(call);
-    const finished = measureCall(environment, call);
+    const finished = measureCall(context, call);
     start().then(
       () => {
         finished();
         call.end();
-        resetIfStuck(call, environment.clock);
+        resetIfStuck(call, context.clock);
       },
       (error: unknown) => {
-        const rpcError = toLoggedRpcError(error, call.getPath(), environment.log);
+        const rpcError = toLoggedRpcError(error, call.getPath(), context.log);
         finished(rpcError);
-        environment.deniedCalls.recordCall(call, call.request, rpcError);
+        context.deniedCalls.recordCall(call, call.request, rpcError);
         if (!call.cancelled) {
           call.emit("error", toServiceError(rpcError));
-          resetIfStuck(call, environment.clock);
+          resetIfStuck(call, context.clock);
         }
       },
     );
 
     async function start(): Promise<void> {
       try {
-        const caller = environment.admission.admit(call, call.request);
-        const context = { sink, caller, streamKey: streamKey(caller, call.getPeer()) };
-        await holdWhileGranted(environment, { call, context }, async () => {
-          await work(call.request, context);
+        const caller = context.admission.admit(call, call.request);
+        const admitted = { sink, caller, streamKey: streamKey(caller, call.getPeer()) };
+        await holdWhileGranted(context, { call, stream: admitted }, async () => {
+          await work(call.request, admitted);
         });
       } finally {
         sink.release();
@@ -75,18 +75,18 @@ export function stream<Request, Response>(
 
 interface OpenStream {
   readonly call: IncomingCall & { readonly request: unknown };
-  readonly context: AdmittedStream;
+  readonly stream: AdmittedStream;
 }
 
 /** Serves the stream until the caller loses its permission or its set of tenants changes. */
 async function holdWhileGranted(
   { admission, reauthorizer: grants }: PipelineContext,
-  { call, context }: OpenStream,
+  { call, stream: admitted }: OpenStream,
   serve: () => Promise<void>,
 ): Promise<void> {
   await grants.run(() => {
     const now = admission.authorizeCall(call, call.request);
-    if (!seesTheSame(call.request, context.caller, now)) {
+    if (!hasSameAccess(call.request, admitted.caller, now)) {
       throw new RpcError("DRAINING", "The caller's allowed tenants have changed; reconnect");
     }
   }, serve);

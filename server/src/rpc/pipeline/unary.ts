@@ -19,26 +19,26 @@ import type { PipelineContext } from "./pipeline-context.js";
  */
 
 /** The handler of one method. It may reject with any value; `status.ts` maps that to a status. */
-type UnaryWork<Request, Response> = (request: Request, context: AdmittedCall) => Promise<Response>;
+type UnaryWork<Request, Response> = (request: Request, call: AdmittedCall) => Promise<Response>;
 
 /** Wraps `work` as a grpc-js handler for a unary method. */
 export function unary<Request, Response>(
-  environment: PipelineContext,
+  context: PipelineContext,
   work: UnaryWork<Request, Response>,
 ): handleUnaryCall<Request, Response> {
   return (call, callback) => {
-    const finished = measureCall(environment, call);
-    start(environment, work, call).then(
+    const finished = measureCall(context, call);
+    start(context, work, call).then(
       (response) => {
         finished();
-        environment.tracer?.end(call);
+        context.tracer?.end(call);
         callback(null, response);
       },
       (error: unknown) => {
-        const rpcError = toLoggedRpcError(error, call.getPath(), environment.log);
+        const rpcError = toLoggedRpcError(error, call.getPath(), context.log);
         finished(rpcError);
-        environment.tracer?.end(call, rpcError);
-        environment.deniedCalls.recordCall(call, call.request, rpcError);
+        context.tracer?.end(call, rpcError);
+        context.deniedCalls.recordCall(call, call.request, rpcError);
         callback(toServiceError(rpcError));
       },
     );

@@ -35,7 +35,7 @@ export interface LogoutIndex extends ProviderIndex {
 }
 
 /** The dependencies of provider logins and logouts. */
-export interface ProviderEnvironment {
+export interface ProviderContext {
   readonly store: SessionStore;
   readonly rateLimits: RateLimits;
   readonly counters: {
@@ -71,8 +71,8 @@ function indexes(
   return kinds.flatMap((kind) => {
     const claim = kind === "sid" ? sessionId : subject;
     if (claim === "") return [];
-    const parts = [tenantId, issuer, clientId, claim];
-    const partition = hashParts(...parts).readUInt8() % PARTITION_COUNT;
-    return [{ partition, key: keyDigest(kind, ...parts) }];
+    const context = [tenantId, issuer, clientId, claim];
+    const partition = hashParts(...context).readUInt8() % PARTITION_COUNT;
+    return [{ partition, key: keyDigest(kind, ...context) }];
   });
 }

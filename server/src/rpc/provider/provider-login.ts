@@ -11,7 +11,7 @@ import { afterFirstWrite } from "../../store/steps.js";
 import { preconditionOf } from "../auth/authorization.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { RpcError } from "../wire/status.js";
-import { indexesOfLogin, issuedAtMsOf, type ProviderEnvironment } from "./provider-index.js";
+import { indexesOfLogin, issuedAtMsOf, type ProviderContext } from "./provider-index.js";
 
 /*
  * Adds the sessions of OpenID Connect logins to their provider indexes.
@@ -58,14 +58,14 @@ interface TenantLogin {
  * SESSION_LIMIT_REACHED if an index is full.
  */
 export async function withProviderLogin<Response extends { readonly session: Session | undefined }>(
-  environment: ProviderEnvironment,
-  login: TenantLogin & { readonly context: AdmittedCall },
+  context: ProviderContext,
+  login: TenantLogin & { readonly call: AdmittedCall },
   logIn: () => Promise<Response>,
 ): Promise<Response> {
-  if (!(await admitLogin(environment, login))) throw providerLoggedOut();
-  login.context.check();
+  if (!(await admitLogin(context, login))) throw providerLoggedOut();
+  login.call.check();
   const response = await logIn();
-  if (!(await indexSession(environment, response.session, login.context))) {
+  if (!(await indexSession(context, response.session, login.call))) {
     throw providerLoggedOut();
   }
   return response;
@@ -73,7 +73,7 @@ export async function withProviderLogin<Response extends { readonly session: Ses
 
 /** Returns the tenant of the session to rotate, or undefined if the rotation will not find it. */
 export async function tenantOfRotation(
-  { store }: ProviderEnvironment,
+  { store }: ProviderContext,
   request: RotateSessionRequest,
   { caller }: AdmittedCall,
 ): Promise<string | undefined> {
@@ -86,7 +86,7 @@ export async function tenantOfRotation(
 
 /** Runs step 1. Returns false if a logout covers the login, and rejects if an index is full. */
 export async function admitLogin(
-  environment: ProviderEnvironment,
+  context: ProviderContext,
   { tenantId, provider }: TenantLogin,
 ): Promise<boolean> {
   if (tenantId === undefined) return true;
@@ -97,8 +97,8 @@ export async function admitLogin(
   } as const;
   const admitted = indexesOfLogin(tenantId, provider).map(async (index) => {
     const command = { ...index, ...sample, position: randomInt(2 ** 32) / 2 ** 32 };
-    const { isLoggedOut, size, sessionIds } = await environment.store.indexProvider(command);
-    const removed = size < PRUNE_FROM ? 0 : await removeEnded(environment, index, sessionIds);
+    const { isLoggedOut, size, sessionIds } = await context.store.indexProvider(command);
+    const removed = size < PRUNE_FROM ? 0 : await removeEnded(context, index, sessionIds);
     if (size - removed >= INDEX_SESSIONS_MAX) throw indexFull();
     return !isLoggedOut;
   });
@@ -107,7 +107,7 @@ export async function admitLogin(
 
 /** Runs step 3 if the session has a provider login. Returns false if it revoked the session. */
 export async function indexSession(
-  { store, counters }: ProviderEnvironment,
+  { store, counters }: ProviderContext,
   session: Session | undefined,
   { origin }: AdmittedCall,
 ): Promise<boolean> {
@@ -148,7 +148,7 @@ function keepMsOf({ lastSeenAt, absoluteExpiresAt }: Session): number {
  * both stay until their records are deleted.
  */
 async function removeEnded(
-  { store }: ProviderEnvironment,
+  { store }: ProviderContext,
   index: ProviderIndex,
   candidates: readonly string[],
 ): Promise<number> {

@@ -13,16 +13,16 @@ import { causeOf } from "../common/revocation.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { LOGOUT_RULES } from "./logout-rules.js";
-import { indexesOfLogout, type LogoutIndex, type ProviderEnvironment } from "./provider-index.js";
+import { indexesOfLogout, type LogoutIndex, type ProviderContext } from "./provider-index.js";
 
 /** How long a logout refuses logins whose ID token was issued before it. */
-const LOGOUT_KEPT_MS = 3_600_000;
+const LOGOUT_RETENTION_MS = 3_600_000;
 
 /** One RevokeProviderSessions call. */
 interface Logout {
-  readonly environment: ProviderEnvironment;
+  readonly context: ProviderContext;
   readonly request: RevokeProviderSessionsRequest;
-  readonly context: AdmittedCall;
+  readonly call: AdmittedCall;
   /** The revision of each matching session's revocation, by session id. */
   readonly revoked: Map<string, Revision>;
 }
@@ -32,18 +32,18 @@ interface Logout {
  * so a retry completes a call that stopped halfway, and returns the same sessions.
  */
 export async function revokeProviderSessions(
-  environment: ProviderEnvironment,
+  context: ProviderContext,
   request: RevokeProviderSessionsRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RevokeProviderSessionsResponse> {
   enforceRules(LOGOUT_RULES, request);
   const { tenantId, logout: claims = ProviderLogin.create() } = request;
   const indexes = indexesOfLogout(tenantId, claims);
   const revoked = new Map<string, Revision>();
-  const logout = { environment, request, context, revoked };
+  const logout = { context, request, call, revoked };
   // A logout that matches nothing still takes memory, even if Redis is full.
   if (await matchesNothing(logout, indexes)) {
-    await environment.rateLimits.admitEmptyRevocation(context.callerKey);
+    await context.rateLimits.admitEmptyRevocation(call.callerKey);
   }
   await afterFirstWrite(completeAll(indexes.map((index) => applyTo(logout, index))));
   return {
@@ -52,36 +52,35 @@ export async function revokeProviderSessions(
 }
 
 async function matchesNothing(
-  { environment }: Logout,
+  { context }: Logout,
   indexes: readonly LogoutIndex[],
 ): Promise<boolean> {
   const read = await Promise.allSettled(
-    indexes.map((index) =>
-      environment.store.indexProvider({ ...index, step: "logout", keepMs: 0 }),
-    ),
+    indexes.map((index) => context.store.indexProvider({ ...index, step: "logout", keepMs: 0 })),
   );
   return read.every((one) => one.status === "fulfilled" && one.value.sessionIds.length === 0);
 }
 
 async function applyTo(logout: Logout, index: LogoutIndex): Promise<void> {
-  const { store } = logout.environment;
-  const step = { step: "logout", keepMs: LOGOUT_KEPT_MS } as const;
+  const { store } = logout.context;
+  const step = { step: "logout", keepMs: LOGOUT_RETENTION_MS } as const;
   const { sessionIds } = await store.indexProvider({ ...index, ...step });
-  const gone: string[] = [];
+  const staleIds: string[] = [];
   await completeAll(
     [...new Set(sessionIds.map(partitionOf))].map(async (partition) => {
       for (const sessionId of sessionIds.filter((id) => partitionOf(id) === partition)) {
-        if (!(await revoke(logout, sessionId))) gone.push(sessionId);
+        if (!(await revoke(logout, sessionId))) staleIds.push(sessionId);
       }
     }),
   );
   // Otherwise every replay of the logout would append another event for each of them.
-  if (gone.length > 0) await store.indexProvider({ ...index, step: "remove", sessionIds: gone });
+  if (staleIds.length > 0)
+    await store.indexProvider({ ...index, step: "remove", sessionIds: staleIds });
 }
 
 /** Revokes one session. If its record is gone, it notifies the caches (R1) and returns false. */
 async function revoke(
-  { environment: { store, counters }, request, context, revoked }: Logout,
+  { context: { store, counters }, request, call, revoked }: Logout,
   sessionId: string,
 ): Promise<boolean> {
   const cause = causeOf(request);
@@ -93,7 +92,7 @@ async function revoke(
     notifiesCaches: true,
     request: undefined,
     eventId: randomBase62(22),
-    audit: context.origin,
+    audit: call.origin,
   });
   if (result.kind === "revoked" || result.kind === "caches-notified") counters.countEvents(1);
   if (result.kind === "revoked") counters.countEnded(cause.reason, 1);

@@ -18,7 +18,7 @@ export class RefusalLog {
   }
 
   /** Notes the error that ended a stream of `caller`. It ignores any error but a refusal. */
-  note(caller: string, error: unknown): void {
+  record(caller: string, error: unknown): void {
     if (!(error instanceof RpcError) || error.reason !== "TOO_MANY_WATCHERS") return;
     const nowMs = this.#clock.monotonicMs();
     const state = this.#callers.get(caller) ?? { loggedAtMs: -Infinity, refused: 0 };

@@ -51,16 +51,16 @@ export const revocationServiceDefinition = {
 
 /** Creates the handlers of RevocationService; register them with `revocationServiceDefinition`. */
 export function createRevocationService(
-  environment: RevocationContext,
+  context: RevocationContext,
   calls: PipelineContext,
 ): RevocationHandlers {
   const refusals = new RefusalLog(calls.clock, calls.log);
   return {
-    watchRevocations: stream(calls, async (request: WatchRevocationsRequest, context) => {
+    watchRevocations: stream(calls, async (request: WatchRevocationsRequest, admitted) => {
       try {
-        await watchRevocations(environment, request, context);
+        await watchRevocations(context, request, admitted);
       } catch (error) {
-        refusals.note(context.caller.name, error);
+        refusals.record(admitted.caller.name, error);
         throw error;
       }
     }),
@@ -70,7 +70,7 @@ export function createRevocationService(
         request: SyncRevocationsRequest,
         { caller },
       ): Promise<SyncRevocationsResponse | Buffer> =>
-        await syncRevocations(environment, request, caller),
+        await syncRevocations(context, request, caller),
     ),
   };
 }

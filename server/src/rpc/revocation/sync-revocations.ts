@@ -11,13 +11,13 @@ import { parseSubscription } from "./subscription.js";
 
 /** Handles SyncRevocations and returns the encoded response. */
 export async function syncRevocations(
-  environment: RevocationContext,
+  context: RevocationContext,
   request: SyncRevocationsRequest,
   caller: Caller,
 ): Promise<Buffer> {
-  const { hub, clock, maxStalenessMs, counters, incidents, instances } = environment;
+  const { hub, clock, maxStalenessMs, counters, incidents, instances } = context;
   enforceRules(SYNC_RULES, request);
-  const deploymentId = await environment.deploymentId();
+  const deploymentId = await context.deploymentId();
   const receiver = parseSubscription(request, {
     clock,
     deploymentId,
@@ -27,18 +27,18 @@ export async function syncRevocations(
   // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
   // that timeout unchanged, so the configured bound is used in that case.
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
-  const answer = await buildSyncResult({ hub, clock, maxStalenessMs: boundMs }, receiver);
+  const result = await buildSyncResult({ hub, clock, maxStalenessMs: boundMs }, receiver);
   counters.syncs += 1;
   counters.staleAccepts += Number(request.staleAccepts);
   instances.record({
     identity: receiver.identity,
-    position: reached(answer),
+    position: positionOf(result),
     staleAllowed: request.staleAllowed,
     staleAccepts: Number(request.staleAccepts),
   });
   const coverage = request.tenantIds.length === 0 ? receiver.filter.coverage : undefined;
   // Read the bound again, because the pulls for this response may have changed the incident mode.
-  return encodeSyncResponse(answer, {
+  return encodeSyncResponse(result, {
     deploymentId,
     coverage,
     maxStalenessMs: incidents.maxStalenessMs,
@@ -46,6 +46,6 @@ export async function syncRevocations(
 }
 
 /** Returns the client's log position after it has applied the response. */
-function reached({ ranges }: SyncResult): readonly Revision[] {
+function positionOf({ ranges }: SyncResult): readonly Revision[] {
   return ranges.map(({ through }) => through);
 }

@@ -13,21 +13,21 @@ import { parseSubscription } from "./subscription.js";
 
 /** Serves a WatchRevocations stream. It always ends with an error, because the log has no end. */
 export async function watchRevocations(
-  environment: RevocationContext,
+  context: RevocationContext,
   request: WatchRevocationsRequest,
   { sink, caller, streamKey }: AdmittedStream,
 ): Promise<void> {
-  const { watchers, hub, clock } = environment;
+  const { watchers, hub, clock } = context;
   try {
     watchers.admit();
-    const deploymentId = await environment.deploymentId();
+    const deploymentId = await context.deploymentId();
     const receiver = parseSubscription(request, {
       clock,
       deploymentId,
       heads: hub.heads(),
       caller,
     });
-    const cause = await environment.streams.hold(
+    const cause = await context.streams.hold(
       { key: streamKey, caller: caller.name, capacity: watchers.capacity },
       async () => await watchers.serve({ ...receiver, deploymentId }, sink),
     );

@@ -11,7 +11,7 @@ import { BATCH_RULES } from "../validation/session-rules.js";
 import { encodeBatchResponse, encodeFailure, type ItemResult } from "../wire/item-results.js";
 import type { RpcError } from "../wire/status.js";
 import type { SessionContext } from "./session-context.js";
-import { answerMalformed, askStore, readValidate } from "./validate-session.js";
+import { malformedResponse, validateInStore, readValidate } from "./validate-session.js";
 
 /*
  * BatchValidateSessions validates many tokens with few Redis script calls, because the store
@@ -31,7 +31,7 @@ interface PendingItem {
 }
 
 /** The caller of a batch, and the callbacks that report failed items. */
-interface BatchContext {
+interface BatchCall {
   readonly caller: Caller;
   readonly callerKey: string;
   readonly origin: AuditOrigin;
@@ -42,16 +42,16 @@ interface BatchContext {
 
 /** Validates up to 256 tokens and returns an encoded `BatchValidateSessionsResponse`. */
 export async function batchValidateSessions(
-  environment: SessionContext,
+  context: SessionContext,
   request: BatchValidateSessionsRequest,
-  context: BatchContext,
+  call: BatchCall,
 ): Promise<Buffer> {
   enforceRules(BATCH_RULES, request);
-  const batch = new Batch(environment, context);
+  const batch = new Batch(context, call);
   const groups = batch.read(request.items);
   await Promise.all(
     [...groups.values()].map((items) =>
-      inSteps(items, (part) => Promise.all(part.map((item) => batch.ask(item)))),
+      inSteps(items, (part) => Promise.all(part.map((item) => batch.validate(item)))),
     ),
   );
   return encodeBatchResponse(batch.results);
@@ -59,14 +59,14 @@ export async function batchValidateSessions(
 
 class Batch {
   readonly results: ItemResult[] = [];
-  readonly #environment: SessionContext;
-  readonly #context: BatchContext;
+  readonly #context: SessionContext;
+  readonly #call: BatchCall;
   /** Items of the same failed script share one error object, so it is logged only once. */
   readonly #failures = new Map<unknown, Failure>();
 
-  constructor(environment: SessionContext, context: BatchContext) {
-    this.#environment = environment;
+  constructor(context: SessionContext, call: BatchCall) {
     this.#context = context;
+    this.#call = call;
   }
 
   /** Resolves the items that need no store lookup and groups the others by partition. */
@@ -76,10 +76,10 @@ class Batch {
     items.forEach((item, index) => {
       try {
         if (item.anyTenant !== undefined) throw invalidField("any_tenant", "unset in a batch");
-        requireTenant(this.#context.caller, item.tenantId);
+        requireTenant(this.#call.caller, item.tenantId);
         const command = readValidate(item);
         if (command === undefined) {
-          this.results[index] = { isFailure: false, bytes: answerMalformed(this.#environment) };
+          this.results[index] = { isFailure: false, bytes: malformedResponse(this.#context) };
           return;
         }
         const partition = partitionOf(command.sessionId);
@@ -88,7 +88,7 @@ class Batch {
         groups.set(partition, group);
       } catch (error) {
         const rpcError = this.#fail(index, error);
-        if (!refused.has(item.tenantId)) this.#context.onRefused(item, rpcError);
+        if (!refused.has(item.tenantId)) this.#call.onRefused(item, rpcError);
         refused.add(item.tenantId);
       }
     });
@@ -96,9 +96,9 @@ class Batch {
   }
 
   /** Validates one item and stores its result. It never rejects, so other items are unaffected. */
-  async ask({ index, command }: PendingItem): Promise<void> {
+  async validate({ index, command }: PendingItem): Promise<void> {
     try {
-      const bytes = await askStore(this.#environment, command, this.#context);
+      const bytes = await validateInStore(this.#context, command, this.#call);
       this.results[index] = { isFailure: false, bytes };
     } catch (error) {
       this.#fail(index, error);
@@ -108,7 +108,7 @@ class Batch {
   #fail(index: number, error: unknown): RpcError {
     let failure = this.#failures.get(error);
     if (failure === undefined) {
-      const rpcError = this.#context.explain(error);
+      const rpcError = this.#call.explain(error);
       failure = { rpcError, isFailure: true, bytes: encodeFailure(rpcError) };
       this.#failures.set(error, failure);
     }

@@ -29,7 +29,7 @@ import {
   allowsRecovery,
   deriveSuccessor,
   encodeLoginData,
-  raisedFacts,
+  steppedUpData,
   refuse,
   type RequestedRotation,
   rotationRecord,
@@ -85,12 +85,12 @@ const REPLACED: RevocationCause = {
 
 /** Binds an anonymous session to a subject, or rotates one that is bound to it already. */
 export async function bindSubject(
-  environment: SessionContext,
+  context: SessionContext,
   rotation: RequestedRotation,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RotateSessionResponse> {
-  const precondition = preconditionOf(context.caller, rotation.request);
-  const record = await environment.store.read(rotation.presented.sessionId, precondition, {
+  const precondition = preconditionOf(call.caller, rotation.request);
+  const record = await context.store.read(rotation.presented.sessionId, precondition, {
     privateData: true,
   });
   if (record === undefined) {
@@ -99,11 +99,11 @@ export async function bindSubject(
   const anonymous = Session.decode(record.data);
   const request = rotationRecord(rotation);
   const login = {
-    ...{ rotation, anonymous, request, origin: context.origin },
+    ...{ rotation, anonymous, request, origin: call.origin },
     privateAttributes: privateAttributesOf(record),
-    isAwaited: () => context.isAwaited(),
+    isAwaited: () => call.isAwaited(),
   };
-  const presented = await present(environment, login);
+  const presented = await present(context, login);
   if (presented.outcome === "not-found") {
     return refuse("not-found", undefined);
   }
@@ -111,21 +111,21 @@ export async function bindSubject(
   // This comes after the token check, because only a token holder may learn the session's subject.
   if (anonymous.subject !== "") {
     if (isValid) refuseOtherTerms(login);
-    return await rotateInPlace(environment, rotation, context);
+    return await rotateInPlace(context, rotation, call);
   }
-  if (!isValid && !(await isKnown(environment, login))) {
+  if (!isValid && !(await isKnown(context, login))) {
     // An invalid token must not create a session. Rotating in place rejects it and lets the store
     // detect the reuse of a stolen token.
-    return await rotateInPlace(environment, rotation, context);
+    return await rotateInPlace(context, rotation, call);
   }
-  await environment.rateLimits.admitCreate({
-    caller: context.callerKey,
+  await context.rateLimits.admitCreate({
+    caller: call.callerKey,
     tenantId: anonymous.tenantId,
     subject: rotation.request.bindSubject,
   });
-  context.check();
-  refuseWhileStopped(environment);
-  return await logIn(environment, login);
+  call.check();
+  refuseWhileStopped(context);
+  return await logIn(context, login);
 }
 
 /** Rejects the parts of a login that only a new session can get, if the session has a subject. */
@@ -160,10 +160,10 @@ function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
 
 /** Validates the presented token without touching the session. */
 async function present(
-  environment: SessionContext,
+  context: SessionContext,
   { rotation, anonymous }: Login,
 ): Promise<ValidateReply> {
-  return await environment.store.validate({
+  return await context.store.validate({
     sessionId: rotation.presented.sessionId,
     tokenDigest: rotation.presentedDigest,
     tenantId: anonymous.tenantId,
@@ -181,10 +181,10 @@ async function isKnown({ store }: SessionContext, login: Login): Promise<boolean
   return await store.hasRequest(partitionOfLogin(login), login.request.key);
 }
 
-async function logIn(environment: SessionContext, login: Login): Promise<RotateSessionResponse> {
-  const result = await storeNewSession(environment, successorOf(environment, login), login);
+async function logIn(context: SessionContext, login: Login): Promise<RotateSessionResponse> {
+  const result = await storeNewSession(context, successorOf(context, login), login);
   if (result.kind === "claimed") {
-    const replaced = await replace(environment, login, result.sessionId);
+    const replaced = await replace(context, login, result.sessionId);
     return replaced.kind === "replaced"
       ? refuse("rotated", undefined)
       : refuse(replaced.outcome, replaced.end);
@@ -192,27 +192,27 @@ async function logIn(environment: SessionContext, login: Login): Promise<RotateS
   if (result.kind === "superseded") {
     // The new session has changed since, so its token cannot be returned. The anonymous session
     // must still be revoked, or a fixated token would outlive the login.
-    await afterFirstWrite(replace(environment, login, result.sessionId));
+    await afterFirstWrite(replace(context, login, result.sessionId));
   }
   const created = refuseUnlessCreated(result);
-  countCreation(environment, created);
-  const replaced = await afterFirstWrite(replace(environment, login, created.sessionId));
+  countCreation(context, created);
+  const replaced = await afterFirstWrite(replace(context, login, created.sessionId));
   if (replaced.kind === "replaced") {
-    environment.counters.countEvents(1);
-    environment.counters.countEnded("replaced", 1);
-    return handOut(environment, login, { created, replaced });
+    context.counters.countEvents(1);
+    context.counters.countEnded("replaced", 1);
+    return toResponse(context, login, { created, replaced });
   }
   return isExpiry(replaced.outcome)
-    ? handOut(environment, login, { created, replaced: undefined })
-    : await afterFirstWrite(undo(environment, login, { created, refusal: replaced }));
+    ? toResponse(context, login, { created, replaced: undefined })
+    : await afterFirstWrite(undo(context, login, { created, refusal: replaced }));
 }
 
 async function replace(
-  environment: SessionContext,
+  context: SessionContext,
   { rotation, origin }: Login,
   successorId: string,
 ): Promise<ReplaceResult> {
-  return await environment.store.replace({
+  return await context.store.replace({
     sessionId: rotation.presented.sessionId,
     presentedDigest: rotation.presentedDigest,
     successorId,
@@ -223,16 +223,16 @@ async function replace(
 
 /** Revokes the new session for the same reason that the anonymous session was revoked. */
 async function undo(
-  environment: SessionContext,
+  context: SessionContext,
   { origin }: Login,
-  parts: {
+  outcome: {
     readonly created: Created;
     readonly refusal: Extract<ReplaceResult, { kind: "refused" }>;
   },
 ): Promise<RotateSessionResponse> {
-  const { created, refusal } = parts;
+  const { created, refusal } = outcome;
   const { end } = refusal;
-  const result = await environment.store.revoke({
+  const result = await context.store.revoke({
     sessionId: created.record.sessionId,
     presentedDigest: undefined,
     cause:
@@ -244,21 +244,21 @@ async function undo(
     audit: origin,
   });
   if (result.kind === "revoked") {
-    environment.counters.countEvents(1);
-    environment.counters.countEnded(end?.reason ?? "replaced", 1);
+    context.counters.countEvents(1);
+    context.counters.countEnded(end?.reason ?? "replaced", 1);
   }
   return refuse(refusal.outcome, end);
 }
 
-function handOut(
-  environment: SessionContext,
+function toResponse(
+  context: SessionContext,
   login: Login,
-  parts: {
+  outcome: {
     readonly created: Created;
     readonly replaced: Extract<ReplaceResult, { kind: "replaced" }> | undefined;
   },
 ): RotateSessionResponse {
-  const { created, replaced } = parts;
+  const { created, replaced } = outcome;
   const nonce = Buffer.from(created.nonce, "hex");
   const successor = deriveSuccessor(login.rotation, created.sessionId, nonce);
   const session = sessionOf(created.record);
@@ -266,7 +266,7 @@ function handOut(
     outcome: toWireOutcome("valid"),
     session,
     token: successor.token,
-    recoveryToken: allowsRecovery(environment, session.policy) ? successor.recoveryToken : "",
+    recoveryToken: allowsRecovery(context, session.policy) ? successor.recoveryToken : "",
     previousValidFor: millisToDuration(0),
     revision: toWireRevision(created.revision),
     replacedRevision: replaced === undefined ? undefined : toWireRevision(replaced.revision),
@@ -275,22 +275,22 @@ function handOut(
   };
 }
 
-function successorOf(environment: SessionContext, login: Login): NewSession {
+function successorOf(context: SessionContext, login: Login): NewSession {
   const { rotation, anonymous } = login;
   const { bindSubject: subject, lifetime, device = anonymous.device } = rotation.request;
   const raised = {
-    ...raisedFacts(anonymous, rotation.request),
-    ...{ device, policy: policyNameAtLogin(environment, rotation.request, anonymous) },
+    ...steppedUpData(anonymous, rotation.request),
+    ...{ device, policy: policyNameAtLogin(context, rotation.request, anonymous) },
   };
-  const policy = termsOf(environment, { ...raised, lifetime });
-  const attributes = changeAttributes(environment, {
+  const policy = termsOf(context, { ...raised, lifetime });
+  const attributes = changeAttributes(context, {
     policy: raised.policy,
     field: "attributes",
     before: anonymous.attributes,
     set: rotation.request.attributes,
     remove: rotation.request.removeAttributes,
   });
-  const privateAttributes = changePrivateAttributes(environment, {
+  const privateAttributes = changePrivateAttributes(context, {
     policy: raised.policy,
     field: "private_attributes",
     before: login.privateAttributes,
@@ -300,7 +300,7 @@ function successorOf(environment: SessionContext, login: Login): NewSession {
   const nonce = randomBytes(16);
   const successor = deriveSuccessor(rotation, sessionId, nonce);
   return {
-    facts: {
+    data: {
       ...raised,
       sessionId,
       subject,

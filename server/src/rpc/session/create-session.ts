@@ -21,7 +21,7 @@ import {
   checkAttributes,
   countCreation,
   type Created,
-  factsOf,
+  sessionDataOf,
   type NewSession,
   partitionFor,
   refuseUnlessCreated,
@@ -49,22 +49,22 @@ interface Issue {
 
 /** Creates a session. An idempotent retry returns the session of the first attempt. */
 export async function createSession(
-  environment: SessionContext,
+  context: SessionContext,
   request: CreateSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<CreateSessionResponse> {
-  refuseWhileStopped(environment);
+  refuseWhileStopped(context);
   const named = { ...request, policy: policyNameOf(request.policy) };
   const { tenantId, subject, retrySecret } = request;
-  const policy = termsOf(environment, named);
-  checkAttributes(environment, named);
+  const policy = termsOf(context, named);
+  checkAttributes(context, named);
   const hasPrivate = request.privateAttributes.size > 0;
-  await environment.rateLimits.admitCreate({ caller: context.callerKey, tenantId, subject });
+  await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });
   const sessionId = mintSessionId(partitionFor(named));
   const nonce = randomBytes(32);
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
   const session: NewSession = {
-    facts: factsOf(sessionId, named),
+    data: sessionDataOf(sessionId, named),
     label: request.label,
     privateAttributes: request.privateAttributes,
     policy,
@@ -77,20 +77,20 @@ export async function createSession(
       requestId: request.requestId,
       effect: [argumentsOf(named)],
       isSalted:
-        hasPrivate || (environment.keyring.writeKey !== undefined && request.attributes.size > 0),
+        hasPrivate || (context.keyring.writeKey !== undefined && request.attributes.size > 0),
     }),
-    audit: { ...context.origin, origin: request.origin },
+    audit: { ...call.origin, origin: request.origin },
   };
-  const result = refuseUnlessCreated(await storeNewSession(environment, session, context));
+  const result = refuseUnlessCreated(await storeNewSession(context, session, call));
 
-  const issue = result.repeated ? recall(result, retrySecret, policy) : tokens;
+  const issue = result.repeated ? reissueTokens(result, retrySecret, policy) : tokens;
   if (issue === undefined) {
     throw requestSuperseded(result.sessionId);
   }
-  countCreation(environment, result);
+  countCreation(context, result);
   if (!result.repeated) {
-    const fields = { sessionId, tenantId, origin: request.origin, caller: context.caller.name };
-    environment.log.debug(fields, "a session was created");
+    const fields = { sessionId, tenantId, origin: request.origin, caller: call.caller.name };
+    context.log.debug(fields, "a session was created");
   }
   return {
     session: sessionOf(result.record),
@@ -121,7 +121,11 @@ function issueTokens(
 }
 
 /** Derives the first attempt's tokens. Returns undefined without the matching retry secret. */
-function recall(result: Created, retrySecret: Buffer, policy: SessionPolicy): Issue | undefined {
+function reissueTokens(
+  result: Created,
+  retrySecret: Buffer,
+  policy: SessionPolicy,
+): Issue | undefined {
   if (retrySecret.length === 0) {
     return undefined;
   }

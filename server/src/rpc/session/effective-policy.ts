@@ -36,11 +36,11 @@ type RequestedTerms = Pick<
  * Returns the policy for a new session, with the timeouts shortened as requested. Throws if the
  * tenant has no such policy, or if the policy requires a stronger or more recent authentication.
  */
-export function termsOf(environment: SessionContext, asked: RequestedTerms): Terms {
-  const policy = policyFor(environment, { tenantId: asked.tenantId, name: asked.policy });
-  const nowMs = environment.clock.wallMs();
-  refuseWeakAuthentication(policy, asked, nowMs);
-  return asked.lifetime === undefined ? policy : shorten(policy, asked.lifetime, nowMs);
+export function termsOf(context: SessionContext, requested: RequestedTerms): Terms {
+  const policy = policyFor(context, { tenantId: requested.tenantId, name: requested.policy });
+  const nowMs = context.clock.wallMs();
+  refuseWeakAuthentication(policy, requested, nowMs);
+  return requested.lifetime === undefined ? policy : shorten(policy, requested.lifetime, nowMs);
 }
 
 /**
@@ -48,18 +48,18 @@ export function termsOf(environment: SessionContext, asked: RequestedTerms): Ter
  * requested policy, the `login_policy` of the anonymous session's policy, or that policy itself.
  */
 export function policyNameAtLogin(
-  environment: SessionContext,
+  context: SessionContext,
   login: Pick<RotateSessionRequest, "policy">,
   anonymous: Pick<Session, "policy">,
 ): string {
   const own = policyNameOf(anonymous.policy);
-  const next = environment.policies.get(own)?.loginPolicy ?? "";
+  const next = context.policies.get(own)?.loginPolicy ?? "";
   return [login.policy, next].find((name) => name !== "") ?? own;
 }
 
 function refuseWeakAuthentication(
   { minAal, maxAuthAgeMs }: SessionPolicy,
-  asked: RequestedTerms,
+  requested: RequestedTerms,
   nowMs: number,
 ): void {
   const required = {
@@ -70,7 +70,7 @@ function refuseWeakAuthentication(
   switch (
     evaluateRequirements(
       required,
-      toStoredAuthentication(toStatedAuthentication(asked, nowMs), nowMs),
+      toStoredAuthentication(toStatedAuthentication(requested, nowMs), nowMs),
       nowMs,
     )
   ) {
@@ -78,13 +78,13 @@ function refuseWeakAuthentication(
       throw invalidField(
         "aal",
         `at least ${minAal} under this policy`,
-        `it is ${asked.aal}; have the user authenticate with a stronger method`,
+        `it is ${requested.aal}; have the user authenticate with a stronger method`,
       );
     case "authentication-too-old":
       throw invalidField(
         "authenticated_at",
         `at most ${maxAuthAgeMs / 1000} s ago under this policy`,
-        `it is ${asked.authenticatedAt === undefined ? "unset" : "older"}; ` +
+        `it is ${requested.authenticatedAt === undefined ? "unset" : "older"}; ` +
           "have the user authenticate again",
       );
     case undefined:

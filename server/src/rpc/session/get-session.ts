@@ -16,7 +16,7 @@ import type { SessionContext } from "./session-context.js";
 
 /** Reads one session, live or ended. */
 export async function getSession(
-  environment: SessionContext,
+  context: SessionContext,
   request: GetSessionRequest,
   caller: Caller,
 ): Promise<GetSessionResponse> {
@@ -30,7 +30,7 @@ export async function getSession(
     );
   }
   const precondition = preconditionOf(caller, request);
-  const record = await environment.store.read(request.sessionId, precondition, {
+  const record = await context.store.read(request.sessionId, precondition, {
     history: request.includeHistory,
     privateData: includePrivate,
   });
@@ -38,10 +38,10 @@ export async function getSession(
     throw sessionNotFound(request.sessionId);
   }
   const session = sessionOf(record);
-  const entries = record.history?.map(({ version, updatedAtMs, data: facts }) => ({
+  const entries = record.history?.map(({ version, updatedAtMs, data }) => ({
     version: BigInt(version),
     updatedAt: millisToTimestamp(updatedAtMs),
-    attributes: selectAttributes(Session.decode(facts).attributes, request),
+    attributes: selectAttributes(Session.decode(data).attributes, request),
   }));
   return {
     session: { ...session, attributes: selectAttributes(session.attributes, request) },

@@ -17,12 +17,12 @@ const PAGE_TOKEN = /^(\d{1,16})\.([0-9A-Za-z]{24})$/;
 
 /** Reads a page of a subject's live sessions. */
 export async function listSessions(
-  environment: SessionContext,
+  context: SessionContext,
   request: ListSessionsRequest,
 ): Promise<ListSessionsResponse> {
   enforceRules(LIST_RULES, request);
   const page = cutPage(
-    await environment.store.list({
+    await context.store.list({
       tenantId: request.tenantId,
       subject: request.subject,
       limit: request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize,
@@ -41,8 +41,8 @@ export async function listSessions(
 /** Truncates a page to the size that clients accept. The remaining sessions go on the next page. */
 function cutPage(page: ListPage): ListPage {
   let bytes = 0;
-  const first = page.records.findIndex(({ data: facts }) => {
-    bytes += facts.length + RECORD_BYTES;
+  const first = page.records.findIndex(({ data }) => {
+    bytes += data.length + RECORD_BYTES;
     return bytes > PAGE_BYTES_MAX;
   });
   // A single session is far smaller than a page, so the first one always fits.

@@ -50,7 +50,7 @@ class Matches {
 export async function lookupSessions(
   { store }: SessionContext,
   request: LookupSessionsRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<LookupSessionsResponse> {
   enforceRules(LOOKUP_RULES, request);
   const matches = new Matches();
@@ -58,7 +58,7 @@ export async function lookupSessions(
   const [wasImported] = await Promise.all([
     addImported(store, request, matches),
     ...Array.from({ length: PARTITION_COUNT }, (_, partition) =>
-      addLabeled(store, { partition, labelDigest: digest }, { matches, context }),
+      addLabeled(store, { partition, labelDigest: digest }, { matches, call }),
     ),
   ]);
   return { sessions: matches.sessions(), wasImported, truncated: matches.isTruncated };
@@ -67,11 +67,11 @@ export async function lookupSessions(
 async function addLabeled(
   store: SessionStore,
   query: Pick<LabelQuery, "partition" | "labelDigest">,
-  { matches, context }: { readonly matches: Matches; readonly context: AdmittedCall },
+  { matches, call }: { readonly matches: Matches; readonly call: AdmittedCall },
 ): Promise<void> {
   let after: ListCursor | undefined;
   for (let read = 0; read < LOOKUP_SCAN_MAX && !matches.isTruncated; read += PAGE_SIZE) {
-    context.check();
+    call.check();
     const page = await store.listLabeled({ ...query, after, limit: PAGE_SIZE });
     for (const record of page.records) matches.add(record);
     if (page.next === undefined) return;

@@ -31,7 +31,7 @@ export interface NewSession extends Pick<
   "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
 > {
   readonly policy: Terms;
-  readonly facts: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout">;
+  readonly data: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout">;
   /** The name by which LookupSessions finds the session. Empty or undefined for none. */
   readonly label?: string | undefined;
   readonly privateAttributes: ReadonlyMap<string, string>;
@@ -45,28 +45,28 @@ export type Created = Extract<CreateResult, { kind: "created" }>;
 
 /** Assembles a session and stores it, subject to its policy and its tenant's session cap. */
 export async function storeNewSession(
-  environment: SessionContext,
+  context: SessionContext,
   session: NewSession,
   call: Pick<AdmittedCall, "isAwaited">,
 ): Promise<CreateResult> {
-  const { facts, privateAttributes, policy, recoveryToken, label = "" } = session;
+  const { data, privateAttributes, policy, recoveryToken, label = "" } = session;
   const { maxIdleTimeoutMs } = policy;
   const command: CreateCommand = {
-    sessionId: facts.sessionId,
-    tenantId: facts.tenantId,
-    subject: facts.subject,
-    clientId: facts.clientId,
+    sessionId: data.sessionId,
+    tenantId: data.tenantId,
+    subject: data.subject,
+    clientId: data.clientId,
     device: {
-      id: facts.device?.id ?? "",
-      ipAddress: facts.device?.ipAddress ?? "",
-      userAgent: facts.device?.userAgent ?? "",
+      id: data.device?.id ?? "",
+      ipAddress: data.device?.ipAddress ?? "",
+      userAgent: data.device?.userAgent ?? "",
     },
     policy,
     maxIdleTimeoutMs,
-    labelDigest: label === "" ? undefined : labelDigest(facts, label),
-    authentication: toStatedAuthentication(facts, environment.clock.wallMs()),
+    labelDigest: label === "" ? undefined : labelDigest(data, label),
+    authentication: toStatedAuthentication(data, context.clock.wallMs()),
     data: encodeSessionData(
-      Object.assign({}, facts, {
+      Object.assign({}, data, {
         bindingPolicy: toWireBindingPolicy(policy.binding),
         // This copy is only for display, because an older instance drops it when it changes the data.
         maxIdleTimeout:
@@ -74,7 +74,7 @@ export async function storeNewSession(
       }),
     ),
     privateData:
-      privateAttributes.size > 0 ? encodePrivateData(facts.tenantId, privateAttributes) : undefined,
+      privateAttributes.size > 0 ? encodePrivateData(data.tenantId, privateAttributes) : undefined,
     tokenDigest: session.tokenDigest,
     nonce: session.nonce.toString("hex"),
     recoveryDigest: recoveryToken === undefined ? undefined : tokenDigest(recoveryToken),
@@ -82,20 +82,20 @@ export async function storeNewSession(
     claim: session.claim,
     recovers: session.recovers,
     imported: session.imported,
-    tenantSessionsMax: environment.tenantRules(facts.tenantId)?.maxLiveSessions,
+    tenantSessionsMax: context.tenantRules(data.tenantId)?.maxLiveSessions,
     eventId: randomBase62(22),
     audit: session.audit,
   };
-  return await environment.store.create(command, () => call.isAwaited());
+  return await context.store.create(command, () => call.isAwaited());
 }
 
 /** Throws if the attributes or private attributes of a creation break a rule of its policy. */
 export function checkAttributes(
-  environment: SessionContext,
+  context: SessionContext,
   { policy, attributes, privateAttributes }: CreateSessionRequest,
 ): void {
-  changeAttributes(environment, { policy, field: "attributes", set: attributes });
-  changePrivateAttributes(environment, {
+  changeAttributes(context, { policy, field: "attributes", set: attributes });
+  changePrivateAttributes(context, {
     policy,
     field: "private_attributes",
     set: privateAttributes,
@@ -170,17 +170,17 @@ export function partitionFor(request: CreateSessionRequest): number {
 }
 
 /** The request fields that control the creation but are not stored as session data. */
-type NoFact = "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label";
+type ControlField = "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label";
 
-type Unmapped = Exclude<keyof CreateSessionRequest, keyof SessionData | NoFact>;
+type Unmapped = Exclude<keyof CreateSessionRequest, keyof SessionData | ControlField>;
 
-/** Causes a compile error if a request field is in neither `SessionData` nor `NoFact`. */
-type FactsOfRequest = [Unmapped] extends [never]
-  ? NewSession["facts"]
-  : { readonly "no fact": Unmapped };
+/** Causes a compile error if a request field is in neither `SessionData` nor `ControlField`. */
+type DataOfRequest = [Unmapped] extends [never]
+  ? NewSession["data"]
+  : { readonly "unmapped field": Unmapped };
 
 /** Extracts the session data from a creation request. */
-export function factsOf(sessionId: string, request: CreateSessionRequest): FactsOfRequest {
+export function sessionDataOf(sessionId: string, request: CreateSessionRequest): DataOfRequest {
   return {
     sessionId,
     tenantId: request.tenantId,

@@ -64,51 +64,51 @@ interface RequestedRecovery {
 
 /** Continues an idle-expired session as a new one. */
 export async function recoverSession(
-  environment: SessionContext,
+  context: SessionContext,
   request: RecoverSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RecoverSessionResponse> {
   enforceRules(RECOVER_RULES, request);
-  refuseWhileStopped(environment);
+  refuseWhileStopped(context);
   const presented = parseRecoveryToken(request.recoveryToken);
   if (presented === undefined) {
-    return refuse(environment, "malformed");
+    return refuse(context, "malformed");
   }
-  const attempt = { caller: context.callerKey, tenantId: request.tenantId };
-  await environment.rateLimits.admitChange(attempt);
+  const attempt = { caller: call.callerKey, tenantId: request.tenantId };
+  await context.rateLimits.admitChange(attempt);
   const recoveryDigest = tokenDigest(request.recoveryToken);
-  const precondition = { ...preconditionOf(context.caller, request), recoveryDigest };
-  const record = await environment.store.read(presented.sessionId, precondition, {
+  const precondition = { ...preconditionOf(call.caller, request), recoveryDigest };
+  const record = await context.store.read(presented.sessionId, precondition, {
     history: request.restoreVersion !== 0n,
     privateData: true,
   });
   if (record === undefined) {
     const { sessionId } = presented;
-    await environment.rateLimits.countMiss({ caller: context.callerKey, sessionId });
-    return refuse(environment, "not-found");
+    await context.rateLimits.countMiss({ caller: call.callerKey, sessionId });
+    return refuse(context, "not-found");
   }
   if (record.state === "active") {
-    return refuse(environment, "valid");
+    return refuse(context, "valid");
   }
-  context.check();
+  call.check();
   const recovery = { request, presented, recoveryDigest };
-  const session = { ...successorOf(environment, recovery, record), audit: context.origin };
-  const result = await storeNewSession(environment, session, context);
+  const session = { ...successorOf(context, recovery, record), audit: call.origin };
+  const result = await storeNewSession(context, session, call);
   if (result.kind === "unrecoverable") {
     // A rejection has a revision only if a reused recovery token caused a revocation.
     if (result.revision !== undefined) {
-      environment.counters.countEvents(1);
-      environment.counters.countEnded("token-reuse", 1);
+      context.counters.countEvents(1);
+      context.counters.countEnded("token-reuse", 1);
     }
-    return refuse(environment, result.outcome, result.end);
+    return refuse(context, result.outcome, result.end);
   }
   const created = refuseUnlessCreated(result);
-  if (!created.repeated) await environment.rateLimits.countChange(attempt);
-  return handOut(environment, recovery, created);
+  if (!created.repeated) await context.rateLimits.countChange(attempt);
+  return toResponse(context, recovery, created);
 }
 
 /** Returns the latest session data, with only the attributes taken from `restoreVersion`. */
-function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSessionRequest): Session {
+function restoredData(record: SessionRecord, { restoreVersion }: RecoverSessionRequest): Session {
   const last = Session.decode(record.data);
   // A revoked session is not recovered, but the call must reach the store to detect token reuse.
   if (restoreVersion === 0n || record.state === "revoked") return last;
@@ -122,24 +122,24 @@ function restoredFacts(record: SessionRecord, { restoreVersion }: RecoverSession
 }
 
 function successorOf(
-  environment: SessionContext,
+  context: SessionContext,
   { request, presented, recoveryDigest }: RequestedRecovery,
   record: SessionRecord,
 ): NewSession {
-  const former = restoredFacts(record, request);
+  const former = restoredData(record, request);
   const { tenantId } = former;
-  if (!allowsRecovery(environment, former.policy)) {
+  if (!allowsRecovery(context, former.policy)) {
     throw new RpcError(
       "RECOVERY_NOT_ALLOWED",
       "The session's policy does not allow recovery; create a new session instead",
     );
   }
-  const policy = policyFor(environment, { tenantId, name: policyNameOf(former.policy) });
+  const policy = policyFor(context, { tenantId, name: policyNameOf(former.policy) });
   const sessionId = mintSessionId(presented.partition);
   const nonce = randomBytes(16);
   const successor = deriveSuccessor({ presented }, sessionId, nonce);
   return {
-    facts: { ...former, sessionId, replacesSessionId: presented.sessionId },
+    data: { ...former, sessionId, replacesSessionId: presented.sessionId },
     privateAttributes: privateAttributesOf(record),
     policy: {
       ...policy,
@@ -158,13 +158,13 @@ function successorOf(
   };
 }
 
-function handOut(
-  environment: SessionContext,
+function toResponse(
+  context: SessionContext,
   { presented, request }: RequestedRecovery,
   created: Created,
 ): RecoverSessionResponse {
-  const { counters } = environment;
-  countCreation(environment, created);
+  const { counters } = context;
+  countCreation(context, created);
   if (!created.repeated) {
     counters.countEvents(1);
     counters.countEnded("replaced", 1);

@@ -17,7 +17,7 @@ import type { SessionContext } from "./session-context.js";
  * reporting caller and the tenant that it reported for.
  */
 export function reportRefusals(
-  environment: SessionContext,
+  context: SessionContext,
   request: ReportRefusalsRequest,
   origin: AuditOrigin,
 ): ReportRefusalsResponse {
@@ -27,7 +27,7 @@ export function reportRefusals(
   for (const count of counts) enforceRules(COUNT_RULES, count);
   let refusals = omitted;
   if (omitted > 0) {
-    environment.onReportedMismatch(
+    context.onReportedMismatch(
       origin,
       { tenantId, sessionId: "" },
       describeCount(omitted, "more in a cache"),
@@ -35,12 +35,12 @@ export function reportRefusals(
   }
   for (const item of items) {
     refusals += item.count;
-    environment.onReportedMismatch(origin, { tenantId, sessionId: item.sessionId }, reasonOf(item));
+    context.onReportedMismatch(origin, { tenantId, sessionId: item.sessionId }, reasonOf(item));
   }
-  if (refusals > 0) environment.counters.countCacheRefusals("binding-mismatch", refusals);
+  if (refusals > 0) context.counters.countCacheRefusals("binding-mismatch", refusals);
   for (const { outcome, count } of counts) {
     const known = fromWireOutcome(outcome);
-    if (known !== undefined) environment.counters.countCacheRefusals(known, count);
+    if (known !== undefined) context.counters.countCacheRefusals(known, count);
   }
   return {};
 }
@@ -50,6 +50,6 @@ function reasonOf({ count, bindingFields }: ReportRefusalsRequest_Item): string 
   return describeCount(count, `in a cache${fields}`);
 }
 
-function describeCount(count: number, where: string): string {
-  return `BINDING_MISMATCH ${count} × ${where}`;
+function describeCount(count: number, location: string): string {
+  return `BINDING_MISMATCH ${count} × ${location}`;
 }

@@ -76,12 +76,12 @@ export function refuse(
 }
 
 /** Returns the session with the AAL, AMR and authentication time that the request sets, if any. */
-export function raisedFacts(facts: Session, request: RotateSessionRequest): Session {
+export function steppedUpData(data: Session, request: RotateSessionRequest): Session {
   return {
-    ...facts,
-    aal: request.aal === 0 ? facts.aal : request.aal,
-    amr: request.amr.length === 0 ? facts.amr : request.amr,
-    authenticatedAt: request.authenticatedAt ?? facts.authenticatedAt,
+    ...data,
+    aal: request.aal === 0 ? data.aal : request.aal,
+    amr: request.amr.length === 0 ? data.amr : request.amr,
+    authenticatedAt: request.authenticatedAt ?? data.authenticatedAt,
   };
 }
 
@@ -137,7 +137,7 @@ export function encodeLoginData(request: RotateSessionRequest): Buffer {
 }
 
 /** True if the policy allows recovery. False if the policy is no longer configured. */
-export function allowsRecovery(environment: SessionContext, policyName: string): boolean {
-  const policy = environment.policies.get(policyNameOf(policyName));
+export function allowsRecovery(context: SessionContext, policyName: string): boolean {
+  const policy = context.policies.get(policyNameOf(policyName));
   return policy !== undefined && policy.recoveryWindowMs > 0;
 }

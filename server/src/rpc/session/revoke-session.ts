@@ -24,11 +24,11 @@ interface Target {
 
 /** Revokes one session and waits for the requested propagation level. */
 export async function revokeSession(
-  environment: SessionContext,
+  context: SessionContext,
   request: RevokeSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RevokeSessionResponse> {
-  const { caller, origin } = context;
+  const { caller, origin } = call;
   enforceRules(REVOKE_RULES, request);
   const target = readTarget(request);
   if (target === undefined) {
@@ -47,13 +47,13 @@ export async function revokeSession(
     eventId: randomBase62(22),
     audit: origin,
   };
-  let result = refuseReusedId(await environment.store.revoke(command));
+  let result = refuseReusedId(await context.store.revoke(command));
   if (result.kind === "no-record") {
-    result = refuseReusedId(await notifyCaches(environment, command, context.callerKey));
+    result = refuseReusedId(await notifyCaches(context, command, call.callerKey));
   }
   if (result.kind === "revoked") {
-    environment.counters.countEvents(1);
-    environment.counters.countEnded(causeOf(request).reason, 1);
+    context.counters.countEvents(1);
+    context.counters.countEnded(causeOf(request).reason, 1);
   }
   if (result.kind === "not-found" || result.kind === "no-record") {
     return NOT_FOUND;
@@ -65,7 +65,7 @@ export async function revokeSession(
     alreadyRevoked: result.kind === "already-revoked",
     revision: toWireRevision(revision),
     recoveredSessionId: result.kind === "caches-notified" ? "" : (result.recoveredAs ?? ""),
-    ...(await environment.propagation.waitFor(request.propagation, committed, context)),
+    ...(await context.propagation.waitFor(request.propagation, committed, call)),
   };
 }
 

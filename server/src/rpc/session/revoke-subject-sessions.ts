@@ -28,25 +28,25 @@ interface Ended {
 
 /** Revokes all sessions of a subject with one cutoff, or those of one device individually. */
 export async function revokeSubjectSessions(
-  environment: SessionContext,
+  context: SessionContext,
   request: RevokeSubjectSessionsRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RevokeSubjectSessionsResponse> {
   enforceRules(REVOKE_SUBJECT_RULES, request);
   const ended =
     request.scope?.$case === "deviceId"
-      ? await revokeDevice(environment, { request, deviceId: request.scope.value }, context)
-      : await revokeAll(environment, request, context);
+      ? await revokeDevice(context, { request, deviceId: request.scope.value }, call)
+      : await revokeAll(context, request, call);
   const committed = { revisions: [ended.revision], leaseMaxMs: ended.leaseMaxMs };
   return {
     revokedCountEstimate: BigInt(ended.count),
     revision: toWireRevision(ended.revision),
-    ...(await environment.propagation.waitFor(request.propagation, committed, context)),
+    ...(await context.propagation.waitFor(request.propagation, committed, call)),
   };
 }
 
 async function revokeAll(
-  environment: SessionContext,
+  context: SessionContext,
   request: RevokeSubjectSessionsRequest,
   { origin, callerKey }: AdmittedCall,
 ): Promise<Ended> {
@@ -54,7 +54,7 @@ async function revokeAll(
   const exceptSessionId =
     request.scope?.$case === "exceptSessionId" ? request.scope.value : undefined;
   async function revoke(ifAny: boolean): Promise<RevokeScopeResult> {
-    return await environment.store.revokeScope({
+    return await context.store.revokeScope({
       partition: subjectPartition(tenantId, subject),
       scope: { kind: "subject", tenantId, subject, exceptSessionId, ifAny },
       cause: causeOf(request),
@@ -66,13 +66,13 @@ async function revokeAll(
   let result = refuseReusedId(await revoke(true));
   if (result.kind === "no-sessions") {
     // Only revocations that match no session are rate limited, and only the store can tell.
-    await environment.rateLimits.admitEmptyRevocation(callerKey);
+    await context.rateLimits.admitEmptyRevocation(callerKey);
     result = refuseReusedId(await revoke(false));
   }
   switch (result.kind) {
     case "revoked":
-      environment.counters.countEvents(1);
-      environment.counters.countEnded(causeOf(request).reason, result.countEstimate);
+      context.counters.countEvents(1);
+      context.counters.countEnded(causeOf(request).reason, result.countEstimate);
       return { ...result, count: result.countEstimate };
     case "except-not-live":
       throw new RpcError(
@@ -89,15 +89,15 @@ async function revokeAll(
 }
 
 async function revokeDevice(
-  environment: SessionContext,
+  context: SessionContext,
   { request, deviceId }: { request: RevokeSubjectSessionsRequest; deviceId: string },
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<Ended> {
   let progress: DeviceProgress | undefined;
   let ifAny = true;
   let counted = 0;
   for (let batch = 1; batch <= DEVICE_BATCHES_MAX; batch += 1) {
-    const step = environment.store.revokeDevice({
+    const step = context.store.revokeDevice({
       tenantId: request.tenantId,
       subject: request.subject,
       deviceId,
@@ -106,23 +106,23 @@ async function revokeDevice(
       cause: causeOf(request),
       request: recordOf(request),
       eventId: randomBase62(22),
-      audit: context.origin,
+      audit: call.origin,
     });
-    const made = refuseReusedId(counted === 0 ? await step : await afterFirstWrite(step));
-    environment.counters.countEvents(made.progress.revokedCount - counted);
-    environment.counters.countEnded(causeOf(request).reason, made.progress.revokedCount - counted);
-    counted = made.progress.revokedCount;
-    progress = made.progress;
-    if (made.finished && counted === 0 && ifAny) {
+    const result = refuseReusedId(counted === 0 ? await step : await afterFirstWrite(step));
+    context.counters.countEvents(result.progress.revokedCount - counted);
+    context.counters.countEnded(causeOf(request).reason, result.progress.revokedCount - counted);
+    counted = result.progress.revokedCount;
+    progress = result.progress;
+    if (result.finished && counted === 0 && ifAny) {
       // Only revocations that match no session are rate limited, and only the store can tell.
-      await environment.rateLimits.admitEmptyRevocation(context.callerKey);
+      await context.rateLimits.admitEmptyRevocation(call.callerKey);
       ifAny = false;
-    } else if (made.finished) {
-      environment.counters.countEvents(1);
-      return { count: counted, revision: progress.revision, leaseMaxMs: made.leaseMaxMs };
+    } else if (result.finished) {
+      context.counters.countEvents(1);
+      return { count: counted, revision: progress.revision, leaseMaxMs: result.leaseMaxMs };
     }
-    if (counted === 0) context.check();
-    if (!context.isAwaited()) break;
+    if (counted === 0) call.check();
+    if (!call.isAwaited()) break;
   }
   throw new RpcError(
     "STORE_OUTCOME_UNKNOWN",

@@ -17,15 +17,15 @@ import type { SessionContext } from "./session-context.js";
  * request must already have been validated.
  */
 export async function revokeTenantSessions(
-  environment: SessionContext,
+  context: SessionContext,
   request: RevokeTenantSessionsRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RevokeTenantSessionsResponse> {
   const { tenantId, clientId, createdBefore } = request;
   // Round up, so that a session created in the preceding whole millisecond is included.
   const createdBeforeMs = createdBefore && ceilMillis(createdBefore);
   if (request.dryRun) {
-    const { counts, sampled } = await estimate(environment, request);
+    const { counts, sampled } = await estimate(context, request);
     return {
       matchedEstimate: BigInt(counts.reduce((sum, count) => sum + count, 0)),
       revisions: [],
@@ -36,8 +36,8 @@ export async function revokeTenantSessions(
   }
   // The store knows the tenant's total, so only a filtered revocation needs an estimate.
   const isNarrow = clientId !== "" || createdBefore !== undefined;
-  const expected = isNarrow ? await estimateIfPossible(environment, request) : undefined;
-  const cut = await revokeInEveryPartition(environment.store, {
+  const expected = isNarrow ? await estimateIfPossible(context, request) : undefined;
+  const cut = await revokeInEveryPartition(context.store, {
     scopeIn: (partition) => ({
       ...{ kind: "tenant", tenantId, clientId, createdBeforeMs },
       countEstimate: expected?.counts[partition],
@@ -49,23 +49,23 @@ export async function revokeTenantSessions(
       requestId: request.requestId,
       effect: [clientId, String(createdBeforeMs), ...causeEffect(request)],
     },
-    audit: context.origin,
+    audit: call.origin,
   });
-  environment.counters.countEvents(cut.revisions.length);
-  environment.counters.countEnded(causeOf(request).reason, cut.countEstimate);
+  context.counters.countEvents(cut.revisions.length);
+  context.counters.countEnded(causeOf(request).reason, cut.countEstimate);
   return {
     matchedEstimate: BigInt(cut.countEstimate),
     revisions: cut.revisions.map(toWireRevision),
     sampled: false,
-    ...(await environment.propagation.waitFor(request.propagation, cut, context)),
+    ...(await context.propagation.waitFor(request.propagation, cut, call)),
   };
 }
 
 async function estimate(
-  environment: SessionContext,
+  context: SessionContext,
   { tenantId, clientId, createdBefore }: RevokeTenantSessionsRequest,
 ): Promise<SessionEstimate> {
-  return await estimateSessions(environment, {
+  return await estimateSessions(context, {
     tenantId,
     createdBeforeMs: createdBefore && ceilMillis(createdBefore),
     dataContains: encodeFilter({ clientId, deviceId: "", ipAddress: "", origin: "" }),
@@ -74,11 +74,11 @@ async function estimate(
 
 /** Estimates the count but ignores failures, which must not prevent the revocation. */
 async function estimateIfPossible(
-  environment: SessionContext,
+  context: SessionContext,
   request: RevokeTenantSessionsRequest,
 ): Promise<SessionEstimate | undefined> {
   try {
-    return await estimate(environment, request);
+    return await estimate(context, request);
   } catch {
     return undefined;
   }

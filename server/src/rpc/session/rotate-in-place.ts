@@ -18,7 +18,7 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import {
   allowsRecovery,
   deriveSuccessor,
-  raisedFacts,
+  steppedUpData,
   refuse,
   type RequestedRotation,
   rotationRecord,
@@ -27,52 +27,50 @@ import { CONFLICT_ATTEMPTS_MAX, type SessionContext } from "./session-context.js
 import { versionConflict } from "./update-session.js";
 
 /** The final result of a rotation, after any retries for version conflicts. */
-type SettledRotation = Exclude<RotateResult, { kind: "version-conflict" | "request-id-reused" }>;
+type FinalRotation = Exclude<RotateResult, { kind: "version-conflict" | "request-id-reused" }>;
 
 /**
  * Replaces a session's token and keeps its id. `bind-subject.ts` handles rotations that assign a
  * subject.
  */
 export async function rotateInPlace(
-  environment: SessionContext,
+  context: SessionContext,
   rotation: RequestedRotation,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RotateSessionResponse> {
-  const attempt = { caller: context.callerKey, tenantId: rotation.request.tenantId };
-  await environment.rateLimits.admitChange(attempt);
+  const attempt = { caller: call.callerKey, tenantId: rotation.request.tenantId };
+  await context.rateLimits.admitChange(attempt);
   const response = raises(rotation.request)
-    ? await environment.sessionLocks.runExclusive(rotation.presented.sessionId, () =>
-        rotate(environment, rotation, context),
+    ? await context.sessionLocks.runExclusive(rotation.presented.sessionId, () =>
+        rotate(context, rotation, call),
       )
-    : await rotate(environment, rotation, context);
-  if (response.token !== "") await environment.rateLimits.countChange(attempt);
+    : await rotate(context, rotation, call);
+  if (response.token !== "") await context.rateLimits.countChange(attempt);
   return response;
 }
 
 async function rotate(
-  environment: SessionContext,
+  context: SessionContext,
   rotation: RequestedRotation,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<RotateSessionResponse> {
   const nonce = randomBytes(16);
   const eventId = randomBase62(22);
-  const precondition = preconditionOf(context.caller, rotation.request);
+  const precondition = preconditionOf(call.caller, rotation.request);
   for (let attempt = 1; ; attempt += 1) {
     // The deadline may have passed while the call waited for other changes to this session.
-    context.check();
+    call.check();
     const raised = raises(rotation.request)
-      ? await raise(environment, rotation, precondition)
+      ? await raise(context, rotation, precondition)
       : undefined;
     if (raised === "not-found") {
       return refuse("not-found", undefined);
     }
-    context.check();
+    call.check();
     const command = { ...toCommand(rotation, { nonce, eventId, raised }), precondition };
-    const result = refuseReusedId(
-      await environment.store.rotate({ ...command, audit: context.origin }),
-    );
+    const result = refuseReusedId(await context.store.rotate({ ...command, audit: call.origin }));
     if (result.kind !== "version-conflict") {
-      return respond(environment, rotation, { result, nonce: command.nonce });
+      return respond(context, rotation, { result, nonce: command.nonce });
     }
     if (attempt === CONFLICT_ATTEMPTS_MAX) {
       throw versionConflict(result.version);
@@ -85,65 +83,65 @@ function raises(request: RotateSessionRequest): boolean {
 }
 
 async function raise(
-  environment: SessionContext,
+  context: SessionContext,
   rotation: RequestedRotation,
   precondition: Precondition | undefined,
 ): Promise<RotateCommand["dataUpdate"] | "not-found"> {
-  const record = await environment.store.read(rotation.presented.sessionId, precondition);
+  const record = await context.store.read(rotation.presented.sessionId, precondition);
   if (record === undefined) {
     return "not-found";
   }
-  const facts = raisedFacts(Session.decode(record.data), rotation.request);
+  const data = steppedUpData(Session.decode(record.data), rotation.request);
   return {
-    data: encodeSessionData(facts),
+    data: encodeSessionData(data),
     expectedVersion: record.version,
     authentication: toStatedAuthentication(
-      { ...facts, authenticatedAt: rotation.request.authenticatedAt },
-      environment.clock.wallMs(),
+      { ...data, authenticatedAt: rotation.request.authenticatedAt },
+      context.clock.wallMs(),
     ),
   };
 }
 
 function toCommand(
   rotation: RequestedRotation,
-  parts: {
+  context: {
     readonly nonce: Buffer;
     readonly eventId: string;
     readonly raised: RotateCommand["dataUpdate"];
   },
 ): RotateCommand {
   const { sessionId } = rotation.presented;
-  const successor = deriveSuccessor(rotation, sessionId, parts.nonce);
+  const successor = deriveSuccessor(rotation, sessionId, context.nonce);
   return {
     sessionId,
     presentedDigest: rotation.presentedDigest,
     trigger: rotation.trigger,
     successorDigest: tokenDigest(successor.token),
-    nonce: parts.nonce.toString("hex"),
+    nonce: context.nonce.toString("hex"),
     // Always store a recovery digest, because the policy is known only after the rotation. If the
     // policy forbids recovery, the token is never returned, so its digest is harmless.
     recoveryDigest: tokenDigest(successor.recoveryToken),
     harmlessIfLate: rotation.harmlessIfLate,
-    dataUpdate: parts.raised,
+    dataUpdate: context.raised,
     request: rotationRecord(rotation),
-    eventId: parts.eventId,
+    eventId: context.eventId,
   };
 }
 
 function respond(
-  environment: SessionContext,
+  context: SessionContext,
   rotation: RequestedRotation,
-  { result, nonce }: { result: SettledRotation; nonce: string },
+  { result, nonce }: { result: FinalRotation; nonce: string },
 ): RotateSessionResponse {
   switch (result.kind) {
     case "rotated":
-      if (result.nonce === nonce) environment.counters.countEvents(1);
-      return handOut(environment, rotation, result);
+      if (result.nonce === nonce) context.counters.countEvents(1);
+      return toResponse(context, rotation, result);
     case "refused":
       // A rejection has a revision only if token reuse caused the session to be revoked.
       if (result.revision !== undefined) {
-        environment.counters.countEvents(1);
-        environment.counters.countEnded("token-reuse", 1);
+        context.counters.countEvents(1);
+        context.counters.countEnded("token-reuse", 1);
       }
       return refuse(result.outcome, result.end, result.revision);
     case "superseded":
@@ -151,8 +149,8 @@ function respond(
   }
 }
 
-function handOut(
-  environment: SessionContext,
+function toResponse(
+  context: SessionContext,
   rotation: RequestedRotation,
   result: Extract<RotateResult, { kind: "rotated" }>,
 ): RotateSessionResponse {
@@ -164,7 +162,7 @@ function handOut(
     outcome: toWireOutcome("valid"),
     session,
     token: successor.token,
-    recoveryToken: allowsRecovery(environment, session.policy) ? successor.recoveryToken : "",
+    recoveryToken: allowsRecovery(context, session.policy) ? successor.recoveryToken : "",
     previousValidFor: millisToDuration(result.previousValidForMs),
     revision: toWireRevision(result.revision),
     replacedRevision: undefined,

@@ -14,11 +14,11 @@ import type { SessionContext } from "./session-context.js";
  * session is created for that subject. Otherwise the session keeps its id.
  */
 export async function rotateSession(
-  environment: SessionContext,
+  context: SessionContext,
   rules: RuleTable<RotateSessionRequest>,
-  call: { readonly request: RotateSessionRequest; readonly context: AdmittedCall },
+  call: { readonly request: RotateSessionRequest; readonly call: AdmittedCall },
 ): Promise<RotateSessionResponse> {
-  const { request, context } = call;
+  const { request, call: admitted } = call;
   enforceRules(rules, request);
   const trigger = fromWireTrigger(request.trigger);
   if (trigger === undefined) {
@@ -30,6 +30,6 @@ export async function rotateSession(
   }
   const rotation = { request, trigger, presented, presentedDigest: tokenDigest(request.token) };
   return request.bindSubject === ""
-    ? await rotateInPlace(environment, rotation, context)
-    : await bindSubject(environment, rotation, context);
+    ? await rotateInPlace(context, rotation, admitted)
+    : await bindSubject(context, rotation, admitted);
 }

@@ -57,11 +57,11 @@ export interface SessionContext {
    */
   readonly sessionLocks: KeyedMutex;
   /** Called when a token fails its session's binding check (S-31). */
-  readonly onMismatch: (origin: AuditOrigin, asked: RequestedSession) => void;
+  readonly onMismatch: (origin: AuditOrigin, target: RequestedSession) => void;
   /** Called when an SDK reports a failed binding check. `reason` goes into the audit entry. */
   readonly onReportedMismatch: (
     origin: AuditOrigin,
-    asked: RequestedSession,
+    target: RequestedSession,
     reason: string,
   ) => void;
   /** Returns a tenant's own rules, or undefined if only the defaults apply. */
@@ -87,12 +87,12 @@ interface PolicyChoice {
  * policy does not exist or is reserved for other tenants.
  */
 export function policyFor(
-  environment: SessionContext,
+  context: SessionContext,
   { tenantId, name }: PolicyChoice,
 ): SessionPolicy {
-  const allowed = environment.tenantRules(tenantId)?.policies;
+  const allowed = context.tenantRules(tenantId)?.policies;
   const policy =
-    allowed === undefined || allowed.has(name) ? environment.policies.get(name) : undefined;
+    allowed === undefined || allowed.has(name) ? context.policies.get(name) : undefined;
   if (policy === undefined) {
     throw new RpcError(
       "UNKNOWN_POLICY",

@@ -81,22 +81,22 @@ export const sessionServiceDefinition = {
 
 /** Creates the handlers of `SessionService`. Each delegates to the file named after its method. */
 export function createSessionService(
-  environment: SessionContext,
+  context: SessionContext,
   calls: PipelineContext,
 ): SessionHandlers {
-  const rules = timedRules(() => environment.clock.wallMs());
-  const tenantRules = revokeTenantRules(() => environment.clock.wallMs());
+  const rules = timedRules(() => context.clock.wallMs());
+  const tenantRules = revokeTenantRules(() => context.clock.wallMs());
   const batchPath = SessionServiceService.batchValidateSessions.path;
   return {
-    createSession: unary(calls, async (request, context) => {
+    createSession: unary(calls, async (request, call) => {
       enforceRules(rules.create, request);
-      return await create(withTracedStore(environment), request, context);
+      return await create(withTracedStore(context), request, call);
     }),
-    validateSession: unary(calls, (request, context) =>
-      validateSession(withTracedStore(environment), request, context),
+    validateSession: unary(calls, (request, call) =>
+      validateSession(withTracedStore(context), request, call),
     ),
     batchValidateSessions: unary(calls, (request, { caller, callerKey, origin }) =>
-      batchValidateSessions(withTracedStore(environment), request, {
+      batchValidateSessions(withTracedStore(context), request, {
         caller,
         callerKey,
         origin,
@@ -107,69 +107,69 @@ export function createSessionService(
       }),
     ),
     touchSessions: unary(calls, (request, { caller }) =>
-      touchSessions(withTracedStore(environment), request, caller),
+      touchSessions(withTracedStore(context), request, caller),
     ),
     reportRefusals: unary(calls, (request, { origin }) =>
-      Promise.resolve(reportRefusals(environment, request, origin)),
+      Promise.resolve(reportRefusals(context, request, origin)),
     ),
     getSession: unary(calls, (request, { caller }) =>
-      getSession(withTracedStore(environment), request, caller),
+      getSession(withTracedStore(context), request, caller),
     ),
-    listSessions: unary(calls, (request) => listSessions(withTracedStore(environment), request)),
-    lookupSessions: unary(calls, (request, context) =>
-      lookupSessions(withTracedStore(environment), request, context),
+    listSessions: unary(calls, (request) => listSessions(withTracedStore(context), request)),
+    lookupSessions: unary(calls, (request, call) =>
+      lookupSessions(withTracedStore(context), request, call),
     ),
-    updateSession: unary(calls, (request, context) =>
-      updateSession(withTracedStore(environment), request, context),
+    updateSession: unary(calls, (request, call) =>
+      updateSession(withTracedStore(context), request, call),
     ),
-    rotateSession: unary(calls, (request, context) =>
-      rotate(withTracedStore(environment), rules.rotate, { request, context }),
+    rotateSession: unary(calls, (request, call) =>
+      rotate(withTracedStore(context), rules.rotate, { request, call }),
     ),
-    revokeSession: unary(calls, (request, context) =>
-      revokeSession(withTracedStore(environment), request, context),
+    revokeSession: unary(calls, (request, call) =>
+      revokeSession(withTracedStore(context), request, call),
     ),
-    revokeSubjectSessions: unary(calls, (request, context) =>
-      revokeSubjectSessions(withTracedStore(environment), request, context),
+    revokeSubjectSessions: unary(calls, (request, call) =>
+      revokeSubjectSessions(withTracedStore(context), request, call),
     ),
-    revokeTenantSessions: unary(calls, async (request, context) => {
+    revokeTenantSessions: unary(calls, async (request, call) => {
       enforceRules(tenantRules, request);
-      return await revokeTenantSessions(withTracedStore(environment), request, context);
+      return await revokeTenantSessions(withTracedStore(context), request, call);
     }),
-    revokeProviderSessions: unary(calls, (request, context) =>
-      revokeProviderSessions(withTracedStore(environment), request, context),
+    revokeProviderSessions: unary(calls, (request, call) =>
+      revokeProviderSessions(withTracedStore(context), request, call),
     ),
-    recoverSession: unary(calls, (request, context) =>
-      recoverSession(withTracedStore(environment), request, context),
+    recoverSession: unary(calls, (request, call) =>
+      recoverSession(withTracedStore(context), request, call),
     ),
   };
 }
 
 /** Creates a session, and indexes it if the request has a provider login. */
 function create(
-  environment: SessionContext,
+  context: SessionContext,
   request: CreateSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<CreateSessionResponse> {
   const { tenantId, provider } = request;
-  if (provider === undefined) return createSession(environment, request, context);
-  return withProviderLogin(environment, { tenantId, provider, context }, () =>
-    createSession(environment, request, context),
+  if (provider === undefined) return createSession(context, request, call);
+  return withProviderLogin(context, { tenantId, provider, call }, () =>
+    createSession(context, request, call),
   );
 }
 
 /** Rotates a token, and indexes the resulting session if the request has a provider login. */
 async function rotate(
-  environment: SessionContext,
+  context: SessionContext,
   rules: RuleTable<RotateSessionRequest>,
-  call: { readonly request: RotateSessionRequest; readonly context: AdmittedCall },
+  call: { readonly request: RotateSessionRequest; readonly call: AdmittedCall },
 ): Promise<RotateSessionResponse> {
-  const { request, context } = call;
+  const { request, call: admitted } = call;
   const { provider } = request;
-  if (provider === undefined) return await rotateSession(environment, rules, call);
+  if (provider === undefined) return await rotateSession(context, rules, call);
   enforceRules(rules, request);
   return await withProviderLogin(
-    environment,
-    { tenantId: await tenantOfRotation(environment, request, context), provider, context },
-    () => rotateSession(environment, rules, call),
+    context,
+    { tenantId: await tenantOfRotation(context, request, admitted), provider, call: admitted },
+    () => rotateSession(context, rules, call),
   );
 }

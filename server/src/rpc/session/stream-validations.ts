@@ -46,7 +46,7 @@ const ITEM_BYTES = 1024;
 type Call = ValidationCall<StreamValidationsRequest>;
 
 /** The dependencies of the handler. */
-interface StreamParts {
+interface StreamContext {
   readonly sessions: SessionContext;
   readonly pipeline: PipelineContext;
   readonly streams: ValidationStreamRegistry;
@@ -76,15 +76,15 @@ interface OpenItem {
 
 /** Creates the handler of StreamValidations. */
 export function streamValidations(
-  parts: StreamParts,
+  context: StreamContext,
 ): handleBidiStreamingCall<StreamValidationsRequest, Buffer> {
-  const { pipeline, streams } = parts;
+  const { pipeline, streams } = context;
   return (call) => {
     const opened = measureCall(pipeline, call);
     try {
       const identity = identityOf(call, pipeline.admission.authorizeCall(call, undefined));
       const stream = streams.open(call, identity.callerKey);
-      new ItemReader(parts, { call, stream }, identity).start();
+      new ItemReader(context, { call, stream }, identity).start();
       opened();
     } catch (error) {
       const rpcError = toLoggedRpcError(error, call.getPath(), pipeline.log);
@@ -105,7 +105,7 @@ function identityOf(call: Call, caller: Caller): Identity {
 
 /** Reads the request messages of one stream and serves their items. */
 class ItemReader {
-  readonly #parts: StreamParts;
+  readonly #context: StreamContext;
   readonly #pipeline: PipelineContext;
   readonly #call: Call;
   readonly #stream: ValidationStream;
@@ -113,12 +113,12 @@ class ItemReader {
   #lastId = 0;
 
   constructor(
-    parts: StreamParts,
+    context: StreamContext,
     open: { call: Call; stream: ValidationStream },
     identity: Identity,
   ) {
-    this.#parts = parts;
-    this.#pipeline = parts.pipeline;
+    this.#context = context;
+    this.#pipeline = context.pipeline;
     this.#call = open.call;
     this.#stream = open.stream;
     this.#identity = identity;
@@ -158,7 +158,7 @@ class ItemReader {
     const arrivedAtMs = this.#pipeline.clock.monotonicMs();
     const { items } = message;
     if (items.length === 0) return;
-    const { queue, overload } = this.#parts;
+    const { queue, overload } = this.#context;
     const cost = ITEM_COST * Math.max(items.length, Math.ceil(requestSize(message) / ITEM_BYTES));
     this.#stream.accept(items.length);
     const start = (): boolean => {
@@ -230,9 +230,9 @@ class ItemReader {
       throw new NotStartedError(this.#call.cancelled);
     }
     return item.span === undefined
-      ? validateSession(this.#parts.sessions, request, identity)
+      ? validateSession(this.#context.sessions, request, identity)
       : item.span.run(() =>
-          validateSession(withTracedStore(this.#parts.sessions), request, identity),
+          validateSession(withTracedStore(this.#context.sessions), request, identity),
         );
   }
 

@@ -18,7 +18,7 @@ interface Group {
  * unreachable. A retry is harmless, because only a session's latest activity matters.
  */
 export async function touchSessions(
-  environment: SessionContext,
+  context: SessionContext,
   request: TouchSessionsRequest,
   caller: Caller,
 ): Promise<TouchSessionsResponse> {
@@ -27,9 +27,9 @@ export async function touchSessions(
   const tenantIds = allowedTenantIds(caller);
   const outcomes = request.items.map(() => toWireOutcome("not-found"));
   await Promise.all(
-    [...groups].map(async ([partition, { indexes, uses }]) => {
-      const answers = await environment.store.touch(partition, uses, tenantIds);
-      answers.forEach((outcome, position) => {
+    [...groups].map(async ([partition, { indexes, uses: touches }]) => {
+      const results = await context.store.touch(partition, touches, tenantIds);
+      results.forEach((outcome, position) => {
         const index = indexes[position];
         if (index !== undefined) outcomes[index] = toWireOutcome(outcome);
       });

@@ -35,7 +35,7 @@ interface Stored {
 }
 
 /** The final result of an update, after any retries for version conflicts. */
-type Settled = Exclude<UpdateResult, { kind: "version-conflict" | "request-id-reused" }>;
+type FinalUpdate = Exclude<UpdateResult, { kind: "version-conflict" | "request-id-reused" }>;
 
 /**
  * Updates a session with optimistic locking: it reads the session, writes under a version check,
@@ -43,56 +43,56 @@ type Settled = Exclude<UpdateResult, { kind: "version-conflict" | "request-id-re
  * caller based its change on that version.
  */
 export async function updateSession(
-  environment: SessionContext,
-  given: UpdateSessionRequest,
-  context: AdmittedCall,
+  context: SessionContext,
+  input: UpdateSessionRequest,
+  call: AdmittedCall,
 ): Promise<UpdateSessionResponse> {
-  enforceRules(UPDATE_RULES, given);
+  enforceRules(UPDATE_RULES, input);
   // Normalize the two id fields, so that a retry matches whichever one it uses.
-  const sessionId = given.sessionId === "" ? given.ownedSessionId : given.sessionId;
-  const request = { ...given, sessionId };
-  const attempt = { caller: context.callerKey, tenantId: request.tenantId };
-  await environment.rateLimits.admitChange(attempt);
-  const response = await environment.sessionLocks.runExclusive(sessionId, () =>
-    change(environment, request, context),
+  const sessionId = input.sessionId === "" ? input.ownedSessionId : input.sessionId;
+  const request = { ...input, sessionId };
+  const attempt = { caller: call.callerKey, tenantId: request.tenantId };
+  await context.rateLimits.admitChange(attempt);
+  const response = await context.sessionLocks.runExclusive(sessionId, () =>
+    change(context, request, call),
   );
-  await environment.rateLimits.countChange(attempt);
+  await context.rateLimits.countChange(attempt);
   return response;
 }
 
 async function change(
-  environment: SessionContext,
+  context: SessionContext,
   request: UpdateSessionRequest,
-  context: AdmittedCall,
+  call: AdmittedCall,
 ): Promise<UpdateSessionResponse> {
   const eventId = randomBase62(22);
   const privateData = namesPrivate(request);
-  const isSalted = privateData || environment.keyring.writeKey !== undefined;
-  const precondition = preconditionOf(context.caller, request);
+  const isSalted = privateData || context.keyring.writeKey !== undefined;
+  const precondition = preconditionOf(call.caller, request);
   for (let attempt = 1; ; attempt += 1) {
-    context.check();
-    const record = await environment.store.read(request.sessionId, precondition, {
+    call.check();
+    const record = await context.store.read(request.sessionId, precondition, {
       privateData,
     });
     if (record === undefined) {
       throw sessionNotFound(request.sessionId);
     }
-    context.check();
+    call.check();
     const session = Session.decode(record.data);
-    const policy = environment.policies.get(policyNameOf(session.policy));
+    const policy = context.policies.get(policyNameOf(session.policy));
     const result = refuseReusedId(
-      await environment.store.update({
+      await context.store.update({
         ...toCommand(request, record, { eventId, isSalted }),
-        ...changedData(environment, request, { record, session }),
+        ...changedData(context, request, { record, session }),
         // If the policy is no longer configured, the timeout can only be shortened.
         idleTimeoutMs: allowedIdleMs(request, idleLimitMs(policy ?? record)),
         historyVersions: policy?.historyVersions,
         precondition,
-        audit: context.origin,
+        audit: call.origin,
       }),
     );
     if (result.kind !== "version-conflict") {
-      return respond(environment, request, { result, before: record });
+      return respond(context, request, { result, before: record });
     }
     if (request.expectedVersion !== undefined || attempt === CONFLICT_ATTEMPTS_MAX) {
       throw versionConflict(result.version);
@@ -141,21 +141,21 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRe
 
 /** Returns the encoded data after the change. Both parts are undefined if nothing changes. */
 function changedData(
-  environment: SessionContext,
+  context: SessionContext,
   request: UpdateSessionRequest,
   { record, session }: Stored,
 ): Pick<UpdateCommand, "data" | "privateData"> {
   const { policy } = session;
-  const attributes = changeAttributes(environment, {
+  const attributes = changeAttributes(context, {
     policy,
     field: "set",
     before: session.attributes,
     set: request.set,
     remove: request.remove,
   });
-  const facts = encodeSessionData({ ...session, attributes });
+  const data = encodeSessionData({ ...session, attributes });
   const before = privateAttributesOf(record);
-  const after = changePrivateAttributes(environment, {
+  const after = changePrivateAttributes(context, {
     policy,
     field: "set_private",
     before,
@@ -165,10 +165,10 @@ function changedData(
   // Write even an equal private value. Otherwise the version would confirm a guess to a caller that
   // may not read the value.
   if (request.setPrivate.size > 0 || after.size < before.size) {
-    return { data: facts, privateData: encodePrivateData(session.tenantId, after) };
+    return { data, privateData: encodePrivateData(session.tenantId, after) };
   }
   // Re-encode for the comparison, because decryption changes the order of the fields.
-  return { data: facts.equals(encodeSessionData(session)) ? undefined : facts };
+  return { data: data.equals(encodeSessionData(session)) ? undefined : data };
 }
 
 /** Reduces the requested idle timeout to `limitMs`. The store applies the session's ceiling. */
@@ -201,14 +201,14 @@ function effectOf(request: UpdateSessionRequest): string[] {
 }
 
 function respond(
-  environment: SessionContext,
+  context: SessionContext,
   request: UpdateSessionRequest,
-  { result, before }: { readonly result: Settled; readonly before: SessionRecord },
+  { result, before }: { readonly result: FinalUpdate; readonly before: SessionRecord },
 ): UpdateSessionResponse {
   switch (result.kind) {
     case "updated":
       if (request.invalidateCaches || idleLimitMs(result.record) < idleLimitMs(before)) {
-        environment.counters.countEvents(1);
+        context.counters.countEvents(1);
       }
       return {
         session: sessionOf(result.record),

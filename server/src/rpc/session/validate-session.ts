@@ -23,38 +23,38 @@ import type { SessionContext } from "./session-context.js";
 
 /** Validates one token and returns an encoded `ValidateSessionResponse`. */
 export async function validateSession(
-  environment: SessionContext,
+  context: SessionContext,
   request: ValidateSessionRequest,
-  context: Pick<AdmittedCall, "caller" | "callerKey" | "origin">,
+  call: Pick<AdmittedCall, "caller" | "callerKey" | "origin">,
 ): Promise<Buffer> {
   let command = readValidate(request);
   if (command === undefined) {
-    return answerMalformed(environment);
+    return malformedResponse(context);
   }
   if (request.anyTenant !== undefined) {
-    const tenantIds = tenantsToWatch(context.caller, request.anyTenant.tenantIds);
-    command = { ...command, tenantId: await findTenant(environment, command, tenantIds) };
+    const tenantIds = tenantsToWatch(call.caller, request.anyTenant.tenantIds);
+    command = { ...command, tenantId: await findTenant(context, command, tenantIds) };
   }
-  return await askStore(environment, command, context);
+  return await validateInStore(context, command, call);
 }
 
 /** Validates one token in the store, counts the outcome and encodes the response. */
-export async function askStore(
-  environment: SessionContext,
+export async function validateInStore(
+  context: SessionContext,
   command: ValidateCommand,
-  context: Pick<AdmittedCall, "callerKey" | "origin">,
+  call: Pick<AdmittedCall, "callerKey" | "origin">,
 ): Promise<Buffer> {
-  const reply = await environment.store.validate(command);
+  const reply = await context.store.validate(command);
   // A missing followed session does not count as a guess, because the request has no secret. Also,
   // after an outage a service's open connections would use up its quota of unknown tokens.
   if (reply.outcome === "not-found" && command.tokenFamily === undefined) {
-    await environment.rateLimits.countMiss({
-      caller: context.callerKey,
+    await context.rateLimits.countMiss({
+      caller: call.callerKey,
       sessionId: command.sessionId,
     });
   }
-  if (reply.outcome === "binding-mismatch") environment.onMismatch(context.origin, command);
-  return answer(environment, command, reply);
+  if (reply.outcome === "binding-mismatch") context.onMismatch(call.origin, command);
+  return result(context, command, reply);
 }
 
 /**
@@ -63,11 +63,11 @@ export async function askStore(
  * need not be atomic with the validation.
  */
 async function findTenant(
-  environment: SessionContext,
+  context: SessionContext,
   { sessionId }: ValidateCommand,
   tenantIds: readonly string[] | undefined,
 ): Promise<string> {
-  const record = await environment.store.read(sessionId, tenantIds && { tenantIds }, {
+  const record = await context.store.read(sessionId, tenantIds && { tenantIds }, {
     decrypt: false,
   });
   return record === undefined ? "" : sessionOf(record).tenantId;
@@ -96,19 +96,15 @@ export function readValidate(request: ValidateSessionRequest): ValidateCommand |
 }
 
 /** Counts the validation outcome and encodes the response. */
-function answer(
-  environment: SessionContext,
-  command: ValidateCommand,
-  stored: ValidateReply,
-): Buffer {
-  const reply = withOpenFacts(environment, command, stored);
-  environment.counters.countOutcome(reply.outcome);
-  const { maxStalenessMs } = environment.incidents;
+function result(context: SessionContext, command: ValidateCommand, stored: ValidateReply): Buffer {
+  const reply = withDecryptedData(context, command, stored);
+  context.counters.countOutcome(reply.outcome);
+  const { maxStalenessMs } = context.incidents;
   if (command.tokenFamily !== undefined) return encodeFollowedReply(reply, maxStalenessMs);
   return encodeValidateReply(reply, {
     maxStalenessMs,
     cacheable:
-      environment.incidents.allowsCaching &&
+      context.incidents.allowsCaching &&
       command.audienceClientIds.length === 0 &&
       command.binding === undefined &&
       command.requirements === undefined,
@@ -116,7 +112,7 @@ function answer(
 }
 
 /** Decrypts the attributes for the response. A response for a followed session has none. */
-function withOpenFacts(
+function withDecryptedData(
   { keyring }: SessionContext,
   command: ValidateCommand,
   reply: ValidateReply,
@@ -127,9 +123,9 @@ function withOpenFacts(
 }
 
 /** Counts a malformed token and encodes the response. */
-export function answerMalformed(environment: SessionContext): Buffer {
-  environment.counters.countOutcome("malformed");
-  return encodeMalformedReply(environment.incidents.maxStalenessMs);
+export function malformedResponse(context: SessionContext): Buffer {
+  context.counters.countOutcome("malformed");
+  return encodeMalformedReply(context.incidents.maxStalenessMs);
 }
 
 function toCommand(

@@ -68,7 +68,7 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, { bytesMax: 128 })],
   subject: [identifier("subject", (m) => m.subject, { bytesMax: 256 })],
   sessionId: [
-    ifGiven(
+    ifPresent(
       (m) => m.sessionId,
       sessionId("session_id", (m) => m.sessionId),
     ),
@@ -144,7 +144,7 @@ export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentMode
   );
 }
 
-function ifGiven<Message>(
+function ifPresent<Message>(
   read: (message: Message) => string,
   rule: RuleTable<Message>[number],
 ): RuleTable<Message>[number] {

@@ -86,7 +86,7 @@ export function codecWithCurrentBound(maxStalenessMs: () => number): WatchCodec 
 
 /** Encodes a Sync response. Its events are already encoded and are only copied. */
 export function encodeSyncResponse(
-  answer: SyncResult,
+  response: SyncResult,
   grant: {
     readonly deploymentId: string;
     readonly maxStalenessMs: number;
@@ -94,10 +94,10 @@ export function encodeSyncResponse(
   },
 ): Buffer {
   const rest = SyncRevocationsResponse.encode({
-    ranges: answer.ranges.map(toWireRange),
+    ranges: response.ranges.map(toWireRange),
     events: [],
-    heads: answer.heads.map(toWireRevision),
-    resets: [...answer.resets].map(([reason, at]) => ({
+    heads: response.heads.map(toWireRevision),
+    resets: [...response.resets].map(([reason, at]) => ({
       at: at.map(toWireRevision),
       reason: RESET_REASONS[reason],
     })),
@@ -105,7 +105,7 @@ export function encodeSyncResponse(
     deploymentId: grant.deploymentId,
     coverage: toWireCoverage(grant.coverage),
   }).finish();
-  return Buffer.concat([rest, ...answer.events]);
+  return Buffer.concat([rest, ...response.events]);
 }
 
 /** Converts an event to its protobuf message. */

@@ -39,12 +39,12 @@ export function privateDataOf({
  */
 export function encryptSessionData(
   { writeKey }: Keyring,
-  { sessionId, data: facts, isPrivate }: StoredData,
+  { sessionId, data, isPrivate }: StoredData,
 ): Buffer {
-  if (writeKey === undefined) return facts;
-  const session = Session.decode(facts);
+  if (writeKey === undefined) return data;
+  const session = Session.decode(data);
   const { tenantId, attributes } = session;
-  if (attributes.size === 0) return facts;
+  if (attributes.size === 0) return data;
   const plain = encodeSessionData({ ...Session.create(), attributes });
   const sealed = encrypt(writeKey.key, { tenantId, sessionId, isPrivate }, plain);
   const length = 1 + writeKey.id.length + sealed.length;
@@ -65,19 +65,19 @@ export function encryptSessionData(
  */
 export function decryptSessionData(
   { keys }: Keyring,
-  { sessionId, data: facts, isPrivate }: StoredData,
+  { sessionId, data, isPrivate }: StoredData,
   knownTenantId?: string,
 ): Buffer | undefined {
-  const keyId = keyIdOf(facts);
-  if (keyId === undefined) return facts;
+  const keyId = keyIdOf(data);
+  if (keyId === undefined) return data;
   const key = keys.get(keyId);
   if (key === undefined) return undefined;
-  const start = fieldStart(facts);
+  const start = fieldStart(data);
   let end = start;
-  for (let at = 2; at < start; at += 1) end += (facts.readUInt8(at) & 127) << (7 * (at - 2));
-  const rest = facts.subarray(end);
+  for (let at = 2; at < start; at += 1) end += (data.readUInt8(at) & 127) << (7 * (at - 2));
+  const rest = data.subarray(end);
   const tenantId = knownTenantId ?? Session.decode(rest).tenantId;
-  const sealed = facts.subarray(start + 1 + keyId.length, end);
+  const sealed = data.subarray(start + 1 + keyId.length, end);
   const plain = decrypt(key, { tenantId, sessionId, isPrivate }, sealed);
   return plain && Buffer.concat([rest, plain]);
 }
@@ -88,14 +88,14 @@ export function decryptRecord<Record extends StoredData>(
   record: Record,
   knownTenantId?: string,
 ): Record {
-  const facts = decryptSessionData(keyring, record, knownTenantId);
-  if (facts === undefined) throw keyUnavailable(record);
-  return facts === record.data ? record : { ...record, data: facts };
+  const data = decryptSessionData(keyring, record, knownTenantId);
+  if (data === undefined) throw keyUnavailable(record);
+  return data === record.data ? record : { ...record, data };
 }
 
 /** Creates the error for a session whose attributes cannot be decrypted. */
-export function keyUnavailable({ sessionId, data: facts }: StoredData): KeyUnavailableError {
-  return new KeyUnavailableError(sessionId, keyIdOf(facts) ?? "");
+export function keyUnavailable({ sessionId, data }: StoredData): KeyUnavailableError {
+  return new KeyUnavailableError(sessionId, keyIdOf(data) ?? "");
 }
 
 /**
@@ -103,20 +103,20 @@ export function keyUnavailable({ sessionId, data: facts }: StoredData): KeyUnava
  * same buffer if no change is needed, and undefined if the data cannot be decrypted.
  */
 export function reencryptSessionData(keyring: Keyring, stored: StoredData): Buffer | undefined {
-  const facts = decryptSessionData(keyring, stored);
-  if (facts === undefined) return undefined;
+  const data = decryptSessionData(keyring, stored);
+  if (data === undefined) return undefined;
   const isCurrent = keyIdOf(stored.data) === keyring.writeKey?.id;
-  return isCurrent ? stored.data : encryptSessionData(keyring, { ...stored, data: facts });
+  return isCurrent ? stored.data : encryptSessionData(keyring, { ...stored, data });
 }
 
 /** Returns the id of the key that encrypted the attributes, or undefined if they are plaintext. */
-export function keyIdOf(facts: Buffer): string | undefined {
-  if (facts[0] !== MARK[0] || facts[1] !== MARK[1]) return undefined;
-  const start = fieldStart(facts);
-  return facts.toString("latin1", start + 1, start + 1 + (facts[start] ?? 0));
+export function keyIdOf(data: Buffer): string | undefined {
+  if (data[0] !== MARK[0] || data[1] !== MARK[1]) return undefined;
+  const start = fieldStart(data);
+  return data.toString("latin1", start + 1, start + 1 + (data[start] ?? 0));
 }
 
 /** Returns the offset after the field length, which has two or three bytes. */
-function fieldStart(facts: Buffer): number {
-  return (facts[3] ?? 0) < 128 ? 4 : 5;
+function fieldStart(data: Buffer): number {
+  return (data[3] ?? 0) < 128 ? 4 : 5;
 }

@@ -22,8 +22,8 @@ import {
  * with a missing key must not fail a whole batch, and checking a followed session needs no key.
  */
 export function encryptingStore(inner: SessionStore, keyring: () => Keyring): SessionStore {
-  function seal(sessionId: string, facts: Buffer): Buffer {
-    return encryptSessionData(keyring(), { sessionId, data: facts });
+  function seal(sessionId: string, data: Buffer): Buffer {
+    return encryptSessionData(keyring(), { sessionId, data });
   }
   function sealPrivate(
     command: Pick<SessionRecord, "sessionId" | "privateData">,
@@ -32,34 +32,34 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
     return part && encryptSessionData(keyring(), part);
   }
   // The change has already been applied, so the error must not claim that nothing happened (R5).
-  function shown<Result extends { readonly record: SessionRecord }>(result: Result): Result {
-    const facts = decryptSessionData(keyring(), result.record);
-    if (facts === undefined)
+  function decrypted<Result extends { readonly record: SessionRecord }>(result: Result): Result {
+    const data = decryptSessionData(keyring(), result.record);
+    if (data === undefined)
       throw new StoreUnavailableError(
         "The change was applied, but no key in encryption.keys decrypts the session's " +
           "attributes",
         "unknown",
       );
-    return { ...result, record: { ...result.record, data: facts } };
+    return { ...result, record: { ...result.record, data } };
   }
   return {
     ...inner,
     create: async (command, isAwaited) => {
-      const facts = seal(command.sessionId, command.data);
+      const data = seal(command.sessionId, command.data);
       const result = await inner.create(
-        { ...command, data: facts, privateData: sealPrivate(command) },
+        { ...command, data, privateData: sealPrivate(command) },
         isAwaited,
       );
-      return result.kind === "created" ? shown(result) : result;
+      return result.kind === "created" ? decrypted(result) : result;
     },
     update: async (command) => {
-      const facts = command.data && seal(command.sessionId, command.data);
+      const data = command.data && seal(command.sessionId, command.data);
       const result = await inner.update({
         ...command,
-        data: facts,
+        data,
         privateData: sealPrivate(command),
       });
-      return result.kind === "updated" ? shown(result) : result;
+      return result.kind === "updated" ? decrypted(result) : result;
     },
     rotate: async (command) => {
       const { sessionId, dataUpdate } = command;
@@ -67,7 +67,7 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
       if (keyring().keys.size > 0) await refuseUnreadable(inner, keyring(), command);
       const sealed = dataUpdate && { ...dataUpdate, data: seal(sessionId, dataUpdate.data) };
       const result = await rotate({ ...command, dataUpdate: sealed });
-      return result.kind === "rotated" ? shown(result) : result;
+      return result.kind === "rotated" ? decrypted(result) : result;
     },
     read: async (sessionId, precondition, options) => {
       const record = await inner.read(sessionId, precondition, options);

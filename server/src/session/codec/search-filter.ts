@@ -19,8 +19,8 @@ interface SearchFilter {
 }
 
 /** Returns the byte sequences that the stored data of every matching session contains. */
-export function encodeFilter(asked: SearchFilter): Buffer[] {
-  const { subject = "", clientId, deviceId, ipAddress, origin } = asked;
+export function encodeFilter(filter: SearchFilter): Buffer[] {
+  const { subject = "", clientId, deviceId, ipAddress, origin } = filter;
   return [
     Session.encode(Session.create({ subject })),
     Session.encode(Session.create({ clientId })),
@@ -34,13 +34,13 @@ export function encodeFilter(asked: SearchFilter): Buffer[] {
 }
 
 /** True if the session matches every non-empty field of the filter. */
-export function matchesFilter(session: Session, asked: SearchFilter): boolean {
+export function matchesFilter(session: Session, filter: SearchFilter): boolean {
   const { subject, clientId, device, origin } = session;
   return [
-    [asked.subject ?? "", subject],
-    [asked.clientId, clientId],
-    [asked.deviceId, device?.id],
-    [asked.ipAddress, device?.ipAddress],
-    [asked.origin, origin],
+    [filter.subject ?? "", subject],
+    [filter.clientId, clientId],
+    [filter.deviceId, device?.id],
+    [filter.ipAddress, device?.ipAddress],
+    [filter.origin, origin],
   ].every(([wanted, has]) => wanted === "" || wanted === has);
 }

@@ -52,10 +52,10 @@ type ScriptField =
 export type SessionData = Omit<Session, ScriptField>;
 
 /** Encodes session data deterministically: equal input always gives the same bytes. */
-export function encodeSessionData(facts: SessionData): Buffer {
-  const attributes = sortedAttributes(facts.attributes);
+export function encodeSessionData(data: SessionData): Buffer {
+  const attributes = sortedAttributes(data.attributes);
   // Use Object.assign, because an object spread would take longer than the encoding itself.
-  const session = Object.assign({}, NOTHING_SET, facts, { attributes });
+  const session = Object.assign({}, NOTHING_SET, data, { attributes });
   return Buffer.from(Session.encode(session).finish());
 }
 
@@ -90,9 +90,7 @@ export function encodePrivateData(
 }
 
 /** Decodes the private attributes of a record that was read with them. */
-export function privateAttributesOf({
-  privateData,
-}: SessionRecord): Map<string, string> {
+export function privateAttributesOf({ privateData }: SessionRecord): Map<string, string> {
   return privateData === undefined
     ? new Map<string, string>()
     : Session.decode(privateData).attributes;

@@ -132,23 +132,25 @@ export function evaluateBinding(
  * repeating the same login.
  */
 export function evaluateRequirements(
-  asked: AuthenticationRequirements | undefined,
-  facts: StoredAuthentication,
+  requirements: AuthenticationRequirements | undefined,
+  data: StoredAuthentication,
   nowMs: number,
 ): Extract<ValidationOutcome, "insufficient-aal" | "authentication-too-old"> | undefined {
-  if (asked === undefined) {
+  if (requirements === undefined) {
     return undefined;
   }
   const strongEnough =
-    facts.aal >= asked.minAal && asked.requiredAmr.every((method) => facts.amr.includes(method));
+    data.aal >= requirements.minAal &&
+    requirements.requiredAmr.every((method) => data.amr.includes(method));
   if (!strongEnough) {
     return "insufficient-aal";
   }
-  if (asked.maxAuthAgeMs === undefined) {
+  if (requirements.maxAuthAgeMs === undefined) {
     return undefined;
   }
   const recentEnough =
-    facts.authenticatedAtMs !== undefined && nowMs - facts.authenticatedAtMs <= asked.maxAuthAgeMs;
+    data.authenticatedAtMs !== undefined &&
+    nowMs - data.authenticatedAtMs <= requirements.maxAuthAgeMs;
   return recentEnough ? undefined : "authentication-too-old";
 }
 

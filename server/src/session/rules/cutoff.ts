@@ -70,9 +70,9 @@ export function strongerCutoff(existing: Cutoff | undefined, added: Cutoff): Cut
   if (existing === undefined) {
     return added;
   }
-  const addedReach =
+  const addedCoverage =
     added.createdBeforeMs === undefined || existing.createdBeforeMs === undefined
       ? compareRevisions(added.revision, existing.revision)
       : added.createdBeforeMs - existing.createdBeforeMs;
-  return addedReach > 0 ? added : existing;
+  return addedCoverage > 0 ? added : existing;
 }

@@ -42,7 +42,7 @@ export function decideResume(
   if (position.generation < history.head.generation) {
     const fork = history.forks.find(({ generation }) => generation === position.generation);
     if (fork === undefined) {
-      return judgeUnknown(position, history);
+      return checkUnknown(position, history);
     }
     if (position.sequence > fork.lastSequence) {
       return "history-forked";
@@ -55,7 +55,7 @@ export function decideResume(
  * Classifies a position in a generation that has no recorded fork. It is too old if it precedes all
  * recorded forks, because old forks are dropped. Otherwise it belongs to a timeline that was lost.
  */
-function judgeUnknown(position: Revision, { forks }: LogHistory): "too-old" | "history-forked" {
+function checkUnknown(position: Revision, { forks }: LogHistory): "too-old" | "history-forked" {
   const oldest = forks[0];
   return oldest !== undefined && position.generation > oldest.generation
     ? "history-forked"

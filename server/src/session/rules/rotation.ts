@@ -1,6 +1,6 @@
 import type { RotationTrigger } from "../outcome.js";
 import { isReuse } from "./token-reuse.js";
-import type { RetiredToken, TokenSlots, TokenStanding } from "./token-slots.js";
+import type { RetiredToken, TokenSlots, TokenStatus } from "./token-slots.js";
 
 /*
  * Decides what a rotation does, based on the presented token and the trigger, and computes the
@@ -45,15 +45,15 @@ export type RotationDecision =
 
 /** Decides the effect of a rotation on a live session. */
 export function decideRotation(
-  standing: TokenStanding,
+  tokenStatus: TokenStatus,
   trigger: RotationTrigger,
   nowMs: number,
 ): RotationDecision {
-  switch (standing.kind) {
+  switch (tokenStatus.kind) {
     case "unknown":
       return "unknown-token";
     case "retired":
-      return isReuse(standing.endedAtMs, nowMs) ? "reuse" : "late-duplicate";
+      return isReuse(tokenStatus.endedAtMs, nowMs) ? "reuse" : "late-duplicate";
     case "current":
       return trigger === "periodic" ? "install-with-grace" : "install-at-once";
     case "previous":

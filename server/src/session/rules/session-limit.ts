@@ -75,8 +75,8 @@ export function applyBothLimits(
   if (first.kind === "deny") {
     return { kind: "device-full", liveSessions: first.liveSessions };
   }
-  const staying = live.filter(({ sessionId }) => !first.evict.includes(sessionId));
-  const second = applySessionLimit(staying, subject);
+  const remaining = live.filter(({ sessionId }) => !first.evict.includes(sessionId));
+  const second = applySessionLimit(remaining, subject);
   return second.kind === "deny"
     ? second
     : { kind: "admit", evict: [...first.evict, ...second.evict] };

@@ -34,14 +34,14 @@ export interface TokenSlots {
  * - `retired`: it became invalid at `endedAtMs`.
  * - `unknown`: it never belonged to this session, or is too old to be remembered.
  */
-export type TokenStanding =
+export type TokenStatus =
   | { readonly kind: "current" }
   | { readonly kind: "previous"; readonly graceLeftMs: number }
   | { readonly kind: "retired"; readonly endedAtMs: number }
   | { readonly kind: "unknown" };
 
 /** Finds a presented digest among a session's tokens. */
-export function findToken(slots: TokenSlots, digest: string, nowMs: number): TokenStanding {
+export function findToken(slots: TokenSlots, digest: string, nowMs: number): TokenStatus {
   if (digest === slots.current) {
     return { kind: "current" };
   }

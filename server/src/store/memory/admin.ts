@@ -62,7 +62,7 @@ export function measurePartition(partition: MemoryPartition): PartitionSize {
     peakSessions: statistics.peak,
     reapedSessions: statistics.reaped,
     reaperLagMs: Math.max(0, nowMs - partition.reapQueue.firstAtMs),
-    lifetimes: new Map(statistics.lasted),
+    lifetimes: new Map(statistics.lifetimes),
     idleSamplesMs: [...partition.records.values()]
       .filter(({ ended }, index) => index % stride === 0 && ended === undefined)
       .map(({ lastSeenAtMs }) => nowMs - lastSeenAtMs),

@@ -5,50 +5,50 @@ import { isRecoverable, type MemoryRecord, retainedUntilMs } from "./partition/m
 import { retainedForChainMs } from "./partition/recovery.js";
 
 /** The maximum number of sessions that one sweep step checks, which keeps each step short. */
-export const SETTLE_MAX = 25;
+export const SWEEP_MAX = 25;
 
 /** Requests a sweep over all sessions. If one is already in progress, another follows it. */
-export function beginSettling(partition: MemoryPartition): void {
-  const { pendingSweep: settling } = partition;
+export function beginSweep(partition: MemoryPartition): void {
+  const { pendingSweep } = partition;
   partition.pendingSweep = {
-    walk: settling?.walk ?? partition.records.values(),
-    hasBegun: settling?.hasBegun ?? false,
-    again: settling?.hasBegun ?? false,
+    walk: pendingSweep?.walk ?? partition.records.values(),
+    isStarted: pendingSweep?.isStarted ?? false,
+    needsRerun: pendingSweep?.isStarted ?? false,
   };
 }
 
 /** Runs one step of the sweep that marks the sessions covered by a cutoff as revoked. */
-export function settleSessions(partition: MemoryPartition, pauseMs: number): SweepResult {
-  const { pendingSweep: settling } = partition;
-  if (settling === undefined) {
+export function sweepSessions(partition: MemoryPartition, pauseMs: number): SweepResult {
+  const { pendingSweep } = partition;
+  if (pendingSweep === undefined) {
     return { swept: 0, nextInMs: undefined };
   }
-  partition.pendingSweep = { ...settling, hasBegun: true };
-  let settled = 0;
-  for (let looked = 0; looked < SETTLE_MAX; looked += 1) {
-    const next = settling.walk.next();
+  partition.pendingSweep = { ...pendingSweep, isStarted: true };
+  let swept = 0;
+  for (let scanned = 0; scanned < SWEEP_MAX; scanned += 1) {
+    const next = pendingSweep.walk.next();
     if (next.done === true) {
       partition.pendingSweep = undefined;
-      if (settling.again) beginSettling(partition);
+      if (pendingSweep.needsRerun) beginSweep(partition);
       break;
     }
-    settled += sweepRecords(partition, [next.value]);
+    swept += sweepRecords(partition, [next.value]);
   }
-  return { swept: settled, nextInMs: partition.pendingSweep === undefined ? undefined : pauseMs };
+  return { swept, nextInMs: partition.pendingSweep === undefined ? undefined : pauseMs };
 }
 
 /** Marks the records that a cutoff covers as revoked, and returns their number. */
 export function sweepRecords(partition: MemoryPartition, records: readonly MemoryRecord[]): number {
   const nowMs = partition.now();
-  let settled = 0;
+  let swept = 0;
   for (const record of records) {
     const verdict = partition.statusOf(record, nowMs);
     if (record.ended === undefined && verdict.kind === "dead" && verdict.revision !== undefined) {
       partition.markEnded(record, verdict);
-      settled += 1;
+      swept += 1;
     }
   }
-  return settled;
+  return swept;
 }
 
 /** Deletes an ended session's record, and its copy in the archive's queue. */
@@ -74,14 +74,14 @@ export function eraseSession(partition: MemoryPartition, sessionId: string): Era
  */
 export function reapSessions(partition: MemoryPartition, limit: number): number {
   const nowMs = partition.now();
-  let looked = 0;
-  while (looked < limit) {
+  let scanned = 0;
+  while (scanned < limit) {
     const sessionId = partition.reapQueue.firstDue(nowMs);
     const record = sessionId === undefined ? undefined : partition.records.get(sessionId);
     if (record === undefined) {
       break;
     }
-    looked += 1;
+    scanned += 1;
     reapOne(partition, record, nowMs);
   }
   partition.requests.forgetExpired(nowMs);
@@ -91,7 +91,7 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
   const expired = partition.audit.trim(nowMs, limit);
   partition.log.age(nowMs);
   partition.cutoffs.dropSetBefore(nowMs - partition.lifetimeMaxMs);
-  return Math.max(looked, expired);
+  return Math.max(scanned, expired);
 }
 
 function reapOne(partition: MemoryPartition, record: MemoryRecord, nowMs: number): void {

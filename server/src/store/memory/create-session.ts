@@ -10,30 +10,30 @@ import {
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import { StoreUnavailableError } from "../store-error.js";
-import { settleSessions } from "./cleanup.js";
-import { removeDead, surveyOldest } from "./limit-scan.js";
+import { sweepSessions } from "./cleanup.js";
+import { removeDead, scanOldest } from "./limit-scan.js";
 import type { Remembered } from "./partition/idempotency-records.js";
-import { type MemoryPartition, whose } from "./partition/memory-partition.js";
+import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
-import { findRecoverable, handOver, inherit } from "./partition/recovery.js";
+import { findRecoverable, transfer, inherit } from "./partition/recovery.js";
 
 /**
  * The maximum number of sweep steps that one creation runs to free its tenant's capacity. The
  * background sweeper does the rest.
  */
-const SETTLING_STEPS_MAX = 4;
+const SWEEP_STEPS_MAX = 4;
 
 /** The progress of a creation over its steps. */
 export interface CreateProgress {
   /** The number of sessions evicted so far, which is used to number their event ids. */
   readonly evicted: number;
   /** The number of steps so far that only swept sessions covered by a cutoff. */
-  readonly settled: number;
+  readonly swept: number;
   /** The ids evicted so far by a multi-step `evict-all`, or undefined if none is in progress. */
   readonly all: readonly string[] | undefined;
 }
 
-const NO_PROGRESS: CreateProgress = { evicted: 0, settled: 0, all: undefined };
+const NO_PROGRESS: CreateProgress = { evicted: 0, swept: 0, all: undefined };
 
 /** The context of one step of a creation. */
 interface Creation {
@@ -68,7 +68,7 @@ export function createSession(
   const nowMs = partition.now();
   const known = partition.requests.find(command.request, nowMs);
   if (known !== undefined && known.kind !== "evict-all") {
-    return known.kind === "create" ? repeat(partition, known, nowMs) : REQUEST_ID_REUSED;
+    return known.kind === "create" ? replayCreation(partition, known, nowMs) : REQUEST_ID_REUSED;
   }
   const claimed = partition.requests.find(claimOf(command), nowMs);
   if (claimed?.kind === "claim" && isLive(partition, claimed.sessionId, nowMs)) {
@@ -94,7 +94,7 @@ export function createSession(
   const subjectKey =
     command.subject === "" ? undefined : keyDigest(command.tenantId, command.subject);
   const all = progress.all ?? (known === undefined ? undefined : []);
-  return makeRoom({
+  return enforceLimit({
     ...{ partition, command, progress: { ...progress, all } },
     ...{ subjectKey, recovered, nowMs },
   });
@@ -104,50 +104,51 @@ export function createSession(
  * Evicts sessions as the limits require, and adds the new session once the remaining evictions fit
  * into one step.
  */
-function makeRoom(creation: Creation): Step {
+function enforceLimit(creation: Creation): Step {
   const { partition, command, progress } = creation;
   // During `evict-all`, a limit of 1 leaves room only for the new session.
   const max = progress.all === undefined ? command.policy.maxSessionsPerSubject : 1;
   const limit = { max, action: command.policy.limitAction };
   const device = deviceLimitOf(creation);
-  const survey = surveyOldest(creation, { max, device });
-  if (!survey.hasRoom && survey.dead.length > STEP_MAX) {
-    removeDead(partition, survey);
+  const scan = scanOldest(creation, { max, device });
+  if (!scan.hasCapacity && scan.dead.length > STEP_MAX) {
+    removeDead(partition, scan);
     return { kind: "more", evicted: 0, progress };
   }
-  const decision = applyBothLimits(survey, { subject: limit, device });
+  const decision = applyBothLimits(scan, { subject: limit, device });
   if (decision.kind === "device-full") {
     return reject(creation, decision);
   }
   if (decision.kind === "deny") {
     return reject(creation, {
       kind: "limit-reached",
-      liveSessions: survey.counted - survey.dead.length,
+      liveSessions: scan.counted - scan.dead.length,
     });
   }
-  if (!survey.isWhole) {
-    const surplus = findSurplus(survey.live, limit);
+  if (!scan.isWhole) {
+    const surplus = findSurplus(scan.live, limit);
     evict(creation, surplus);
-    removeDead(partition, survey);
+    removeDead(partition, scan);
     return goOn(creation, surplus, progress.all);
   }
   // A new or lowered device limit may require more evictions than one step allows.
-  const onDevice = findSurplus(survey.onDevice, device).slice(0, STEP_MAX);
+  const onDevice = findSurplus(scan.onDevice, device).slice(0, STEP_MAX);
   if (onDevice.length > 0) {
     evict(creation, onDevice);
     return goOn(creation, onDevice, undefined);
   }
-  const gone = survey.dead.filter(({ until }) => until === "gone").slice(0, STEP_MAX);
-  const ending = decision.evict.length + gone.length + (creation.recovered === undefined ? 0 : 1);
+  const expired = scan.dead.filter(({ until }) => until === "gone").slice(0, STEP_MAX);
+  const ending =
+    decision.evict.length + expired.length + (creation.recovered === undefined ? 0 : 1);
   if (isTenantFull(partition, command, ending)) {
     // Sessions covered by a cutoff count until they are swept, so run some sweep steps before
     // rejecting.
-    if (partition.pendingSweep === undefined || progress.settled >= SETTLING_STEPS_MAX) {
+    if (partition.pendingSweep === undefined || progress.swept >= SWEEP_STEPS_MAX) {
       return reject(creation, { kind: "tenant-full" });
     }
-    settleSessions(partition, 0);
-    const settled = progress.settled + 1;
-    return { kind: "more", evicted: 0, progress: { ...progress, settled } };
+    sweepSessions(partition, 0);
+    const swept = progress.swept + 1;
+    return { kind: "more", evicted: 0, progress: { ...progress, swept } };
   }
   // Earlier steps evicted any excess over the limit, so only `evict-all` can leave this many
   // evictions.
@@ -159,9 +160,9 @@ function makeRoom(creation: Creation): Step {
   }
   evict(creation, decision.evict);
   const record = add(creation);
-  removeDead(partition, survey);
+  removeDead(partition, scan);
   if (creation.recovered !== undefined) {
-    handOver(partition, creation.recovered, record);
+    transfer(partition, creation.recovered, record);
   }
   return remember(creation, record, [...(progress.all ?? []), ...decision.evict]);
 }
@@ -202,8 +203,8 @@ function add(creation: Creation): MemoryRecord {
   const { partition, command, recovered, nowMs } = creation;
   const { audit, eventId } = command;
   if (command.imported !== undefined) {
-    const { mappingKey: ticket, keepMs } = command.imported;
-    partition.importMappings.write(ticket, command.sessionId, nowMs + keepMs);
+    const { mappingKey, keepMs } = command.imported;
+    partition.importMappings.write(mappingKey, command.sessionId, nowMs + keepMs);
   }
   if (recovered !== undefined) {
     partition.revoke(recovered, {
@@ -215,7 +216,7 @@ function add(creation: Creation): MemoryRecord {
   const revision = partition.log.head;
   const created = newRecord(creation, revision);
   const record = recovered === undefined ? created : inherit(created, recovered);
-  partition.appendAudit(audit, { eventId, ...whose(record), revision }, nowMs);
+  partition.appendAudit(audit, { eventId, ...ownerOf(record), revision }, nowMs);
   partition.add(record);
   return record;
 }
@@ -228,9 +229,9 @@ function remember(creation: Creation, record: MemoryRecord, evicted: readonly st
   const result = { sessionId, nonce, tokenDigest, evicted, revision };
   partition.requests.save(command.request, { kind: "create", ...result }, nowMs);
   partition.requests.save(claimOf(command), { kind: "claim", sessionId }, nowMs);
-  const shown = partition.snapshot(record, nowMs);
+  const snapshot = partition.snapshot(record, nowMs);
   const surplus = progress.evicted - (progress.all?.length ?? 0);
-  return { kind: "created", ...result, surplus, record: shown, repeated: false };
+  return { kind: "created", ...result, surplus, record: snapshot, repeated: false };
 }
 
 function claimOf({ claim }: CreateCommand): { key: string; argumentsDigest: string } | undefined {
@@ -257,7 +258,7 @@ function isLive(partition: MemoryPartition, sessionId: string, nowMs: number): b
   return record !== undefined && partition.statusOf(record, nowMs).kind === "live";
 }
 
-function repeat(
+function replayCreation(
   partition: MemoryPartition,
   known: Extract<Remembered, { kind: "create" }>,
   nowMs: number,

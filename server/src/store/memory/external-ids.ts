@@ -9,16 +9,16 @@ import type { MemoryPartition } from "./partition/memory-partition.js";
  * Returns the session id of an import mapping. If `keepMs` is set, it also creates a missing
  * mapping to `sessionId`, and retains the mapping for at least that long.
  */
-export function keepTicket(
+export function upsertImportMapping(
   partition: MemoryPartition,
-  { mappingKey: ticket, keepMs, sessionId }: ImportMappingCommand,
+  { mappingKey, keepMs, sessionId }: ImportMappingCommand,
 ): string | undefined {
   const nowMs = partition.now();
-  const held = partition.importMappings.read(ticket, nowMs);
+  const held = partition.importMappings.read(mappingKey, nowMs);
   if (keepMs === undefined) return held;
-  const kept = held ?? sessionId;
-  if (kept !== undefined) partition.importMappings.write(ticket, kept, nowMs + keepMs);
-  return kept;
+  const stored = held ?? sessionId;
+  if (stored !== undefined) partition.importMappings.write(mappingKey, stored, nowMs + keepMs);
+  return stored;
 }
 
 /** Runs one step on a provider index. */

@@ -29,7 +29,7 @@ interface Dead {
 }
 
 /** The result of scanning a subject's oldest sessions. */
-interface Survey {
+interface LimitScan {
   /** The live sessions that the scan found, oldest first. */
   readonly live: readonly MemoryRecord[];
   /**
@@ -46,9 +46,9 @@ interface Survey {
   /**
    * True if the new session is within the subject's limit even if every counted session is live.
    */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   /**
-   * True if no unscanned session can need eviction, because `hasRoom` is true or the scan covered
+   * True if no unscanned session can need eviction, because `hasCapacity` is true or the scan covered
    * every counted session.
    */
   readonly isWhole: boolean;
@@ -58,15 +58,16 @@ interface Survey {
  * Scans a subject's oldest sessions, to enforce the session limits on a creation. The number
  * scanned is bounded by `max + STEP_MAX` or by `SCAN_MAX`.
  */
-export function surveyOldest(
+export function scanOldest(
   { partition, command, subjectKey, nowMs }: Creation,
   { max, device }: { readonly max: number; readonly device: SessionLimit },
-): Survey {
+): LimitScan {
   const index = max === 0 ? undefined : partition.indexOf(subjectKey);
   const counted = index?.walkable ?? 0;
-  const hasRoom = max === 0 || counted < max;
+  const hasCapacity = max === 0 || counted < max;
   const isSearched = device.max > 0;
-  const oldest = index?.oldestWalkable(hasRoom && !isSearched ? SCAN_MAX : max + STEP_MAX) ?? [];
+  const oldest =
+    index?.oldestWalkable(hasCapacity && !isSearched ? SCAN_MAX : max + STEP_MAX) ?? [];
   const live: MemoryRecord[] = [];
   const dead: Dead[] = [];
   for (const { sessionId } of oldest) {
@@ -79,17 +80,17 @@ export function surveyOldest(
       dead.push({ record, ended: verdict, until });
     }
   }
-  const isWhole = hasRoom || counted === oldest.length;
+  const isWhole = hasCapacity || counted === oldest.length;
   const onDevice =
     isSearched && isWhole ? live.filter(({ device: its }) => its.id === command.device.id) : [];
-  return { live, onDevice, dead, counted, hasRoom, isWhole };
+  return { live, onDevice, dead, counted, hasCapacity, isWhole };
 }
 
 /**
  * Records the end of the ended sessions that a scan found, or marks them as waiting for recovery,
  * so that later creations do not scan them again. Handles at most `STEP_MAX` of each kind.
  */
-export function removeDead(partition: MemoryPartition, { dead }: Survey): void {
+export function removeDead(partition: MemoryPartition, { dead }: LimitScan): void {
   for (const until of ["gone", "recovered"] as const) {
     for (const each of dead.filter((one) => one.until === until).slice(0, STEP_MAX)) {
       if (until === "gone") {

@@ -32,9 +32,9 @@ import { StoreFullError, StoreUnavailableError } from "../store-error.js";
 import type { PartitionSize, StoreHealth } from "../store-metrics.js";
 import type { Replication, Store, StoreOptions } from "../store.js";
 import { measurePartition, readStatistics, setIncident } from "./admin.js";
-import { eraseSession, reapSessions, settleSessions } from "./cleanup.js";
+import { eraseSession, reapSessions, sweepSessions } from "./cleanup.js";
 import { type CreateProgress, createSession } from "./create-session.js";
-import { indexProvider, keepTicket } from "./external-ids.js";
+import { indexProvider, upsertImportMapping } from "./external-ids.js";
 import { activeIncident, MemoryPartition } from "./partition/memory-partition.js";
 import {
   findSessions,
@@ -158,7 +158,7 @@ class ProcessStore implements MemoryStore {
     this.#sweeper = new RevocationSweeper({
       clock,
       intervalMs: this.#options.reapIntervalMs,
-      settle: (...step) => this.sessions.sweep(...step),
+      sweep: (...step) => this.sessions.sweep(...step),
     });
     this.log = this.#createLog();
     this.audit = this.#createAudit();
@@ -171,7 +171,7 @@ class ProcessStore implements MemoryStore {
   }
 
   async start(): Promise<void> {
-    await this.#answer(() => {
+    await this.#respond(() => {
       if (this.#state === "idle") {
         this.#state = "running";
         this.#scheduleReap();
@@ -181,19 +181,19 @@ class ProcessStore implements MemoryStore {
   }
 
   async setIncident(command: SetIncidentCommand): Promise<SetIncidentResult> {
-    return await this.#answer(() => setIncident(this.#at(command.partition), command));
+    return await this.#respond(() => setIncident(this.#at(command.partition), command));
   }
 
   async exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined> {
-    return await this.#answer(() => exportArchive(this.#at(step.partition), step));
+    return await this.#respond(() => exportArchive(this.#at(step.partition), step));
   }
 
   async readStatistics(query: StatisticsQuery): Promise<PartitionStatistics> {
-    return await this.#answer(() => readStatistics(this.#at(query.partition), query));
+    return await this.#respond(() => readStatistics(this.#at(query.partition), query));
   }
 
   async deploymentId(): Promise<string> {
-    return await this.#answer(() => this.#deploymentId);
+    return await this.#respond(() => this.#deploymentId);
   }
 
   async replicate(): Promise<Replication> {
@@ -227,7 +227,7 @@ class ProcessStore implements MemoryStore {
   }
 
   async measure(): Promise<readonly PartitionSize[]> {
-    return await this.#answer(() => this.#partitions.map(measurePartition));
+    return await this.#respond(() => this.#partitions.map(measurePartition));
   }
 
   async close(): Promise<void> {
@@ -242,50 +242,50 @@ class ProcessStore implements MemoryStore {
     return {
       create: (command, isAwaited) =>
         createInSteps<CreateProgress>(
-          (progress) => this.#answer(() => this.#create(command, progress)),
+          (progress) => this.#respond(() => this.#create(command, progress)),
           isAwaited,
         ),
       validate: (command) =>
-        this.#answer(() => validateSession(this.#of(command.sessionId), command)),
+        this.#respond(() => validateSession(this.#of(command.sessionId), command)),
       touch: (partition, uses, tenantIds) =>
-        this.#answer(() => touchSessions(this.#at(partition), uses, tenantIds)),
+        this.#respond(() => touchSessions(this.#at(partition), uses, tenantIds)),
       read: (sessionId, precondition, options) =>
-        this.#answer(() =>
+        this.#respond(() =>
           readSession(this.#of(sessionId), sessionId, { ...options, precondition }),
         ),
-      hasRequest: (partition, key) => this.#answer(() => hasRequest(this.#at(partition), key)),
+      hasRequest: (partition, key) => this.#respond(() => hasRequest(this.#at(partition), key)),
       upsertImportMapping: (command) =>
-        this.#answer(() => keepTicket(this.#at(command.partition), command)),
+        this.#respond(() => upsertImportMapping(this.#at(command.partition), command)),
       indexProvider: (command) =>
-        this.#answer(() => indexProvider(this.#at(command.partition), command)),
-      list: (query) => this.#answer(() => listSessions(this.#ofSubject(query), query)),
-      listLabeled: (query) => this.#answer(() => listLabeled(this.#at(query.partition), query)),
-      find: (query) => this.#answer(() => findSessions(this.#at(query.partition), query)),
-      scanSubject: (query) => this.#answer(() => scanSubject(this.#ofSubject(query), query)),
-      erase: (sessionId) => this.#answer(() => eraseSession(this.#of(sessionId), sessionId)),
-      update: (command) => this.#answer(() => updateSession(this.#of(command.sessionId), command)),
+        this.#respond(() => indexProvider(this.#at(command.partition), command)),
+      list: (query) => this.#respond(() => listSessions(this.#ofSubject(query), query)),
+      listLabeled: (query) => this.#respond(() => listLabeled(this.#at(query.partition), query)),
+      find: (query) => this.#respond(() => findSessions(this.#at(query.partition), query)),
+      scanSubject: (query) => this.#respond(() => scanSubject(this.#ofSubject(query), query)),
+      erase: (sessionId) => this.#respond(() => eraseSession(this.#of(sessionId), sessionId)),
+      update: (command) => this.#respond(() => updateSession(this.#of(command.sessionId), command)),
       rewrite: (command) =>
-        this.#answer(() => rewriteSession(this.#of(command.sessionId), command)),
-      rotate: (command) => this.#answer(() => rotateSession(this.#of(command.sessionId), command)),
+        this.#respond(() => rewriteSession(this.#of(command.sessionId), command)),
+      rotate: (command) => this.#respond(() => rotateSession(this.#of(command.sessionId), command)),
       replace: (command) =>
-        this.#answer(() => replaceSession(this.#of(command.sessionId), command)),
-      revoke: (command) => this.#answer(() => revokeSession(this.#of(command.sessionId), command)),
+        this.#respond(() => replaceSession(this.#of(command.sessionId), command)),
+      revoke: (command) => this.#respond(() => revokeSession(this.#of(command.sessionId), command)),
       revokeScope: async (command) => {
-        const result = await this.#answer(() => revokeScope(this.#at(command.partition), command));
-        if (command.scope.kind !== "subject") this.#sweeper.hurry(command.partition);
+        const result = await this.#respond(() => revokeScope(this.#at(command.partition), command));
+        if (command.scope.kind !== "subject") this.#sweeper.sweepSoon(command.partition);
         return result;
       },
       revokeDevice: (command) =>
-        this.#answer(() => revokeDevice(this.#ofSubject(command), command)),
+        this.#respond(() => revokeDevice(this.#ofSubject(command), command)),
       sweep: (partition, pauseMs) =>
-        this.#answer(() => settleSessions(this.#at(partition), pauseMs)),
-      reap: (partition, limit) => this.#answer(() => reapSessions(this.#at(partition), limit)),
+        this.#respond(() => sweepSessions(this.#at(partition), pauseMs)),
+      reap: (partition, limit) => this.#respond(() => reapSessions(this.#at(partition), limit)),
     };
   }
 
   #createLog(): RevocationLog {
     const pull: RevocationLog["pull"] = (partition, from, limit) =>
-      this.#answer(() => pullRevocations(this.#at(partition), from, limit));
+      this.#respond(() => pullRevocations(this.#at(partition), from, limit));
     return {
       pull,
       pullHistory: pull,
@@ -296,11 +296,11 @@ class ProcessStore implements MemoryStore {
   #createAudit(): AuditTrail {
     return {
       appendDenied: (partition, calls) =>
-        this.#answer(() => {
+        this.#respond(() => {
           appendDenied(this.#at(partition), calls);
         }),
-      read: (query) => this.#answer(() => readAudit(this.#at(query.partition), query)),
-      export: (step) => this.#answer(() => exportAudit(this.#at(step.partition), step)),
+      read: (query) => this.#respond(() => readAudit(this.#at(query.partition), query)),
+      export: (step) => this.#respond(() => exportAudit(this.#at(step.partition), step)),
     };
   }
 
@@ -333,7 +333,7 @@ class ProcessStore implements MemoryStore {
     return found;
   }
 
-  async #answer<T>(work: () => T): Promise<T> {
+  async #respond<T>(work: () => T): Promise<T> {
     if (this.#state === "closed") {
       throw new StoreUnavailableError("Cannot use the memory store: it is closed", "no");
     }

@@ -26,7 +26,7 @@ const PASSED_MAX = 500;
  */
 export function findSessions(
   partition: MemoryPartition,
-  { filter, after, limit: most }: FindQuery,
+  { filter, after, limit }: FindQuery,
 ): FindStep {
   const nowMs = partition.now();
   const { generation } = partition.log.head;
@@ -37,7 +37,7 @@ export function findSessions(
   const records: SessionRecord[] = [];
   for (const record of partition.records.values()) {
     if (record.number <= last) continue;
-    if (read === SESSIONS_PER_STEP || passed === PASSED_MAX || matched === most) {
+    if (read === SESSIONS_PER_STEP || passed === PASSED_MAX || matched === limit) {
       next = `${generation}-${last}`;
       break;
     }
@@ -47,10 +47,10 @@ export function findSessions(
       continue;
     }
     read += 1;
-    const shown = partition.snapshot(record, nowMs);
-    if (!isMatch(shown, filter)) continue;
+    const snapshot = partition.snapshot(record, nowMs);
+    if (!isMatch(snapshot, filter)) continue;
     matched += 1;
-    if (most !== undefined) records.push(shown);
+    if (limit !== undefined) records.push(snapshot);
   }
   const { tenantId } = filter;
   const ofTenant = tenantId === undefined ? 0 : partition.counts.liveOf(keyDigest(tenantId));
@@ -62,14 +62,11 @@ function isCandidate(record: MemoryRecord, { tenantId, state }: SessionFilter): 
   return isOfTenant && (state !== "active" || record.ended === undefined);
 }
 
-function isMatch(
-  shown: SessionRecord,
-  { state, createdBeforeMs, dataContains: factsWith }: SessionFilter,
-) {
+function isMatch(snapshot: SessionRecord, { state, createdBeforeMs, dataContains }: SessionFilter) {
   return (
-    (state === undefined || state === shown.state) &&
-    (createdBeforeMs === undefined || shown.createdAtMs < createdBeforeMs) &&
-    factsWith.every((bytes) => shown.data.includes(bytes))
+    (state === undefined || state === snapshot.state) &&
+    (createdBeforeMs === undefined || snapshot.createdAtMs < createdBeforeMs) &&
+    dataContains.every((bytes) => snapshot.data.includes(bytes))
   );
 }
 

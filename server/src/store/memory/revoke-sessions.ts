@@ -14,7 +14,7 @@ import type {
   RevokeScopeCommand,
   RevokeScopeResult,
 } from "../commands/revoke-sessions.js";
-import { beginSettling, SETTLE_MAX, sweepRecords } from "./cleanup.js";
+import { beginSweep, SWEEP_MAX, sweepRecords } from "./cleanup.js";
 import { CLIENT_CUTOFFS_MAX, type CutoffScope } from "./partition/cutoff-table.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
@@ -52,7 +52,7 @@ export function revokeDevice(
   // Read one extra entry to find out whether this is the last batch.
   const found = index?.after(from.after, DEVICE_SCAN_MAX + 1) ?? [];
   let { after, revision, revokedCount } = from;
-  let looked = 0;
+  let scanned = 0;
   let ofDevice = 0;
   for (const entry of found.slice(0, DEVICE_SCAN_MAX)) {
     if (ofDevice === DEVICE_END_MAX) break;
@@ -66,9 +66,9 @@ export function revokeDevice(
       }
     }
     after = entry;
-    looked += 1;
+    scanned += 1;
   }
-  const finished = looked === found.length;
+  const finished = scanned === found.length;
   const notifiesCaches = finished && !(revokedCount === 0 && command.ifAny === true);
   if (notifiesCaches) revision = appendChangedSubject(partition, command, nowMs);
   const progress = { ...from, after, revision, revokedCount };
@@ -180,15 +180,19 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
 
 function withoutRecord(
   partition: MemoryPartition,
-  { sessionId, precondition, eventId, notifiesCaches: tellsCaches }: RevokeCommand,
+  { sessionId, precondition, eventId, notifiesCaches }: RevokeCommand,
   atMs: number,
 ): RevokeResult {
-  if (tellsCaches !== true) return { kind: "no-record" };
+  if (notifiesCaches !== true) return { kind: "no-record" };
   for (const [index, tenantId] of (precondition?.tenantIds ?? [""]).entries()) {
     const change = { eventId: `${eventId}.${index + 1}`, trigger: undefined, atMs };
     partition.appendChanged({ sessionId, tenantId }, change);
   }
-  return { kind: "caches-notified", revision: partition.log.head, leaseMaxMs: partition.leaseMaxMs };
+  return {
+    kind: "caches-notified",
+    revision: partition.log.head,
+    leaseMaxMs: partition.leaseMaxMs,
+  };
 }
 
 function holdsToken(record: MemoryRecord, digest: string | undefined, nowMs: number): boolean {
@@ -215,7 +219,7 @@ export function revokeScope(
   if (exempt === "not-live") {
     return { kind: "except-not-live" };
   }
-  if (!partition.cutoffs.hasRoomFor(scope, createdBeforeMs !== undefined)) {
+  if (!partition.cutoffs.hasCapacityFor(scope, createdBeforeMs !== undefined)) {
     return { kind: "too-many-cutoffs", limit: CLIENT_CUTOFFS_MAX };
   }
   const index = scope.kind === "subject" ? partition.indexOf(scope.subjectKey) : undefined;
@@ -239,14 +243,14 @@ export function revokeScope(
   if (index !== undefined) {
     // Mark a subject's sessions as revoked now, up to the limit of one step. The sweeper handles
     // the rest.
-    const records = recordsOf(partition, index.after(undefined, SETTLE_MAX));
+    const records = recordsOf(partition, index.after(undefined, SWEEP_MAX));
     if (command.skipsArchive === true)
       partition.archive.skipping(() => sweepRecords(partition, records));
     else sweepRecords(partition, records);
   }
   // `indexed` includes the exempted session, which may have used one of this step's slots.
-  if (scope.kind !== "subject" || indexed > SETTLE_MAX) {
-    beginSettling(partition);
+  if (scope.kind !== "subject" || indexed > SWEEP_MAX) {
+    beginSweep(partition);
   }
   if (scope.kind === "tenant" && createdBeforeMs === undefined) {
     partition.counts.discount(scope.tenantKey);
@@ -323,8 +327,8 @@ function findExempt(
     return undefined;
   }
   const record = partition.records.get(scope.exceptSessionId);
-  const isTheirs = record?.tenantId === scope.tenantId && record.subject === scope.subject;
-  return isTheirs && partition.statusOf(record, nowMs).kind === "live" ? record : "not-live";
+  const isOwner = record?.tenantId === scope.tenantId && record.subject === scope.subject;
+  return isOwner && partition.statusOf(record, nowMs).kind === "live" ? record : "not-live";
 }
 
 function toTarget(scope: RevocationScope, createdBeforeMs: number | undefined): EventTarget {

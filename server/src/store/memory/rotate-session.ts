@@ -9,7 +9,7 @@ import type {
   RotateCommand,
   RotateResult,
 } from "../commands/rotate-session.js";
-import { type MemoryPartition, whose } from "./partition/memory-partition.js";
+import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
 import { type HandOut, isForeign, type MemoryRecord } from "./partition/memory-record.js";
 
 /** The context of a rotation whose session record exists. */
@@ -41,21 +41,21 @@ export function rotateSession(partition: MemoryPartition, command: RotateCommand
     return rotate(rotation);
   }
   return partition.isUsable(record, known.successorDigest, nowMs)
-    ? hand(rotation, known)
+    ? returnRotation(rotation, known)
     : { kind: "superseded", sessionId: command.sessionId };
 }
 
 function rotate(rotation: Rotation): RotateResult {
   const { partition, record, command, nowMs } = rotation;
-  const standing = findToken(record.tokens, command.presentedDigest, nowMs);
-  if (standing.kind === "unknown") {
+  const tokenStatus = findToken(record.tokens, command.presentedDigest, nowMs);
+  if (tokenStatus.kind === "unknown") {
     return refuse("not-found");
   }
   const verdict = partition.statusOf(record, nowMs);
   if (verdict.kind === "dead") {
     return { ...refuse(verdict.outcome), end: verdict.end };
   }
-  switch (decideRotation(standing, command.trigger, nowMs)) {
+  switch (decideRotation(tokenStatus, command.trigger, nowMs)) {
     case "unknown-token":
       return refuse("not-found");
     case "late-duplicate":
@@ -63,7 +63,9 @@ function rotate(rotation: Rotation): RotateResult {
     case "reuse":
       return command.harmlessIfLate === true ? refuse("rotated") : revokeForReuse(rotation);
     case "hand-out":
-      return record.handOut === undefined ? refuse("rotated") : hand(rotation, record.handOut);
+      return record.handOut === undefined
+        ? refuse("rotated")
+        : returnRotation(rotation, record.handOut);
     case "install-with-grace":
     case "install-at-once":
       return install(rotation);
@@ -77,7 +79,7 @@ function install(rotation: Rotation): RotateResult {
     return { kind: "version-conflict", version: record.version };
   }
   const revision = partition.appendChanged(record, { eventId, trigger, atMs: nowMs });
-  partition.appendAudit(command.audit, { eventId, ...whose(record), revision }, nowMs);
+  partition.appendAudit(command.audit, { eventId, ...ownerOf(record), revision }, nowMs);
   const handOut = { nonce, successorDigest, revision };
   if (trigger === "periodic") {
     const graceMs = record.policy.rotationGraceMs;
@@ -100,14 +102,14 @@ function install(rotation: Rotation): RotateResult {
   record.recoveryDigest = command.recoveryDigest;
   record.updatedAtMs = nowMs;
   partition.requests.save(command.request, { kind: "rotate", ...handOut }, nowMs);
-  return hand(rotation, handOut);
+  return returnRotation(rotation, handOut);
 }
 
 /**
  * Builds the result of a successful rotation, which includes the remaining grace period of the
  * presented token.
  */
-function hand(
+function returnRotation(
   { partition, record, command, nowMs }: Rotation,
   { nonce, successorDigest, revision }: HandOut,
 ): RotateResult {
@@ -150,18 +152,18 @@ function refuse(outcome: ValidationOutcome): Extract<RotateResult, { kind: "refu
 export function replaceSession(partition: MemoryPartition, command: ReplaceCommand): ReplaceResult {
   const nowMs = partition.now();
   const record = partition.records.get(command.sessionId);
-  const standing = record && findToken(record.tokens, command.presentedDigest, nowMs);
-  if (record === undefined || standing === undefined || standing.kind === "unknown") {
+  const tokenStatus = record && findToken(record.tokens, command.presentedDigest, nowMs);
+  if (record === undefined || tokenStatus === undefined || tokenStatus.kind === "unknown") {
     return refuseReplacement("not-found");
   }
   const verdict = partition.statusOf(record, nowMs);
   if (verdict.kind === "dead") {
-    const isRepeat = verdict.successorId === command.successorId;
-    return isRepeat && verdict.revision !== undefined
+    const isRetry = verdict.successorId === command.successorId;
+    return isRetry && verdict.revision !== undefined
       ? { kind: "replaced", revision: verdict.revision }
       : { ...refuseReplacement(verdict.outcome), end: verdict.end };
   }
-  if (standing.kind === "retired") {
+  if (tokenStatus.kind === "retired") {
     return refuseReplacement("rotated");
   }
   const revision = partition.revoke(record, {

@@ -6,7 +6,7 @@ import type {
   UpdateCommand,
   UpdateResult,
 } from "../commands/update-session.js";
-import { type MemoryPartition, whose } from "./partition/memory-partition.js";
+import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
 import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
 
 /** Replaces the data or idle timeout of a live session, if its version is the expected one. */
@@ -39,15 +39,15 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
       revision: partition.log.head,
     };
   }
-  const { eventId, data: facts, idleTimeoutMs } = command;
+  const { eventId, data, idleTimeoutMs } = command;
   const isShorter =
     idleTimeoutMs !== undefined && setIdleTimeout(partition, record, { idleTimeoutMs, nowMs });
   const revision =
     command.invalidateCaches || isShorter
       ? partition.appendChanged(record, { eventId, trigger: undefined, atMs: nowMs })
       : partition.log.head;
-  partition.appendAudit(command.audit, { eventId, ...whose(record), revision }, nowMs);
-  if (facts !== undefined) replaceData(record, { ...command, data: facts });
+  partition.appendAudit(command.audit, { eventId, ...ownerOf(record), revision }, nowMs);
+  if (data !== undefined) replaceData(record, { ...command, data });
   record.updatedAtMs = nowMs;
   partition.requests.save(command.request, { kind: "update", revision }, nowMs);
   return { kind: "updated", record: partition.snapshot(record, nowMs), revision };

@@ -1,7 +1,7 @@
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { compareRevisions } from "../../session/revision.js";
 import { evaluateBinding, evaluateRequirements } from "../../session/rules/checks.js";
-import { findToken, type TokenStanding } from "../../session/rules/token-slots.js";
+import { findToken, type TokenStatus } from "../../session/rules/token-slots.js";
 import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/validate-session.js";
 import { StoreBehindError } from "../store-error.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
@@ -28,8 +28,8 @@ export function validateSession(
   if (record === undefined || !isAddressee(record, command)) {
     return refuse(partition, { outcome: "not-found", end: undefined });
   }
-  const standing = standingOf(record, command, nowMs);
-  const refusal = refuseBySession(partition, { record, standing, command, nowMs });
+  const tokenStatus = tokenStatusOf(record, command, nowMs);
+  const refusal = refuseBySession(partition, { record, tokenStatus, command, nowMs });
   if (refusal !== undefined) {
     return refuse(partition, refusal);
   }
@@ -40,9 +40,9 @@ export function validateSession(
   if (binding.mismatch) {
     return refuse(partition, { outcome: "binding-mismatch", end: undefined });
   }
-  const lacking = evaluateRequirements(command.requirements, checked, nowMs);
-  if (lacking !== undefined) {
-    return refuse(partition, { outcome: lacking, end: undefined });
+  const unmet = evaluateRequirements(command.requirements, checked, nowMs);
+  if (unmet !== undefined) {
+    return refuse(partition, { outcome: unmet, end: undefined });
   }
   if (command.touch) {
     recordUse(record, nowMs);
@@ -52,7 +52,7 @@ export function validateSession(
     asOf,
     record: partition.snapshot(record, nowMs),
     authenticatedAtMs: checked.authenticatedAtMs,
-    graceLeftMs: standing.kind === "previous" ? standing.graceLeftMs : undefined,
+    graceLeftMs: tokenStatus.kind === "previous" ? tokenStatus.graceLeftMs : undefined,
     tokenFamily: record.tokenFamily,
     end: undefined,
     recoverableForMs: undefined,
@@ -64,7 +64,7 @@ export function validateSession(
  * Returns the status of the presented token or token family. An outdated family is treated as a
  * retired token.
  */
-function standingOf(record: MemoryRecord, command: ValidateCommand, nowMs: number): TokenStanding {
+function tokenStatusOf(record: MemoryRecord, command: ValidateCommand, nowMs: number): TokenStatus {
   const { tokenFamily, tokenDigest } = command;
   if (tokenFamily === undefined) return findToken(record.tokens, tokenDigest, nowMs);
   return compareRevisions(tokenFamily, record.tokenFamily) === 0
@@ -93,19 +93,19 @@ function refuseBySession(
   partition: MemoryPartition,
   {
     record,
-    standing,
+    tokenStatus,
     command,
     nowMs,
   }: {
     readonly record: MemoryRecord;
-    readonly standing: TokenStanding;
+    readonly tokenStatus: TokenStatus;
     readonly command: ValidateCommand;
     readonly nowMs: number;
   },
 ): Refusal | undefined {
   const audience = command.audienceClientIds;
-  const isMeant = audience.length === 0 || audience.includes(record.clientId);
-  if (standing.kind === "unknown" || !isMeant) {
+  const isInAudience = audience.length === 0 || audience.includes(record.clientId);
+  if (tokenStatus.kind === "unknown" || !isInAudience) {
     return { outcome: "not-found", end: undefined };
   }
   const verdict = partition.statusOf(record, nowMs);
@@ -114,7 +114,7 @@ function refuseBySession(
     const untilMs = Math.min(retainedUntilMs(record, verdict), record.absoluteDeadlineMs);
     return { ...verdict, recoverableForMs: untilMs - nowMs };
   }
-  return standing.kind === "retired" ? { outcome: "rotated", end: undefined } : undefined;
+  return tokenStatus.kind === "retired" ? { outcome: "rotated", end: undefined } : undefined;
 }
 
 function refuse(
@@ -140,10 +140,10 @@ function refuse(
  */
 export function touchSessions(
   partition: MemoryPartition,
-  uses: readonly SessionTouch[],
+  touches: readonly SessionTouch[],
   tenantIds: readonly string[] | undefined,
 ): readonly ValidationOutcome[] {
-  return uses.map((use) => touchSession(partition, use, tenantIds));
+  return touches.map((use) => touchSession(partition, use, tenantIds));
 }
 
 function touchSession(
@@ -156,15 +156,15 @@ function touchSession(
   if (isForeign(record, tenantIds && { tenantIds }) || isOfAnother(record, use)) {
     return "not-found";
   }
-  const standing = record && findToken(record.tokens, use.tokenDigest, nowMs);
-  if (record === undefined || standing === undefined || standing.kind === "unknown") {
+  const tokenStatus = record && findToken(record.tokens, use.tokenDigest, nowMs);
+  if (record === undefined || tokenStatus === undefined || tokenStatus.kind === "unknown") {
     return "not-found";
   }
   const verdict = partition.statusOf(record, nowMs);
   if (verdict.kind === "dead") {
     return verdict.outcome;
   }
-  if (standing.kind === "retired") {
+  if (tokenStatus.kind === "retired") {
     return "rotated";
   }
   recordUse(record, nowMs - Math.max(use.idleForMs, 0));

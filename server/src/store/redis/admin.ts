@@ -36,8 +36,8 @@ export async function setIncident(
       ],
     }),
   );
-  link.knowledge.incidents.note(partition, { rank: reply.number(2), mode: reply.text(3) });
-  await link.knowledge.saved?.();
+  link.state.incidents.record(partition, { rank: reply.number(2), mode: reply.text(3) });
+  await link.state.saved?.();
   const endsAtMs = reply.number(0);
   return {
     endsAtMs: endsAtMs === 0 ? undefined : endsAtMs,
@@ -79,10 +79,10 @@ export async function readStatistics(
 /** Returns the size of every partition, omitting those that cannot be read. */
 export async function measurePartitions(link: ScriptRunner): Promise<readonly PartitionSize[]> {
   const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
-  const answers = await Promise.allSettled(
+  const replies = await Promise.allSettled(
     partitions.map(async (partition) => await measurePartition(link, partition)),
   );
-  return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
+  return replies.flatMap((reply) => (reply.status === "fulfilled" ? [reply.value] : []));
 }
 
 async function measurePartition(link: ScriptRunner, partition: number): Promise<PartitionSize> {

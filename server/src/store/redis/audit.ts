@@ -30,7 +30,7 @@ export async function readAudit(link: ScriptRunner, query: AuditQuery): Promise<
     stream,
     before,
     limit,
-    scanLimit: look = AUDIT_SCAN_MAX,
+    scanLimit = AUDIT_SCAN_MAX,
     sinceMs = 0,
     filter,
   } = query;
@@ -45,7 +45,7 @@ export async function readAudit(link: ScriptRunner, query: AuditQuery): Promise<
         legacy_before: before && toLegacyId(before),
         since: encodeOffset({ atMs: sinceMs, order: 0 }),
         limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
-        look: Math.min(Math.max(look, 1), AUDIT_SCAN_MAX),
+        look: Math.min(Math.max(scanLimit, 1), AUDIT_SCAN_MAX),
         // An empty filter value matches everything, so it is omitted from the JSON.
         tenant: filter?.tenantId === "" ? undefined : filter?.tenantId,
         subject: filter?.subject === "" ? undefined : filter?.subject,
@@ -67,8 +67,8 @@ export async function exportAudit(
   link: ScriptRunner,
   { partition, stream, exporter, claimMs, limit, written }: ExportStep,
 ): Promise<ExportBatch | undefined> {
-  const place = written?.offset ?? FIRST_OFFSET;
-  const isLegacy = place.order >= ORDERS_PER_MS;
+  const offset = written?.offset ?? FIRST_OFFSET;
+  const isLegacy = offset.order >= ORDERS_PER_MS;
   const reply = await link.run("export_audit", {
     partition,
     attempt: "export the audit trail",
@@ -79,8 +79,8 @@ export async function exportAudit(
         exporter,
         claim: claimMs,
         limit: Math.min(Math.max(limit, 1), AUDIT_READ_MAX),
-        written: written && encodeOffset(isLegacy ? FIRST_OFFSET : place),
-        legacy_written: isLegacy ? toLegacyId(place) : undefined,
+        written: written && encodeOffset(isLegacy ? FIRST_OFFSET : offset),
+        legacy_written: isLegacy ? toLegacyId(offset) : undefined,
         told: written?.missed,
       }),
     ],
@@ -121,11 +121,11 @@ function decodeEntries(partition: number, list: ReplyList): readonly AuditEntry[
   );
 }
 
-function decodeEntry(partition: number, place: AuditOffset, entry: string): AuditEntry {
+function decodeEntry(partition: number, offset: AuditOffset, entry: string): AuditEntry {
   const fields = readJsonFields(entry.slice(CHAIN_LENGTH));
   const revision = fields.get("rev");
   return {
-    offset: place,
+    offset,
     eventId: fields.get("id") ?? "",
     method: fields.get("method") ?? "",
     caller: fields.get("caller") ?? "",

@@ -26,7 +26,7 @@ export async function reapSessions(
   partition: number,
   step: ReapStep,
 ): Promise<number> {
-  const looked = await link.run("reap_sessions", {
+  const reply = await link.run("reap_sessions", {
     partition,
     attempt: "clean up expired sessions",
     keys: [link.keys.head(partition)],
@@ -40,7 +40,7 @@ export async function reapSessions(
       }),
     ],
   });
-  return typeof looked === "number" ? looked : 0;
+  return typeof reply === "number" ? reply : 0;
 }
 
 /**
@@ -59,7 +59,7 @@ export async function catchUpOnAudit(
 }
 
 /** Runs one step of the sweep that marks the sessions covered by a cutoff as revoked. */
-export async function settleSessions(
+export async function sweepSessions(
   link: ScriptRunner,
   partition: number,
   pauseMs: number,

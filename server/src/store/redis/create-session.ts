@@ -21,7 +21,7 @@ export async function createSession(
       script: "create_session",
       attempt: "create a session",
       command: encodeCreate(command, link.auditLength, progress),
-      facts: command.data,
+      data: command.data,
       privateData: command.privateData,
     });
     return decodeStep(reply, command);

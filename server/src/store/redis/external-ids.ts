@@ -15,38 +15,38 @@ import { encodeRevision, ReplyList, toBytes } from "./scripts/reply.js";
  * Reads an import mapping. Depending on the command, it also creates a missing one or extends its
  * lifetime. Imports and void mappings are copied, so that they can be replayed if Redis loses them.
  */
-export async function keepTicket(
+export async function upsertImportMapping(
   link: ScriptRunner,
-  { partition, mappingKey: ticket, keepMs, sessionId, imported }: ImportMappingCommand,
+  { partition, mappingKey, keepMs, sessionId, imported }: ImportMappingCommand,
 ): Promise<string | undefined> {
-  const { knowledge } = link;
+  const { state } = link;
   // The copy comes first, because this mapping makes the session usable.
   if (imported !== undefined) await copy(link, imported.issued, encodeImport(imported));
-  const before = knowledge.history(partition);
+  const before = state.history(partition);
   const reply = await link.run("keep_ticket", {
     partition,
     attempt: "read or store an import mapping",
     keys: [link.keys.head(partition)],
-    args: [JSON.stringify({ ticket, keep: keepMs, session: sessionId })],
+    args: [JSON.stringify({ ticket: mappingKey, keep: keepMs, session: sessionId })],
   });
   const held = reply === null ? undefined : toBytes(reply).toString();
   if (sessionId === VOID_MAPPING && held === VOID_MAPPING && keepMs !== undefined) {
-    const { generation } = knowledge.history(partition);
+    const { generation } = state.history(partition);
     const sequence = generation === before.generation ? before.sequence : 0;
-    const expires = Math.ceil(knowledge.now() + keepMs);
-    await copy(link, { partition, generation, sequence }, { ticket, expires });
+    const expires = Math.ceil(state.now() + keepMs);
+    await copy(link, { partition, generation, sequence }, { ticket: mappingKey, expires });
   }
   return held;
 }
 
 /** Copies a mapping that was written after revision `head` to memory and the journal. */
 async function copy(
-  { knowledge }: ScriptRunner,
+  { state }: ScriptRunner,
   head: Revision,
   effect: WrittenMapping["effect"],
 ): Promise<void> {
-  knowledge.imports.remember({ revision: { ...head, sequence: head.sequence + 1 }, effect });
-  await knowledge.saved?.();
+  state.imports.remember({ revision: { ...head, sequence: head.sequence + 1 }, effect });
+  await state.saved?.();
 }
 
 function encodeImport(imported: ImportedSession): object {

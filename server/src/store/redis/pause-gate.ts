@@ -30,7 +30,7 @@ export class PauseGate {
   }
 
   /** Notes that a pull has ended, and releases the calls that waited for it. */
-  notePull(partition: number): void {
+  recordPull(partition: number): void {
     this.#pulledAtMs[partition] = this.#options.clock.monotonicMs();
     this.#releases.get(partition)?.();
   }
@@ -44,7 +44,7 @@ export class PauseGate {
     if (pending !== undefined) return pending;
     const wait = new Promise<void>((resolve) => {
       const timer = systemClock.setTimer(WAIT_MAX_MS, () => {
-        this.notePull(partition);
+        this.recordPull(partition);
       });
       this.#releases.set(partition, () => {
         timer.cancel();

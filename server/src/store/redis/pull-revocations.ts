@@ -58,7 +58,7 @@ export async function pullRevocations(
   command: PullCommand,
 ): Promise<Pulled | Unwitnessed> {
   const { partition, from } = command;
-  const seen = link.knowledge.history(partition);
+  const seen = link.state.history(partition);
   const reply = new ReplyList(
     await link.send("pull_revocations", {
       partition,
@@ -68,7 +68,7 @@ export async function pullRevocations(
         ...link.logArguments,
         JSON.stringify({
           partition,
-          above: link.knowledge.generation(partition),
+          above: link.state.generation(partition),
           lmax: command.leaseMaxMs,
           limit: Math.min(Math.max(command.limit, 1), PULL_MAX),
           gen: from?.generation,
@@ -77,7 +77,7 @@ export async function pullRevocations(
           rid: seen.rid,
           unseen: seen.unseen,
           left: seen.left && [seen.left.generation, seen.left.sequence],
-          incident: link.knowledge.incidents.of(partition),
+          incident: link.state.incidents.of(partition),
           ...(command.search && { ...command.search, pulled: seen.pulled }),
         }),
       ],
@@ -98,8 +98,8 @@ export async function pullRevocations(
     found: reply.text(8),
     generation: head.generation,
   };
-  link.knowledge.notePull(partition, history, seen);
-  link.knowledge.incidents.note(partition, { rank: reply.number(9), mode: reply.text(10) });
+  link.state.recordPull(partition, history, seen);
+  link.state.incidents.record(partition, { rank: reply.number(9), mode: reply.text(10) });
   return {
     kind: "pulled",
     result: decodeResult(head, reply),

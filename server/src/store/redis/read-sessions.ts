@@ -131,10 +131,10 @@ async function listStep(link: ScriptRunner, query: IndexQuery): Promise<ListPage
 
 /** Runs one step of a search for matching sessions in a partition. */
 export async function findSessions(link: ScriptRunner, query: FindQuery): Promise<FindStep> {
-  const { partition, filter, after, limit: most } = query;
-  const { tenantId, state, createdBeforeMs, dataContains: factsWith } = filter;
+  const { partition, filter, after, limit } = query;
+  const { tenantId, state, createdBeforeMs, dataContains } = filter;
   const command = {
-    ...{ partition, after, most, before: createdBeforeMs },
+    ...{ partition, after, most: limit, before: createdBeforeMs },
     tenant: tenantId === undefined ? undefined : keyDigest(tenantId),
     state: state === undefined ? undefined : encodeState(state),
   };
@@ -143,7 +143,7 @@ export async function findSessions(link: ScriptRunner, query: FindQuery): Promis
     attempt: "find sessions",
     weight: SESSIONS_PER_STEP,
     keys: [link.keys.head(partition)],
-    args: [...link.logArguments, JSON.stringify(command), ...factsWith],
+    args: [...link.logArguments, JSON.stringify(command), ...dataContains],
   });
   const list = new ReplyList(reply);
   const next = list.text(0);

@@ -75,7 +75,7 @@ export class RedisLog implements RevocationLog {
    */
   readonly #servedAtMs: number[];
   /** The partitions whose recent events have been loaded for replay, or are being loaded. */
-  readonly #recalled = new Set<number>();
+  readonly #restored = new Set<number>();
   readonly #listeners = new NotificationListeners();
   readonly #pauses: PauseGate;
   #deploymentId = randomBase62(22);
@@ -138,10 +138,10 @@ export class RedisLog implements RevocationLog {
       await revocations.ready(partition);
       const result = await this.#pull(revocations, { partition, from, limit });
       this.#openForCalls(partition);
-      this.#recall(partition);
+      this.#restoreMemory(partition);
       return result;
     } finally {
-      this.#pauses.notePull(partition);
+      this.#pauses.recordPull(partition);
     }
   }
 
@@ -211,41 +211,41 @@ export class RedisLog implements RevocationLog {
    * Loads the revocations from before this instance started, once per partition and in the
    * background.
    */
-  #recall(partition: number): void {
-    if (this.#recalled.has(partition)) return;
-    this.#recalled.add(partition);
+  #restoreMemory(partition: number): void {
+    if (this.#restored.has(partition)) return;
+    this.#restored.add(partition);
     preloadEvents(this.#connections.calls, partition).catch(() => {
-      this.#recalled.delete(partition);
+      this.#restored.delete(partition);
     });
   }
 
   #remember({ head, events }: PullResult): void {
-    const { knowledge } = this.#connections.revocations;
-    for (const event of events) knowledge.events.remember(event);
-    if (events.length > 0) knowledge.noteSource(head.partition, head.generation);
+    const { state } = this.#connections.revocations;
+    for (const event of events) state.events.remember(event);
+    if (events.length > 0) state.recordSource(head.partition, head.generation);
   }
 
   /** Pulls a partition. If necessary, it first waits for a witness and replays lost events. */
   async #pull(
     link: ScriptRunner,
-    place: Pick<PullCommand, "partition" | "from" | "limit">,
+    range: Pick<PullCommand, "partition" | "from" | "limit">,
   ): Promise<PullResult> {
-    const isNaming = place.partition === NAMING_PARTITION;
+    const isNaming = range.partition === NAMING_PARTITION;
     // Check by elapsed time, because a paused process can miss a restore without losing its
     // connection.
-    const isFollowed = link.knowledge.isFollowed(place.partition, this.#leaseMaxMs);
+    const isFollowed = link.state.isFollowed(range.partition, this.#leaseMaxMs);
     let search: WitnessSearch | undefined = isFollowed ? undefined : { asked: 0, alone: false };
     for (let wait = 0; ; wait += 1) {
       const pulled = await pullRevocations(link, {
-        partition: place.partition,
-        from: place.from,
-        limit: place.limit,
+        partition: range.partition,
+        from: range.from,
+        limit: range.limit,
         leaseMaxMs: this.#leaseMaxMs,
         deploymentId: isNaming ? this.#deploymentId : undefined,
         search,
       });
       if (pulled.kind === "pulled") {
-        this.#repair.notePull(pulled, link === this.#connections.revocations);
+        this.#repair.recordPull(pulled, link === this.#connections.revocations);
         if (isNaming) {
           this.#deploymentId = pulled.deploymentId;
           this.#isNamed = true;

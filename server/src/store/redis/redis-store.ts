@@ -21,7 +21,7 @@ import {
   eraseSession,
   reapSessions,
   type Retentions,
-  settleSessions,
+  sweepSessions,
 } from "./cleanup.js";
 import { LinkState } from "./connection/availability-log.js";
 import { createPlainClient, sentinelsOf } from "./connection/create-client.js";
@@ -34,7 +34,7 @@ import type { Sentinels } from "./connection/sentinels.js";
 import { createSession } from "./create-session.js";
 import { Rights } from "./doctor/permission-monitor.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
-import { indexProvider, keepTicket } from "./external-ids.js";
+import { indexProvider, upsertImportMapping } from "./external-ids.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
 import { ReplicaWaits } from "./failover/replica-waits.js";
 import {
@@ -141,7 +141,7 @@ class RedisStore implements Store {
     this.#repair = new LossRepair({ ...options, namespace, log });
     this.#state = new LinkState(clock, log, PARTITION_COUNT);
     const { replicas, skippedChecks } = options;
-    const declaration = replicas && new ReplicaDeclaration(replicas, this.#checkAgain);
+    const declaration = replicas && new ReplicaDeclaration(replicas, this.#recheck);
     const sentinels = this.#createSentinels(target, log);
     const connection = { commandTimeoutMs, credentials, sentinels };
     this.#connections = new RedisConnections({
@@ -153,7 +153,7 @@ class RedisStore implements Store {
       pubSub,
       meter: command === undefined ? undefined : { clock: systemClock, command },
       auditLength: options.auditLength ?? AUDIT_LENGTH,
-      knowledge: this.#repair.knowledge,
+      partitionState: this.#repair.state,
       states: this.#state,
       onDenied: this.#checkRights,
       onReady: () => {
@@ -199,7 +199,7 @@ class RedisStore implements Store {
     this.#sweeper = new RevocationSweeper({
       clock: options.clock,
       intervalMs: options.reapIntervalMs ?? 1_000,
-      settle: (...step) => this.sessions.sweep(...step),
+      sweep: (...step) => this.sessions.sweep(...step),
     });
   }
 
@@ -248,7 +248,7 @@ class RedisStore implements Store {
   }
 
   async replicate(revisions: readonly Revision[], withinMs: number): Promise<Replication> {
-    return await this.#replicaWaits.reach(revisions, withinMs);
+    return await this.#replicaWaits.waitFor(revisions, withinMs);
   }
 
   stalePrimaryWindowMs(): number {
@@ -256,11 +256,11 @@ class RedisStore implements Store {
   }
 
   takeMinLatencyMs(): number {
-    return this.#connections.calls.outstanding.takeLeastWaitMs();
+    return this.#connections.calls.outstanding.takeMinLatencyMs();
   }
 
   now(): number {
-    return this.#connections.calls.knowledge.now();
+    return this.#connections.calls.state.now();
   }
 
   async measure(): Promise<readonly PartitionSize[]> {
@@ -283,7 +283,7 @@ class RedisStore implements Store {
     this.#rights.check().catch(ignore);
   };
 
-  readonly #checkAgain = (): void => {
+  readonly #recheck = (): void => {
     // If a check is already running, it may miss the change, and the reaper runs another.
     this.#preflight.expire();
     this.#preflight.check().catch(ignore);
@@ -295,7 +295,7 @@ class RedisStore implements Store {
         log.warn({}, message);
       },
       onCorrection: () => {
-        this.#repair.knowledge.distrust();
+        this.#repair.state.distrust();
       },
     });
   }
@@ -310,7 +310,7 @@ class RedisStore implements Store {
       read: (sessionId, precondition, options) =>
         readSession(link, sessionId, { ...options, precondition }),
       hasRequest: (partition, key) => hasRequest(revocations, partition, key),
-      upsertImportMapping: (command) => keepTicket(link, command),
+      upsertImportMapping: (command) => upsertImportMapping(link, command),
       indexProvider: (command) =>
         indexProvider(command.step === "logout" ? revocations : link, command),
       list: (query) => listSessions(link, query),
@@ -330,11 +330,11 @@ class RedisStore implements Store {
         const result = await log.withNotification(command.partition, () =>
           revokeScope(revocations, command),
         );
-        if (command.scope.kind !== "subject") this.#sweeper.hurry(command.partition);
+        if (command.scope.kind !== "subject") this.#sweeper.sweepSoon(command.partition);
         return result;
       },
       revokeDevice: (command) => revokeDevice(link, command),
-      sweep: (partition, pauseMs) => settleSessions(link, partition, pauseMs),
+      sweep: (partition, pauseMs) => sweepSessions(link, partition, pauseMs),
       reap: (partition, limit) =>
         reapSessions(link, partition, { ...this.#retentions(), limit, auditLimit: limit }),
     };

@@ -6,7 +6,7 @@ import { StoreUnavailableError } from "../store-error.js";
 import type { Replication, Store } from "../store.js";
 import { parseRedisUrl } from "./connection/redis-url.js";
 import { INSPECTION_TIMEOUT_MS, withClient } from "./connection/with-client.js";
-import { flawsOf } from "./journal/flaws.js";
+import { defectsOf } from "./journal/flaws.js";
 import { codeOf, JournalDirectory, type JournalScan } from "./journal/journal-directory.js";
 import { createRedisStore, type RedisStoreOptions } from "./redis-store.js";
 import { isInData, readRestoredData, type RestoredData } from "./restored-data.js";
@@ -20,7 +20,7 @@ import { createKeySpace } from "./scripts/keys.js";
 /** The stored time lags by up to a second, and comes from another clock than a journal's. */
 const CLOCK_TOLERANCE_MS = 2_000;
 
-const FLAWS_NAMED_MAX = 3;
+const DEFECTS_NAMED_MAX = 3;
 
 const PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
 
@@ -58,28 +58,30 @@ export async function applyJournals(
 ): Promise<Restored & { readonly newestEventsMs: readonly number[] }> {
   const data = await readData(options);
   const otherJournals = paths.map((path) => new JournalDirectory(path, options.namespace));
-  const flaws: string[] = [];
+  const defects: string[] = [];
   const newestEventsMs: number[] = [];
   let sinceMs = Infinity;
   for (const directory of otherJournals) {
     const scan = await scanJournal(directory, data);
     const expiredMs = systemClock.wallMs() - Math.max(scan.state.lifetimeMs, data.lifetimeMs);
     const markers = new Map([...scan.markers].filter(([, atMs]) => atMs >= expiredMs));
-    const found = flawsOf({ ...scan, markers }, systemClock.wallMs())
-      .filter((flaw) => !isInData(flaw, data))
+    const found = defectsOf({ ...scan, markers }, systemClock.wallMs())
+      .filter((defect) => !isInData(defect, data))
       .map(({ text }) => text);
     if (scan.state.sinceMs === Infinity) found.push("no journal file has any content");
-    flaws.push(...found.slice(0, FLAWS_NAMED_MAX).map((flaw) => `in ${directory.path}, ${flaw}`));
+    defects.push(
+      ...found.slice(0, DEFECTS_NAMED_MAX).map((defect) => `in ${directory.path}, ${defect}`),
+    );
     newestEventsMs.push(scan.segments.reduce((latest, each) => Math.max(latest, each.newestMs), 0));
     sinceMs = Math.min(sinceMs, scan.state.sinceMs);
   }
-  if (flaws.length === 0 && sinceMs > data.untilMs + CLOCK_TOLERANCE_MS) {
-    flaws.push(
+  if (defects.length === 0 && sinceMs > data.untilMs + CLOCK_TOLERANCE_MS) {
+    defects.push(
       `the oldest journal began at ${new Date(sinceMs).toISOString()}, after the backup of ` +
         new Date(data.untilMs).toISOString(),
     );
   }
-  if (flaws.length > 0) throw new RestoreError(flaws.join("; "), true);
+  if (defects.length > 0) throw new RestoreError(defects.join("; "), true);
   const restored = await withStore({ ...options, otherJournals }, async (store, partition) => {
     const { head } = await store.log.pull(partition, undefined, 1);
     if (store.health().journal?.isIncomplete === true) {

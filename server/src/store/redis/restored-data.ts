@@ -1,6 +1,6 @@
 import { systemClock } from "../../base/clock.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
-import { CLOCK_ERROR_MS, type Flaw } from "./journal/flaws.js";
+import { CLOCK_ERROR_MS, type Defect } from "./journal/flaws.js";
 import type { KeySpace } from "./scripts/keys.js";
 import type { ScriptClient } from "./scripts/script-loader.js";
 
@@ -46,7 +46,7 @@ export async function readRestoredData(
  * The stored time alone is no proof, because it moves to the present as soon as an instance or this
  * command uses a restored Redis. The time of the backup then remains as the start of a gap.
  */
-export function isInData({ fromMs, untilMs }: Flaw, data: RestoredData): boolean {
+export function isInData({ fromMs, untilMs }: Defect, data: RestoredData): boolean {
   // A time in the future comes from a wrong clock, so it says nothing about the backup's age.
   if (data.untilMs > systemClock.wallMs() + CLOCK_ERROR_MS) return false;
   function mayHideLoss(gap: Gap): boolean {

@@ -41,7 +41,7 @@ export async function rotateSession(
         ? {}
         : { version: raised.expectedVersion, ...encodeChecked(raised.authentication) }),
     },
-    facts: raised?.data,
+    data: raised?.data,
   });
   const status = reply.text(0);
   switch (status) {

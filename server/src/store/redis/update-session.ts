@@ -35,7 +35,7 @@ export async function updateSession(
       history: command.historyVersions ?? 0,
       idle: command.idleTimeoutMs,
     },
-    facts: command.data,
+    data: command.data,
     privateData: command.privateData,
   });
   const status = reply.text(0);
@@ -62,7 +62,7 @@ export async function updateSession(
 /** Replaces a session's stored data and its earlier versions, for example after re-encryption. */
 export async function rewriteSession(
   link: ScriptRunner,
-  { sessionId, expectedVersion, data: facts, privateData, history }: RewriteCommand,
+  { sessionId, expectedVersion, data, privateData, history }: RewriteCommand,
 ): Promise<RewriteResult> {
   const partition = partitionOf(sessionId);
   const reply = await link.run("rewrite_session", {
@@ -71,7 +71,7 @@ export async function rewriteSession(
     keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
     args: [
       String(expectedVersion),
-      facts,
+      data,
       packHistory(history),
       ...(privateData ? [privateData] : []),
     ],

@@ -39,7 +39,7 @@ export function createValidate(
   link: ScriptRunner,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
   const unsent = new Map<number, QueuedValidation[]>();
-  function endTurn(): void {
+  function flush(): void {
     for (const [partition, requests] of unsent) {
       for (let first = 0; first < requests.length; first += SESSIONS_PER_STEP) {
         send(link, partition, requests.slice(first, first + SESSIONS_PER_STEP));
@@ -50,7 +50,7 @@ export function createValidate(
   }
   return (command) =>
     new Promise((resolve, reject) => {
-      if (unsent.size === 0) setImmediate(endTurn);
+      if (unsent.size === 0) setImmediate(flush);
       const partition = partitionOf(command.sessionId);
       const request = { command, traces: activeTraces(), resolve, reject };
       const requests = unsent.get(partition);
@@ -61,12 +61,12 @@ export function createValidate(
 
 /** Runs one script for a batch, and resolves or rejects each of its requests. */
 function send(link: ScriptRunner, partition: number, requests: readonly QueuedValidation[]): void {
-  ask(link, partition, requests).catch((error: unknown) => {
+  sendBatch(link, partition, requests).catch((error: unknown) => {
     for (const { reject } of requests) reject(error);
   });
 }
 
-async function ask(
+async function sendBatch(
   link: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
@@ -95,7 +95,7 @@ async function ask(
 function resolveAll(requests: readonly QueuedValidation[], replies: ReplyList): void {
   requests.forEach(({ command, resolve, reject }, index) => {
     try {
-      resolve(decodeAnswer(command.sessionId, replies.bytes(index)));
+      resolve(decodeResult(command.sessionId, replies.bytes(index)));
     } catch (error) {
       reject(error);
     }
@@ -187,7 +187,7 @@ const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
  * Decodes the result for one token. Throws `StoreBehindError` if the log has not reached the
  * request's `minRevision`.
  */
-function decodeAnswer(sessionId: string, packed: Buffer): ValidateReply {
+function decodeResult(sessionId: string, packed: Buffer): ValidateReply {
   const reader = new PackedReader(packed);
   const code = reader.byte();
   if (code === BEHIND) {
@@ -242,34 +242,34 @@ interface TouchCall {
 /** Records the activity that clients reported for cache hits, a few sessions per script call. */
 export async function touchSessions(
   link: ScriptRunner,
-  { uses, ...call }: TouchCall,
+  { uses: touches, ...call }: TouchCall,
 ): Promise<readonly ValidationOutcome[]> {
-  return await inSteps(uses, async (part) => await touchStep(link, { ...call, uses: part }));
+  return await inSteps(touches, async (part) => await touchStep(link, { ...call, uses: part }));
 }
 
 async function touchStep(
   link: ScriptRunner,
-  { partition, uses, tenantIds }: TouchCall,
+  { partition, uses: touches, tenantIds }: TouchCall,
 ): Promise<readonly ValidationOutcome[]> {
   const { keys } = link;
   const reply = await link.run("touch_sessions", {
     partition,
     attempt: "record session activity",
-    weight: uses.length,
+    weight: touches.length,
     keys: [
       keys.head(partition),
-      ...uses.map(({ sessionId }) => keys.session(partition, sessionId)),
+      ...touches.map(({ sessionId }) => keys.session(partition, sessionId)),
     ],
     args: [
-      uses.map(({ tokenDigest }) => tokenDigest).join(""),
+      touches.map(({ tokenDigest }) => tokenDigest).join(""),
       // The leading "-" keeps an empty tenant list from being read as "any tenant".
       tenantIds === undefined ? "" : ["-", ...tenantIds.map(keys.tenant)].join(" "),
-      ...uses.map(({ idleForMs, tenantId }) => {
+      ...touches.map(({ idleForMs, tenantId }) => {
         const ageMs = Math.max(0, Math.trunc(idleForMs));
         return tenantId === undefined ? ageMs : `${ageMs} ${keys.tenant(tenantId)}`;
       }),
     ],
   });
   const outcomes = toBytes(reply);
-  return uses.map((_, index) => decodeOutcome(outcomes[index]));
+  return touches.map((_, index) => decodeOutcome(outcomes[index]));
 }

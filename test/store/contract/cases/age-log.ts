@@ -1,10 +1,10 @@
-import { AGEING_DELAY_MS, AGEING_KEEPS_MAX } from "#server/store/revocation-log.js";
+import { TRIM_DELAY_MS, AGEING_KEEPS_MAX } from "#server/store/revocation-log.js";
 import { describe, expect } from "vitest";
 
 import { type ContractCase, PARTITION, request, type World } from "../world.js";
 
 const RETENTION_MS = 60_000;
-const DUE_MS = RETENTION_MS + AGEING_DELAY_MS;
+const DUE_MS = RETENTION_MS + TRIM_DELAY_MS;
 
 /** Tests that the revocation log ages out from its oldest end. */
 export function describeLogAgeing(contractCase: ContractCase): void {
@@ -34,7 +34,7 @@ async function sizeOf(world: World): Promise<number | undefined> {
 
 function describeDeletion(test: ContractCase): void {
   test("deletes the events that are due and leaves later ones unchanged", async (world) => {
-    for (const atMs of [0, AGEING_DELAY_MS, AGEING_DELAY_MS + 1, RETENTION_MS]) {
+    for (const atMs of [0, TRIM_DELAY_MS, TRIM_DELAY_MS + 1, RETENTION_MS]) {
       await world.setTime(atMs);
       await world.revokeSubject({ subject: `at ${atMs}` });
     }

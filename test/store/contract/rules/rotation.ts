@@ -5,7 +5,7 @@ import {
   succeedAtOnce,
   succeedWithGrace,
 } from "#server/session/rules/rotation.js";
-import type { TokenSlots, TokenStanding } from "#server/session/rules/token-slots.js";
+import type { TokenSlots, TokenStatus } from "#server/session/rules/token-slots.js";
 
 import { around, type Row, rule } from "./rule.js";
 
@@ -17,14 +17,14 @@ const FIXATION_DEFENCE: readonly RotationTrigger[] = [
 ];
 
 interface Presented {
-  readonly standing: TokenStanding;
+  readonly standing: TokenStatus;
   readonly trigger: RotationTrigger;
   readonly nowMs: number;
 }
 
-const CURRENT: TokenStanding = { kind: "current" };
-const PREVIOUS: TokenStanding = { kind: "previous", graceLeftMs: 1 };
-const UNKNOWN: TokenStanding = { kind: "unknown" };
+const CURRENT: TokenStatus = { kind: "current" };
+const PREVIOUS: TokenStatus = { kind: "previous", graceLeftMs: 1 };
+const UNKNOWN: TokenStatus = { kind: "unknown" };
 
 function rowsForAnyTrigger(trigger: RotationTrigger): Row<Presented, RotationDecision>[] {
   return [

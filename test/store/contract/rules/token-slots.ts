@@ -1,8 +1,4 @@
-import {
-  findToken,
-  type TokenSlots,
-  type TokenStanding,
-} from "#server/session/rules/token-slots.js";
+import { findToken, type TokenSlots, type TokenStatus } from "#server/session/rules/token-slots.js";
 
 import { around, type Row, rule } from "./rule.js";
 
@@ -31,7 +27,7 @@ function present(digest: string, nowMs = GRACE_ENDS_MS - 10_000): Presented {
 
 const FRESH: TokenSlots = { current: "c".repeat(64), previous: undefined, retired: [] };
 
-const rows: readonly Row<Presented, TokenStanding>[] = [
+const rows: readonly Row<Presented, TokenStatus>[] = [
   ["the current token is classified as current", present("c".repeat(64)), { kind: "current" }],
   [
     "the current token is still classified as current years later",

@@ -69,7 +69,7 @@ describe("expiry tracking", () => {
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     for (let index = 0; index < 25; index += 1) {
       const sessionId = String(index).padStart(24, "0");
-      ends.onAnswer(
+      ends.onResponse(
         cache.beginValidation(sessionId, now),
         reply({ session: session({ sessionId }), validForMs: 100 }),
       );

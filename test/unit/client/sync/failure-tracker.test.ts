@@ -37,11 +37,11 @@ describe("the SDK's report of Sync and stream failures", () => {
       report.failed("stream", unconnected("connection-refused"));
       report.failed("sync", unconnected("connection-refused"));
     }
-    report.answered("sync");
+    report.recordSuccess("sync");
     expect(lines).toEqual([`${FAILING} connection-refused`]);
 
-    report.answered("stream");
-    report.answered("stream");
+    report.recordSuccess("stream");
+    report.recordSuccess("stream");
     expect(lines.slice(1)).toEqual(["receiving revocations from the authority again"]);
   });
 
@@ -50,7 +50,7 @@ describe("the SDK's report of Sync and stream failures", () => {
     report.failed("sync", authorityError("store-unavailable"));
     report.failed("stream", authorityError("too-many-watchers"));
     report.failed("sync", authorityError("overloaded"));
-    report.answered("sync");
+    report.recordSuccess("sync");
 
     expect(lines).toEqual([
       `${FAILING} store-unavailable`,
@@ -65,11 +65,11 @@ describe("the SDK's report of Sync and stream failures", () => {
       report.failed("sync", authorityError(seconds % 2 === 0 ? "timeout" : "overloaded"));
       clock.advance(1_000);
     }
-    report.answered("sync");
+    report.recordSuccess("sync");
     expect(lines).toHaveLength(5);
 
     clock.advance(60_000);
-    report.answered("sync");
+    report.recordSuccess("sync");
     expect(lines.slice(5)).toEqual(["receiving revocations from the authority again"]);
   });
 
@@ -82,12 +82,12 @@ describe("the SDK's report of Sync and stream failures", () => {
     report.failed("sync", authorityError("unreachable"));
     report.failed("sync", unknown);
     report.failed("sync", unknown);
-    expect(report.lasting).toBeUndefined();
+    expect(report.persistent).toBeUndefined();
 
     report.failed("sync", unknown);
-    expect(report.lasting).toBe(unknown);
-    report.answered("sync");
-    expect(report.lasting).toBeUndefined();
+    expect(report.persistent).toBe(unknown);
+    report.recordSuccess("sync");
+    expect(report.persistent).toBeUndefined();
   });
 });
 

@@ -25,9 +25,9 @@ function createReporter() {
 describe("local refusals", () => {
   it("are reported as one item per session, with a count and all fields that differed", async () => {
     const { clock, transport, counters, reporter } = createReporter();
-    for (let seen = 0; seen < 5; seen += 1) reporter.noteMismatch("a", ["ip_address"]);
-    reporter.noteMismatch("a", ["device_id"]);
-    reporter.noteMismatch("b", ["ip_address"]);
+    for (let seen = 0; seen < 5; seen += 1) reporter.recordMismatch("a", ["ip_address"]);
+    reporter.recordMismatch("a", ["device_id"]);
+    reporter.recordMismatch("b", ["ip_address"]);
     expect(transport.reports).toEqual([]);
     await clock.advanceAsync(FLUSH_MS);
 
@@ -50,7 +50,7 @@ describe("local refusals", () => {
   it("beyond 64 sessions are reported only as a count", async () => {
     const { clock, transport, reporter } = createReporter();
     for (let session = 0; session < 1_000; session += 1) {
-      reporter.noteMismatch(`session-${session}`, ["ip_address"]);
+      reporter.recordMismatch(`session-${session}`, ["ip_address"]);
     }
     await clock.advanceAsync(FLUSH_MS);
 
@@ -61,12 +61,12 @@ describe("local refusals", () => {
   it("are retried in the next report after a failure", async () => {
     const { clock, transport, reporter } = createReporter();
     transport.reportOutcome = authorityError("overloaded", 60_000);
-    reporter.noteMismatch("a", ["ip_address"]);
+    reporter.recordMismatch("a", ["ip_address"]);
     await clock.advanceAsync(FLUSH_MS);
     transport.reportOutcome = authorityError("unreachable");
     await clock.advanceAsync(FLUSH_MS);
     transport.reportOutcome = undefined;
-    reporter.noteMismatch("a", ["ip_address"]);
+    reporter.recordMismatch("a", ["ip_address"]);
     await clock.advanceAsync(FLUSH_MS);
 
     expect(transport.reports.map(({ refusals }) => refusals[0]?.count)).toEqual([1, 1, 2]);
@@ -77,10 +77,10 @@ describe("local refusals", () => {
     async (reason) => {
       const { clock, transport, counters, reporter } = createReporter();
       transport.reportOutcome = authorityError(reason);
-      reporter.noteMismatch("a", ["ip_address"]);
+      reporter.recordMismatch("a", ["ip_address"]);
       await clock.advanceAsync(FLUSH_MS);
       transport.reportOutcome = undefined;
-      reporter.noteMismatch("b", ["ip_address"]);
+      reporter.recordMismatch("b", ["ip_address"]);
       await clock.advanceAsync(10 * 60_000 - 1);
       expect(transport.reports).toHaveLength(1);
       await clock.advanceAsync(1);
@@ -92,9 +92,9 @@ describe("local refusals", () => {
 
   it("are flushed on close, and not reported afterwards", async () => {
     const { clock, transport, reporter } = createReporter();
-    reporter.noteMismatch("a", ["ip_address"]);
+    reporter.recordMismatch("a", ["ip_address"]);
     await reporter.close();
-    reporter.noteMismatch("b", ["ip_address"]);
+    reporter.recordMismatch("b", ["ip_address"]);
     await clock.advanceAsync(FLUSH_MS);
 
     expect(transport.reports).toHaveLength(1);
@@ -104,12 +104,12 @@ describe("local refusals", () => {
   it("that are routine are counted by outcome, and retried with the others", async () => {
     const { clock, transport, counters, reporter } = createReporter();
     for (const outcome of ["revoked", "not-found", "revoked"] as const) {
-      reporter.noteRoutine(outcome);
+      reporter.recordRoutine(outcome);
     }
     transport.reportOutcome = authorityError("unreachable");
     await clock.advanceAsync(FLUSH_MS);
     transport.reportOutcome = undefined;
-    reporter.noteRoutine("insufficient-aal");
+    reporter.recordRoutine("insufficient-aal");
     await clock.advanceAsync(FLUSH_MS);
 
     const counts = new Map([
@@ -124,8 +124,8 @@ describe("local refusals", () => {
   it("are counted as dropped if the authority is unreachable on close", async () => {
     const { transport, counters, reporter } = createReporter();
     transport.reportOutcome = authorityError("unreachable");
-    for (let seen = 0; seen < 3; seen += 1) reporter.noteMismatch("a", ["ip_address"]);
-    reporter.noteRoutine("rotated");
+    for (let seen = 0; seen < 3; seen += 1) reporter.recordMismatch("a", ["ip_address"]);
+    reporter.recordRoutine("rotated");
 
     await reporter.close();
 
@@ -140,7 +140,7 @@ describe("local refusals", () => {
       transport.reportRefusals = reportRefusals;
       await new Promise((_resolve, reject) => answers.push(reject));
     };
-    reporter.noteMismatch("a", ["ip_address"]);
+    reporter.recordMismatch("a", ["ip_address"]);
     await clock.advanceAsync(FLUSH_MS);
 
     const closing = reporter.close();

@@ -1,5 +1,5 @@
 import type { Revision } from "#client/base/revision.js";
-import { effectOnSession, noteValid } from "#client/watch/session-effect.js";
+import { effectOnSession, recordValid } from "#client/watch/session-effect.js";
 import type { LogEvent } from "#client/watch/watch-event.js";
 import { expect, it } from "vitest";
 
@@ -34,7 +34,7 @@ it.each<[string, Partial<LogEvent>, unknown[]]>([
   const event = { ...revoked(rev(5)), cutoff: undefined, checkpoint: "", ...fields };
   function effect(validAt?: Revision): string {
     const validated = session();
-    if (validAt !== undefined) noteValid(validated, validAt);
+    if (validAt !== undefined) recordValid(validated, validAt);
     return effectOnSession(event, validated).kind;
   }
 

@@ -20,7 +20,7 @@ class FakeStore {
     return new RevocationSweeper({
       clock: this.clock,
       intervalMs,
-      settle: (partition, pauseMs) => this.#sweep(partition, pauseMs),
+      sweep: (partition, pauseMs) => this.#sweep(partition, pauseMs),
     });
   }
 
@@ -73,10 +73,10 @@ describe("RevocationSweeper", () => {
     sweeper.start();
     store.left.set(3, 100);
 
-    sweeper.hurry(3);
+    sweeper.sweepSoon(3);
     await store.clock.advanceAsync(0);
     expect(store.steps).toBe(1);
-    sweeper.hurry(3);
+    sweeper.sweepSoon(3);
     await store.clock.advanceAsync(STEP_MS * 8);
     expect(store.steps).toBe(1);
   });
@@ -86,7 +86,7 @@ describe("RevocationSweeper", () => {
     const dying = store.sweeper();
     dying.start();
     store.fill(2);
-    dying.hurry(0);
+    dying.sweepSoon(0);
     await store.clock.advanceAsync(1);
     dying.stop();
     const steps = store.steps;
@@ -116,14 +116,14 @@ describe("RevocationSweeper", () => {
     store.fill(1);
     const off = store.sweeper(0);
     off.start();
-    off.hurry(0);
+    off.sweepSoon(0);
     await store.clock.advanceAsync(5_000);
     expect(store.polls).toBe(0);
 
     const sweeper = store.sweeper();
     sweeper.start();
     sweeper.stop();
-    sweeper.hurry(0);
+    sweeper.sweepSoon(0);
     expect(store.clock.timerCount).toBe(0);
   });
 });

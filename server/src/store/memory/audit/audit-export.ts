@@ -22,8 +22,8 @@ export class AuditExport {
   }
 
   /** Counts a dropped entry as missed if an exporter has run but has not exported that entry. */
-  forget({ offset: place }: AuditEntry): void {
-    if (this.#exported !== undefined && encodeOffset(place) > this.#exported) this.#missed += 1;
+  forget({ offset }: AuditEntry): void {
+    if (this.#exported !== undefined && encodeOffset(offset) > this.#exported) this.#missed += 1;
   }
 
   /**
@@ -36,8 +36,8 @@ export class AuditExport {
     nowMs: number,
     read: (after: number) => readonly AuditEntry[],
   ): ExportBatch | undefined {
-    const place = written?.offset === undefined ? 0 : encodeOffset(written.offset);
-    this.#exported = Math.max(this.#exported ?? 0, place);
+    const offset = written?.offset === undefined ? 0 : encodeOffset(written.offset);
+    this.#exported = Math.max(this.#exported ?? 0, offset);
     this.#acknowledged = Math.max(this.#acknowledged, written?.missed ?? 0);
     if (this.#claim.exporter !== exporter && nowMs < this.#claim.untilMs) {
       return undefined;

@@ -38,7 +38,7 @@ export class MemoryArchive {
 
   /** Returns the queued sessions whose data contains `bytes`. */
   find(bytes: Buffer): SessionRecord[] {
-    return [...this.#waiting.values()].filter(({ data: facts }) => facts.includes(bytes));
+    return [...this.#waiting.values()].filter(({ data }) => data.includes(bytes));
   }
 
   /** Takes a session out of the queue. */

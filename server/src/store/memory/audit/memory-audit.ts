@@ -39,7 +39,7 @@ export class MemoryAudit {
   readonly #streams = forEachStream((): Held[] => []);
   readonly #shares = forEachStream(() => new AuditShares());
   readonly #exports = forEachStream(() => new AuditExport());
-  readonly #displaced = forEachStream(() => 0);
+  readonly #evicted = forEachStream(() => 0);
   readonly #limits: AuditLimits;
 
   constructor(limits: AuditLimits) {
@@ -54,7 +54,7 @@ export class MemoryAudit {
     if (this.#limits.length === 0) return;
     const entries = this.#streams[stream];
     const newest = entries.at(-1)?.entry.offset;
-    const place = Math.max(
+    const offset = Math.max(
       encodeOffset({ atMs: Math.floor(nowMs), order: 0 }),
       newest === undefined ? 0 : encodeOffset(newest) + 1,
     );
@@ -62,9 +62,9 @@ export class MemoryAudit {
       const owner = this.#shares[stream].longest;
       const position = entries.findIndex((held) => held.owner === owner);
       this.#remove(stream, position, 1);
-      this.#displaced[stream] += 1;
+      this.#evicted[stream] += 1;
     }
-    const added = { ...EMPTY, ...entry, offset: decodeOffset(place) };
+    const added = { ...EMPTY, ...entry, offset: decodeOffset(offset) };
     entries.push({ owner: ownerOf(added), entry: added });
     this.#shares[stream].count(added, 1);
   }
@@ -74,21 +74,21 @@ export class MemoryAudit {
     const entries = this.#streams[stream];
     const end = before === undefined ? entries.length : countBefore(entries, before);
     const since = countBefore(entries, { atMs: query.sinceMs ?? 0, order: 0 });
-    const look = Math.min(Math.max(query.scanLimit ?? AUDIT_SCAN_MAX, 1), AUDIT_SCAN_MAX);
-    const looked = entries
-      .slice(Math.max(since, end - look), Math.max(since, end))
+    const scanLimit = Math.min(Math.max(query.scanLimit ?? AUDIT_SCAN_MAX, 1), AUDIT_SCAN_MAX);
+    const scanned = entries
+      .slice(Math.max(since, end - scanLimit), Math.max(since, end))
       .map(({ entry }) => entry)
       .reverse();
-    const most = Math.min(Math.max(limit, 1), AUDIT_READ_MAX);
-    const found = looked.filter((entry) => matches(entry, query.filter)).slice(0, most);
-    const last = found.length === most ? found.at(-1) : undefined;
+    const count = Math.min(Math.max(limit, 1), AUDIT_READ_MAX);
+    const found = scanned.filter((entry) => matches(entry, query.filter)).slice(0, count);
+    const last = found.length === count ? found.at(-1) : undefined;
     return last === undefined
       ? {
           entries: found,
-          through: looked.length === look ? looked.at(-1)?.offset : undefined,
-          scanned: looked.length,
+          through: scanned.length === scanLimit ? scanned.at(-1)?.offset : undefined,
+          scanned: scanned.length,
         }
-      : { entries: found, through: last.offset, scanned: looked.indexOf(last) + 1 };
+      : { entries: found, through: last.offset, scanned: scanned.indexOf(last) + 1 };
   }
 
   /** Returns the entries that have not been exported yet, oldest first. */
@@ -108,7 +108,7 @@ export class MemoryAudit {
       stream,
       entries: entries.length,
       oldestAgeMs: oldest === undefined ? 0 : Math.max(0, nowMs - oldest),
-      evicted: this.#displaced[stream],
+      evicted: this.#evicted[stream],
       missed: this.#exports[stream].missed,
     };
   }
@@ -168,8 +168,8 @@ function countBefore(entries: readonly Held[], before: AuditOffset): number {
   let high = entries.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    const place = entries[middle]?.entry.offset;
-    if (place !== undefined && encodeOffset(place) < encodeOffset(before)) {
+    const offset = entries[middle]?.entry.offset;
+    if (offset !== undefined && encodeOffset(offset) < encodeOffset(before)) {
       low = middle + 1;
     } else {
       high = middle;

@@ -55,7 +55,7 @@ export class CutoffTable {
   }
 
   /** False if the cutoff would exceed the tenant's limit of `CLIENT_CUTOFFS_MAX`. */
-  hasRoomFor(scope: CutoffScope, isInstant: boolean): boolean {
+  hasCapacityFor(scope: CutoffScope, isInstant: boolean): boolean {
     if (scope.kind !== "client") {
       return true;
     }

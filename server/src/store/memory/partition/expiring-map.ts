@@ -21,9 +21,9 @@ export class ExpiringMap<Value> {
     return entry !== undefined && nowMs < entry.untilMs ? entry.value : undefined;
   }
 
-  /** Sets a key's value, and retains it at least until `atLeastMs`. */
-  write(key: string, value: Value, atLeastMs: number): void {
-    const untilMs = Math.max(atLeastMs, this.expiryOf(key) ?? 0);
+  /** Sets a key's value, and retains it at least until `minTtlMs`. */
+  write(key: string, value: Value, minTtlMs: number): void {
+    const untilMs = Math.max(minTtlMs, this.expiryOf(key) ?? 0);
     this.#entries.set(key, { value, untilMs });
     this.#queue.set(key, untilMs);
   }

@@ -17,16 +17,16 @@ export class ImportMappings {
   /**
    * Returns the session id in an import mapping, or undefined if the mapping is missing or expired.
    */
-  read(ticket: string, nowMs: number): string | undefined {
-    return this.#entries.read(ticket, nowMs);
+  read(mappingKey: string, nowMs: number): string | undefined {
+    return this.#entries.read(mappingKey, nowMs);
   }
 
   /**
    * Writes an import mapping, unless an existing one already lasts at least as long. Throws
    * `StoreFullError` at the limit.
    */
-  write(ticket: string, sessionId: string, untilMs: number): void {
-    const expiryMs = this.#entries.expiryOf(ticket);
+  write(mappingKey: string, sessionId: string, untilMs: number): void {
+    const expiryMs = this.#entries.expiryOf(mappingKey);
     if (expiryMs === undefined && this.#entries.size >= MAPPINGS_MAX) {
       throw new StoreFullError(
         "Cannot store an import mapping: the memory store has reached its limit of " +
@@ -34,7 +34,7 @@ export class ImportMappings {
       );
     }
     if (expiryMs !== undefined && expiryMs >= untilMs) return;
-    this.#entries.write(ticket, sessionId, untilMs);
+    this.#entries.write(mappingKey, sessionId, untilMs);
   }
 
   /** Drops at most `limit` expired mappings. */

@@ -2,7 +2,7 @@ import type { RevocationEvent } from "../../../session/event.js";
 import { compareRevisions, type Revision } from "../../../session/revision.js";
 import { decideResume, type Fork } from "../../../session/rules/resume.js";
 import {
-  AGEING_DELAY_MS,
+  TRIM_DELAY_MS,
   AGEING_KEEPS_MAX,
   PULL_MAX,
   type PullResult,
@@ -66,7 +66,7 @@ export class MemoryLog {
   /** Drops the events that are older than the retention period, by the same rules as Redis. */
   age(nowMs: number): void {
     const dueMs = nowMs - this.#limits.logRetentionMs;
-    if ((this.#events[0]?.atMs ?? Infinity) + AGEING_DELAY_MS > dueMs) return;
+    if ((this.#events[0]?.atMs ?? Infinity) + TRIM_DELAY_MS > dueMs) return;
     const due = this.#events.findLastIndex(({ atMs }) => atMs <= dueMs) + 1;
     const dropped = this.#events.splice(0, Math.max(due, this.size - AGEING_KEEPS_MAX));
     this.#trimmedThrough = dropped.at(-1)?.revision ?? this.#trimmedThrough;
@@ -82,9 +82,9 @@ export class MemoryLog {
       return { head, verdict, events: [], through: head };
     }
     const first = this.#indexAfter(from);
-    const most = Math.min(Math.max(limit, 1), PULL_MAX);
-    const events = this.#events.slice(first, first + most);
-    const last = events.length === most ? events.at(-1) : undefined;
+    const count = Math.min(Math.max(limit, 1), PULL_MAX);
+    const events = this.#events.slice(first, first + count);
+    const last = events.length === count ? events.at(-1) : undefined;
     return { head, verdict, events, through: last?.revision ?? head };
   }
 

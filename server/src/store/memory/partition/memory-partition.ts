@@ -40,13 +40,13 @@ interface PartitionOptions {
 }
 
 /**
- * The state of a sweep over all sessions. `again` is true if another cutoff arrived after the sweep
+ * The state of a sweep over all sessions. `needsRerun` is true if another cutoff arrived after the sweep
  * began.
  */
-interface Settling {
+interface PendingSweep {
   readonly walk: Iterator<MemoryRecord>;
-  readonly hasBegun: boolean;
-  readonly again: boolean;
+  readonly isStarted: boolean;
+  readonly needsRerun: boolean;
 }
 
 /**
@@ -93,7 +93,7 @@ export class MemoryPartition {
    * The sweep that marks the sessions covered by a cutoff as revoked, or undefined if none is
    * pending.
    */
-  pendingSweep: Settling | undefined;
+  pendingSweep: PendingSweep | undefined;
   /** The most recently set incident mode. */
   incident: IncidentState = { mode: undefined, rank: 0 };
   readonly #indexes = new Map<string, SubjectIndex>();
@@ -237,7 +237,7 @@ export class MemoryPartition {
     });
     const entry = {
       eventId,
-      ...whose(record),
+      ...ownerOf(record),
       reason: end.reason,
       initiatingEntity: end.initiatingEntity,
       reasonAdmin: asked.reasonAdmin ?? "",
@@ -253,7 +253,7 @@ export class MemoryPartition {
    * revocation already has one and an expiry needs none.
    */
   markEnded(record: MemoryRecord, ended: RecordedEnd): void {
-    if (record.ended === undefined) this.#conclude(record, ended);
+    if (record.ended === undefined) this.#recordEnd(record, ended);
     record.ended = ended;
     this.unindex(record);
     this.schedule(record, retainedUntilMs(record, ended));
@@ -306,14 +306,14 @@ export class MemoryPartition {
    * Updates the counts, statistics and archive when a session first ends, and audits an expiry. It
    * does not run again if an expired session is revoked later.
    */
-  #conclude(record: MemoryRecord, ended: RecordedEnd): void {
+  #recordEnd(record: MemoryRecord, ended: RecordedEnd): void {
     const nowMs = this.now();
     this.counts.remove(record.tenantKey, this.cutoffs.isUnderTenant(record, record));
     this.statistics.countEnd(record, ended, nowMs);
     this.archive.add(toSessionRecord(record, { ...ended, kind: "dead" }, nowMs));
     if (ended.revision !== undefined) return;
     const reasonAdmin = ended.outcome === "expired-idle" ? "EXPIRED_IDLE" : "EXPIRED_ABSOLUTE";
-    const entry = { eventId: `${record.sessionId}.expiry`, ...whose(record), reasonAdmin };
+    const entry = { eventId: `${record.sessionId}.expiry`, ...ownerOf(record), reasonAdmin };
     this.audit.append("expired", { method: "expiry", caller: "", ...entry }, nowMs);
   }
 
@@ -324,7 +324,7 @@ export class MemoryPartition {
 }
 
 /** The fields of an audit entry that name a session. */
-export function whose({
+export function ownerOf({
   tenantId,
   subject,
   sessionId,

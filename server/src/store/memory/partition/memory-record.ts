@@ -102,9 +102,9 @@ export function isForeign(
   }
   const { tenantIds, subject, recoveryDigest } = precondition;
   const isOfTenant = tenantIds?.some((id) => id === record?.tenantId) ?? true;
-  const isTheirs = subject === undefined || subject === record?.subject;
+  const isOwner = subject === undefined || subject === record?.subject;
   const isHeld = recoveryDigest === undefined || recoveryDigest === record?.recoveryDigest;
-  return !isOfTenant || !isTheirs || !isHeld;
+  return !isOfTenant || !isOwner || !isHeld;
 }
 
 /** Converts a record to the `SessionRecord` that the store returns. */

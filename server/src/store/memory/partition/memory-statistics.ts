@@ -27,11 +27,11 @@ interface Tally {
 interface Day {
   /** The tallies by tenant key. The empty key holds the total of all tenants. */
   readonly tallies: Map<string, Tally>;
-  isCrowded: boolean;
+  hasTooManyTenants: boolean;
 }
 
 /** An event to count. The tenant's session count has already changed by `change`. */
-interface Happening {
+interface Occurrence {
   readonly tenantKey: string;
   readonly counts: Counts;
   readonly change: -1 | 0 | 1;
@@ -43,7 +43,7 @@ interface Happening {
  * equivalent.
  */
 export class MemoryStatistics {
-  readonly lasted = new Map(["lasted", ...LIFETIME_BUCKETS].map((name) => [name, 0]));
+  readonly lifetimes = new Map(["lasted", ...LIFETIME_BUCKETS].map((name) => [name, 0]));
   peak = 0;
   expired = 0;
   reaped = 0;
@@ -74,7 +74,7 @@ export class MemoryStatistics {
     if (end.reason !== "replaced") {
       const seconds = Math.max(0, Math.floor((end.atMs - record.createdAtMs) / 1_000));
       const bucket = AGE_BOUNDS_SECONDS.filter((bound) => seconds > bound).length;
-      addCounts(this.lasted, counts.set("lasted", seconds).set(`lasted:${bucket}`, 1));
+      addCounts(this.lifetimes, counts.set("lasted", seconds).set(`lasted:${bucket}`, 1));
     }
     if (revision === undefined) this.expired += 1;
     counts.set(`ended:${revision === undefined ? outcome : end.reason}`, 1);
@@ -94,18 +94,18 @@ export class MemoryStatistics {
       return {
         counts: new Map(counts),
         subjects: subjects.size,
-        hasTooManyTenants: day?.isCrowded ?? false,
+        hasTooManyTenants: day?.hasTooManyTenants ?? false,
       };
     });
     return { subjects: all.size, days: read };
   }
 
-  #count({ tenantKey, counts, change, subjectKey }: Happening, nowMs: number): void {
+  #count({ tenantKey, counts, change, subjectKey }: Occurrence, nowMs: number): void {
     const day = this.#dayOf(Math.floor(nowMs / DAY_MS));
     const hour = Math.floor((nowMs % DAY_MS) / HOUR_MS);
     const hasOwn = day.tallies.has(tenantKey) || day.tallies.size <= STATISTICS_TENANTS_MAX;
-    day.isCrowded ||= !hasOwn;
-    const hasRoom = (day.tallies.get("")?.subjects.size ?? 0) < DAY_SUBJECTS_MAX;
+    day.hasTooManyTenants ||= !hasOwn;
+    const hasCapacity = (day.tallies.get("")?.subjects.size ?? 0) < DAY_SUBJECTS_MAX;
     for (const key of hasOwn ? ["", tenantKey] : [""]) {
       const tally = day.tallies.get(key) ?? emptyTally();
       day.tallies.set(key, tally);
@@ -113,7 +113,7 @@ export class MemoryStatistics {
       const peak = tally.counts.get(`peak:${hour}`);
       if (peak === undefined) tally.counts.set(`from:${hour}`, live - change);
       addCounts(tally.counts, counts).set(`peak:${hour}`, Math.max(peak ?? live - change, live));
-      if (subjectKey !== undefined && hasRoom) tally.subjects.add(subjectKey);
+      if (subjectKey !== undefined && hasCapacity) tally.subjects.add(subjectKey);
     }
   }
 
@@ -122,7 +122,10 @@ export class MemoryStatistics {
       if (old > number - STATISTICS_DAYS_MAX) break;
       this.#days.delete(old);
     }
-    const day = this.#days.get(number) ?? { tallies: new Map<string, Tally>(), isCrowded: false };
+    const day = this.#days.get(number) ?? {
+      tallies: new Map<string, Tally>(),
+      hasTooManyTenants: false,
+    };
     this.#days.set(number, day);
     return day;
   }

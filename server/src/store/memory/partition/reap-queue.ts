@@ -1,4 +1,4 @@
-interface Appointment {
+interface QueueEntry {
   readonly sessionId: string;
   readonly atMs: number;
 }
@@ -10,7 +10,7 @@ interface Appointment {
  * entry.
  */
 export class ReapQueue {
-  readonly #heap: Appointment[] = [];
+  readonly #heap: QueueEntry[] = [];
   readonly #indexOf = new Map<string, number>();
 
   /**
@@ -30,7 +30,7 @@ export class ReapQueue {
   /** Schedules an id for `atMs`, replacing any time that it was scheduled for. */
   set(sessionId: string, atMs: number): void {
     this.delete(sessionId);
-    this.#place({ sessionId, atMs }, this.#heap.length);
+    this.#setAt({ sessionId, atMs }, this.#heap.length);
     this.#rise(this.#heap.length - 1);
   }
 
@@ -43,7 +43,7 @@ export class ReapQueue {
     this.#indexOf.delete(sessionId);
     const last = this.#heap.pop();
     if (last !== undefined && index < this.#heap.length) {
-      this.#place(last, index);
+      this.#setAt(last, index);
       this.#rise(index);
       this.#sink(index);
     }
@@ -55,9 +55,9 @@ export class ReapQueue {
     return first !== undefined && first.atMs <= nowMs ? first.sessionId : undefined;
   }
 
-  #place(appointment: Appointment, index: number): void {
-    this.#heap[index] = appointment;
-    this.#indexOf.set(appointment.sessionId, index);
+  #setAt(entry: QueueEntry, index: number): void {
+    this.#heap[index] = entry;
+    this.#indexOf.set(entry.sessionId, index);
   }
 
   #rise(from: number): void {
@@ -84,8 +84,8 @@ export class ReapQueue {
     if (below === undefined || above === undefined || !this.#isEarlier(child, parent)) {
       return false;
     }
-    this.#place(below, parent);
-    this.#place(above, child);
+    this.#setAt(below, parent);
+    this.#setAt(above, child);
     return true;
   }
 

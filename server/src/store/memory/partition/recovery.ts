@@ -98,7 +98,7 @@ export function inherit(latest: MemoryRecord, recovered: MemoryRecord): MemoryRe
 }
 
 /** Records that the ended session `record` was recovered as the session `latest`. */
-export function handOver(
+export function transfer(
   partition: MemoryPartition,
   record: MemoryRecord,
   latest: MemoryRecord,

@@ -99,13 +99,13 @@ export class SubjectIndex {
   }
 
   /** Returns the array index of the first entry at or after a cursor. */
-  #indexFrom(place: ListCursor): number {
+  #indexFrom(cursor: ListCursor): number {
     let low = 0;
     let high = this.#entries.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const entry = this.#entries[middle];
-      if (entry !== undefined && compareCursors(entry, place) < 0) {
+      if (entry !== undefined && compareCursors(entry, cursor) < 0) {
         low = middle + 1;
       } else {
         high = middle;

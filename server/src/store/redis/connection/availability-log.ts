@@ -25,16 +25,16 @@ const PULL: ScriptName = "pull_revocations";
 const PASSING = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY"]);
 
 /** Call failures that may only be symptoms of a connection error, which is then logged instead. */
-const CONSEQUENCES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);
+const SECONDARY_CODES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);
 
 /** Unspecific connection errors, which never replace a more specific reason. */
-const VAGUE = new Set(["CLOSED", "UNKNOWN"]);
+const UNSPECIFIC_CODES = new Set(["CLOSED", "UNKNOWN"]);
 
 /**
  * Errors that only mean that an open connection closed. The reconnect attempt gives a better
  * reason.
  */
-const BREAKS = new Set(["ECONNRESET", "EPIPE"]);
+const DISCONNECT_CODES = new Set(["ECONNRESET", "EPIPE"]);
 
 /** Combines the state of all Redis connections and logs each change. */
 export class LinkState {
@@ -69,13 +69,13 @@ export class LinkState {
 
   /** Records a connection error as the reason for the current or the next disconnect. */
   connectionFailed(reason: string): void {
-    if (reason === "CLOSED" || (VAGUE.has(reason) && this.#cause !== "CLOSED")) {
+    if (reason === "CLOSED" || (UNSPECIFIC_CODES.has(reason) && this.#cause !== "CLOSED")) {
       return;
     }
     this.#cause = reason;
     if (this.#downBy !== undefined) {
       this.#downBy = reason;
-      this.note();
+      this.report();
     }
   }
 
@@ -98,7 +98,7 @@ export class LinkState {
 
   /** Returns the connection error behind a call's failure if one is known, otherwise `reason`. */
   causeOf(reason: string): string {
-    return CONSEQUENCES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
+    return SECONDARY_CODES.has(reason) && this.#cause !== "CLOSED" ? this.#cause : reason;
   }
 
   /** True if a connection is down for an unknown reason, which the reconnect attempt may reveal. */
@@ -107,27 +107,27 @@ export class LinkState {
   }
 
   /** Logs the state if it has changed. */
-  note(): void {
-    const trouble = this.#downBy ?? this.#reasons();
-    const brokeAtMs = this.#takeBreak();
-    if (trouble !== undefined || brokeAtMs !== undefined) {
-      this.#report.record(trouble ?? "CLOSED", brokeAtMs);
+  report(): void {
+    const problem = this.#downBy ?? this.#reasons();
+    const disconnectedAtMs = this.#takeDisconnect();
+    if (problem !== undefined || disconnectedAtMs !== undefined) {
+      this.#report.record(problem ?? "CLOSED", disconnectedAtMs);
     }
-    if (trouble === undefined && this.#connections.every(({ isRead }) => isRead)) {
+    if (problem === undefined && this.#connections.every(({ isRead }) => isRead)) {
       this.#cause = "CLOSED";
       this.#report.record(undefined);
     }
   }
 
   /** Returns and clears the time of the earliest disconnect that has not been logged, if any. */
-  #takeBreak(): number | undefined {
-    const instants = this.#connections.flatMap(({ brokeAtMs }) => brokeAtMs ?? []);
-    for (const connection of this.#connections) connection.brokeAtMs = undefined;
+  #takeDisconnect(): number | undefined {
+    const instants = this.#connections.flatMap(({ disconnectedAtMs }) => disconnectedAtMs ?? []);
+    for (const connection of this.#connections) connection.disconnectedAtMs = undefined;
     return instants.length === 0 ? undefined : Math.min(...instants);
   }
 
   #reasons(): string | undefined {
-    const reasons = new Set(this.#connections.flatMap(({ troubles }) => [...troubles.values()]));
+    const reasons = new Set(this.#connections.flatMap(({ problems }) => [...problems.values()]));
     return reasons.size === 0 ? undefined : [...reasons].sort().join(", ");
   }
 }
@@ -139,12 +139,12 @@ export class ConnectionState {
    * The time of a disconnect without a known reason. It is logged after the next connection
    * attempt.
    */
-  brokeAtMs: number | undefined;
+  disconnectedAtMs: number | undefined;
   /**
    * The reason for each current failure, keyed by partition number for pulls and by name for other
    * scripts.
    */
-  readonly troubles = new Map<number | string, string>();
+  readonly problems = new Map<number | string, string>();
   readonly #state: LinkState;
   readonly #partitions: readonly number[];
   /** The partitions that no pull has read since the connection came up. */
@@ -163,7 +163,7 @@ export class ConnectionState {
 
   /** Notes an error of the connection. */
   connectionFailed(reason: string): void {
-    if (!this.isDown && BREAKS.has(reason)) return;
+    if (!this.isDown && DISCONNECT_CODES.has(reason)) return;
     this.#state.connectionFailed(reason);
   }
 
@@ -171,12 +171,13 @@ export class ConnectionState {
   down(): void {
     const atMs = this.#state.connectionDown();
     this.isDown = true;
-    this.troubles.clear();
+    this.problems.clear();
     for (const partition of this.#partitions) this.#unread.add(partition);
     // If the reason is unknown, delay the log line: the reconnect attempt will either reveal it or
     // succeed.
-    if (this.#state.isDownWithoutReason && this.brokeAtMs === undefined) this.brokeAtMs = atMs;
-    else this.#state.note();
+    if (this.#state.isDownWithoutReason && this.disconnectedAtMs === undefined)
+      this.disconnectedAtMs = atMs;
+    else this.#state.report();
   }
 
   /** Records that the connection is up. It counts as healthy once every partition has been read. */
@@ -186,12 +187,12 @@ export class ConnectionState {
   }
 
   /** Records that a script succeeded in a partition. */
-  answered(script: ScriptName, partition: number): void {
+  recordSuccess(script: ScriptName, partition: number): void {
     const key = script === PULL ? partition : script;
     const wasUnread = script === PULL && this.#unread.delete(partition);
-    const wasInTrouble = this.troubles.size > 0 && this.troubles.delete(key);
+    const hadProblem = this.problems.size > 0 && this.problems.delete(key);
     // A success here does not change the overall state while another connection is down.
-    if ((wasUnread || wasInTrouble) && !this.#state.isDownWithoutReason) this.#state.note();
+    if ((wasUnread || hadProblem) && !this.#state.isDownWithoutReason) this.#state.report();
   }
 
   /** Notes that a script failed in a partition. */
@@ -204,25 +205,22 @@ export class ConnectionState {
       // The connection's error event or the reconnect attempt will supply the reason.
       this.#unread.add(partition);
     } else if (!this.isDown) {
-      this.troubles.set(script === PULL ? partition : script, known);
-      this.#state.note();
+      this.problems.set(script === PULL ? partition : script, known);
+      this.#state.report();
     }
   }
 }
 
-function logState(
-  log: Log,
-  { problem: trouble, problemMs: troubledMs, isRepeat, changesUntold }: ReportedState,
-): void {
+function logState(log: Log, { problem, problemMs, isRepeat, changesUntold }: ReportedState): void {
   const unlogged = changesUntold === 0 ? {} : { changesUntold };
-  const forMs = Math.round(troubledMs);
-  if (trouble === undefined) {
+  const forMs = Math.round(problemMs);
+  if (problem === undefined) {
     log.info({ afterMs: forMs, ...unlogged }, "Redis is available for all partitions");
     return;
   }
-  const meaning = trouble.split(", ").map(explainReason).join("; ");
+  const meaning = problem.split(", ").map(explainReason).join("; ");
   log.warn(
-    { reason: trouble, forMs, ...unlogged },
+    { reason: problem, forMs, ...unlogged },
     `Requests to Redis are ${isRepeat ? "still failing" : "failing"}: ${meaning}`,
   );
 }

@@ -5,7 +5,7 @@ import { failureReason } from "./failure-reason.js";
 import type { RedisCredentials } from "./login.js";
 
 /** Reason codes that only say that a connection has ended, and not why. */
-const VAGUE = new Set(["CLOSED", "UNKNOWN"]);
+const UNSPECIFIC_CODES = new Set(["CLOSED", "UNKNOWN"]);
 
 /** A cluster has reported its primaries, but at least one of them accepts no connection. */
 export class UnreachablePrimaryError extends Error {
@@ -34,14 +34,14 @@ export async function connectOnce(
   const nodeReasons = new Map<string, string>();
   client.on("node error", (error: Error, address: string) => {
     const reason = failureReason(error);
-    if (!VAGUE.has(reason)) nodeReasons.set(address, reason);
+    if (!UNSPECIFIC_CODES.has(reason)) nodeReasons.set(address, reason);
   });
   await new Promise<void>((resolve, reject) => {
     let attemptsLeft = 1 + otherPasswords.length;
     let cause = new Error("Connection is closed.");
     for (const event of ["error", "node error"]) {
       client.on(event, (error: Error) => {
-        if (!VAGUE.has(failureReason(error))) cause = error;
+        if (!UNSPECIFIC_CODES.has(failureReason(error))) cause = error;
       });
     }
     client.on("connecting", () => {

@@ -156,15 +156,15 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
     });
     return cluster;
   }
-  let isLeaving = false;
+  let isReconnecting = false;
   /**
    * Requests one reconnect after READONLY. If a failover keeps the same address, the existing
    * connection still leads to the old primary, which is now a Redis replica.
    */
   function leaveOnce(error: Error): boolean {
-    const leaves = !isLeaving && error.message.startsWith("READONLY");
-    isLeaving ||= leaves;
-    return leaves;
+    const mustReconnect = !isReconnecting && error.message.startsWith("READONLY");
+    isReconnecting ||= mustReconnect;
+    return mustReconnect;
   }
   const client: Redis = new Redis({
     ...shared,
@@ -178,7 +178,7 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
     reconnectOnError: leaveOnce,
   });
   client.on("close", () => {
-    isLeaving = false;
+    isReconnecting = false;
   });
   login.maintain(client);
   requireDatabase(client, target.database);

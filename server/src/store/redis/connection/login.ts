@@ -38,7 +38,7 @@ export class Login {
   readonly #target: RedisTarget;
   readonly #credentials: () => RedisCredentials;
   /** Selects a reading of the password file. It advances when Redis refuses that reading. */
-  #turn = 0;
+  #attempt = 0;
 
   constructor(target: RedisTarget, credentials: () => RedisCredentials) {
     this.#target = target;
@@ -68,7 +68,7 @@ export class Login {
     };
     connection.on("ready", schedule);
     connection.on("close", () => timer?.cancel());
-    connection.on("error", this.#noteRefusal);
+    connection.on("error", this.#onRejected);
   }
 
   /** Sends AUTH once for a new password. If Redis refuses it, the previous login stays valid. */
@@ -79,18 +79,18 @@ export class Login {
     const { username, password: current } = options;
     if (typeof current !== "string" || current === before) return;
     const login = typeof username === "string" ? [username, current] : [current];
-    connection.call("AUTH", login).catch(this.#noteRefusal);
+    connection.call("AUTH", login).catch(this.#onRejected);
   }
 
   #current(): string | undefined {
     const passwords = passwordsOf(this.#target, this.#credentials());
-    return passwords[this.#turn % passwords.length];
+    return passwords[this.#attempt % passwords.length];
   }
 
-  readonly #noteRefusal = (error: Error & { command?: { args?: unknown[] } }): void => {
+  readonly #onRejected = (error: Error & { command?: { args?: unknown[] } }): void => {
     // Several connections may report the same password, which must advance the turn only once.
     if (error.message.startsWith("WRONGPASS") && error.command?.args?.at(-1) === this.#current()) {
-      this.#turn += 1;
+      this.#attempt += 1;
     }
   };
 }

@@ -19,14 +19,14 @@ interface Mutation {
    * partition is added, unless it is an array.
    */
   readonly command: object;
-  readonly facts?: Buffer | undefined;
-  /** Sent after `facts`, and only together with them. */
+  readonly data?: Buffer | undefined;
+  /** Sent after `data`, and only together with them. */
   readonly privateData?: Buffer | undefined;
 }
 
 /** Runs a script that appends to the log of its partition. */
 export async function mutate(link: ScriptRunner, mutation: Mutation): Promise<ReplyList> {
-  const { script, attempt, partition, keys, command, facts, privateData } = mutation;
+  const { script, attempt, partition, keys, command, data, privateData } = mutation;
   const reply = await link.run(script, {
     partition,
     attempt,
@@ -34,7 +34,7 @@ export async function mutate(link: ScriptRunner, mutation: Mutation): Promise<Re
     args: [
       ...link.logArguments,
       JSON.stringify(Array.isArray(command) ? command : { partition, ...command }),
-      ...(facts === undefined ? [] : [facts, ...(privateData ? [privateData] : [])]),
+      ...(data === undefined ? [] : [data, ...(privateData ? [privateData] : [])]),
     ],
   });
   return new ReplyList(reply);
@@ -80,7 +80,7 @@ export function encodeChecked({ aal, amr, authenticationAgeMs }: StatedAuthentic
 
 /**
  * Encodes the cause of a revocation. `reasonAdmin` is left out because only the audit trail needs
- * it; see `RedisLink.auditArgument`.
+ * it; see `ScriptRunner.auditArgument`.
  */
 export function encodeCause({ reason, initiatingEntity, reasonUser }: RevocationCause): object {
   return { reason, entity: initiatingEntity, user: reasonUser };

@@ -53,7 +53,7 @@ export class Outstanding {
    */
   #timer: Timer | undefined;
   #weight = 0;
-  #leastWaitMs = Infinity;
+  #minLatencyMs = Infinity;
 
   constructor({ clock, waitMaxMs }: OutstandingOptions) {
     this.#clock = clock;
@@ -74,10 +74,10 @@ export class Outstanding {
    * Returns the lowest reply latency since the previous call of this method, in ms, or 0 if no
    * reply arrived.
    */
-  takeLeastWaitMs(): number {
-    const leastMs = this.#leastWaitMs;
-    this.#leastWaitMs = Infinity;
-    return leastMs === Infinity ? 0 : leastMs;
+  takeMinLatencyMs(): number {
+    const minMs = this.#minLatencyMs;
+    this.#minLatencyMs = Infinity;
+    return minMs === Infinity ? 0 : minMs;
   }
 
   /**
@@ -93,12 +93,12 @@ export class Outstanding {
       this.#arm();
       reply.then(
         (value) => {
-          this.#settle(call);
-          this.#leastWaitMs = Math.min(this.#leastWaitMs, this.#clock.monotonicMs() - sentAtMs);
+          this.#complete(call);
+          this.#minLatencyMs = Math.min(this.#minLatencyMs, this.#clock.monotonicMs() - sentAtMs);
           resolve(value);
         },
         (error: unknown) => {
-          this.#settle(call);
+          this.#complete(call);
           reject(
             error instanceof Error
               ? error
@@ -109,10 +109,10 @@ export class Outstanding {
     });
   }
 
-  #settle(place: Node<WaitedCall>): void {
-    const call = place.value;
+  #complete(node: Node<WaitedCall>): void {
+    const call = node.value;
     this.#weight -= call.weight;
-    place.list?.removeNode(place);
+    node.list?.removeNode(node);
     if (call.isLate) this.#countLate(call.queue, -1);
     if (this.#waited.length === 0) {
       this.#timer?.cancel();

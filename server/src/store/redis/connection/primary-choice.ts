@@ -11,7 +11,7 @@ import type { Address } from "./redis-url.js";
 const AGREED_WAIT_MS = 3_000;
 
 /** The wait if the replies conflict, in ms. A restarted Sentinel is outdated for about 10 s. */
-export const DISPUTED_WAIT_MS = 15_000;
+export const DISAGREEMENT_WAIT_MS = 15_000;
 
 /** A primary, as a Sentinel names it. */
 export interface NamedPrimary {
@@ -57,13 +57,13 @@ export function choosePrimary(
   const { address, epoch } = elected ?? best;
   // Even a majority can be outdated, for example if one host name leads to any of the Sentinels.
   const isOutdated = epoch < (current?.epoch ?? NaN);
-  const isDisputed = elected === undefined && second !== undefined && !(epoch > second.epoch);
+  const hasDisagreement = elected === undefined && second !== undefined && !(epoch > second.epoch);
   const waitMs = elected === undefined ? AGREED_WAIT_MS : 0;
   return {
     address,
     epoch,
     isElected: elected !== undefined,
-    waitMs: isOutdated || isDisputed ? DISPUTED_WAIT_MS : waitMs,
+    waitMs: isOutdated || hasDisagreement ? DISAGREEMENT_WAIT_MS : waitMs,
   };
 }
 

@@ -6,7 +6,7 @@ import type { ConnectionState, LinkState } from "./availability-log.js";
 import { type ConnectionOptions, createScriptClient } from "./create-client.js";
 import { DatabaseError } from "./database.js";
 import { failureReason } from "./failure-reason.js";
-import { DISPUTED_WAIT_MS } from "./primary-choice.js";
+import { DISAGREEMENT_WAIT_MS } from "./primary-choice.js";
 import type { RedisTarget } from "./redis-url.js";
 import { type LinkOptions, ScriptRunner } from "./script-runner.js";
 import { CONNECT_TIMEOUT_MS } from "./socket.js";
@@ -20,7 +20,7 @@ import { CONNECT_TIMEOUT_MS } from "./socket.js";
  * connection.
  *
  * After a failover, the two connections may lead to different primaries. They share one
- * `PartitionKnowledge`, which checks the replies on each against what the other has seen.
+ * `PartitionState`, which checks the replies on each against what the other has seen.
  */
 
 /** The options of both connections. */
@@ -60,7 +60,7 @@ export class RedisConnections {
     this.#clients = [this.client, client];
     // The checks at startup need a connection, so wait for Sentinels that are slow or disagree.
     const lookupMs =
-      options.target.kind === "sentinel" ? 2 * CONNECT_TIMEOUT_MS + DISPUTED_WAIT_MS : 0;
+      options.target.kind === "sentinel" ? 2 * CONNECT_TIMEOUT_MS + DISAGREEMENT_WAIT_MS : 0;
     this.#connectWaitMs = lookupMs + CONNECT_TIMEOUT_MS;
   }
 
@@ -105,7 +105,7 @@ export class RedisConnections {
         links.every((link) => link.isOpen(partition)),
       ).length,
       outstanding: links.reduce((sum, { outstanding }) => sum + outstanding.weight, 0),
-      disconnects: links.reduce((sum, { breaks }) => sum + breaks, 0),
+      disconnects: links.reduce((sum, { disconnects: breaks }) => sum + breaks, 0),
     };
   }
 

@@ -78,8 +78,8 @@ export function replyCode(error: unknown): string | undefined {
   }
   const { message } = error;
   if (message.startsWith(NOT_FOLLOWED)) {
-    const answer = /^ReplyError: (.*)/s.exec(message.slice(NOT_FOLLOWED.length));
-    return answer === null ? undefined : codeOf(answer[1] ?? "");
+    const reply = /^ReplyError: (.*)/s.exec(message.slice(NOT_FOLLOWED.length));
+    return reply === null ? undefined : codeOf(reply[1] ?? "");
   }
   return error.name === "ReplyError" ? codeOf(message) : undefined;
 }
@@ -88,11 +88,11 @@ export function replyCode(error: unknown): string | undefined {
  * Part of Redis's error for a script that accesses a key which is not on this node during a slot
  * migration.
  */
-const ELSEWHERE = "non local key in a cluster node";
+const NON_LOCAL_KEY = "non local key in a cluster node";
 
-function codeOf(answer: string): string {
-  if (answer.includes(ELSEWHERE)) return "TRYAGAIN";
-  return /^[A-Z]+/.exec(answer)?.[0] ?? "ERR";
+function codeOf(reply: string): string {
+  if (reply.includes(NON_LOCAL_KEY)) return "TRYAGAIN";
+  return /^[A-Z]+/.exec(reply)?.[0] ?? "ERR";
 }
 
 /** True if an ACL denies the command, or if the server has removed or restricted it. */
@@ -120,7 +120,7 @@ function isMovingSlot(code: string | undefined): boolean {
  * True if the call should be retried because its slot is moving. A batch is not retried after
  * TRYAGAIN, which may concern only some of its keys; its caller splits it instead.
  */
-export function isTriedAgain(call: { readonly isShared?: boolean }, code?: string): boolean {
+export function isRetried(call: { readonly isShared?: boolean }, code?: string): boolean {
   return code === "TRYAGAIN" ? call.isShared !== true : isMovingSlot(code);
 }
 

@@ -109,6 +109,6 @@ function decode(text: string): string {
 }
 
 /** Returns a `RangeError`, which marks a configuration error. */
-function unreadable(why: string): RangeError {
-  return new RangeError(`Cannot read the Redis URL: ${why}`);
+function unreadable(reason: string): RangeError {
+  return new RangeError(`Cannot read the Redis URL: ${reason}`);
 }

@@ -66,7 +66,7 @@ export class ReplicaDeclaration {
   }
 
   /** Records the number of Redis replicas that a primary has now. */
-  note(replicas: number): void {
+  record(replicas: number): void {
     const wasExceeded = this.isExceeded;
     this.#seen = Math.max(this.#seen, replicas);
     if (this.isExceeded && !wasExceeded) this.#onExceeded?.();

@@ -29,10 +29,10 @@ import { countReplicas, type ReplicaDeclaration } from "./replica-declaration.js
  * The interval between probes, in ms. Redis replicas send an acknowledgement once per second
  * anyway.
  */
-const ASK_AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 /** The interval for rereading the settings while they are off or cannot be read, in ms. */
-const READ_AGAIN_MS = 60_000;
+const CONFIG_REFRESH_MS = 60_000;
 
 /**
  * The WAIT timeout of one probe while there is no valid proof, in ms. WAIT blocks the connection. A
@@ -59,7 +59,7 @@ const CLOCK_RATE_ERROR = 0.001;
 const NO_PARTITION = "-";
 
 /** A replication requirement. */
-interface Demand {
+interface ReplicaRequirement {
   readonly replicas: number;
   /** The longest time for which a replaced primary's replies are still trusted, in ms. */
   readonly replacedForMs: number;
@@ -69,19 +69,27 @@ interface Demand {
  * Reads `min-replicas-to-write` and `min-replicas-max-lag`. Returns undefined if either is 0 or
  * unknown.
  */
-export function readDemand(config: ReadonlyMap<string, string>): Demand | undefined {
+export function readRequirement(
+  config: ReadonlyMap<string, string>,
+): ReplicaRequirement | undefined {
   const replicas = Number(config.get("min-replicas-to-write") ?? 0);
   const lagMs = 1_000 * Number(config.get("min-replicas-max-lag") ?? 0);
   return replicas > 0 && lagMs > 0 ? { replicas, replacedForMs: lagMs + RENEWAL_MS } : undefined;
 }
 
 /** Returns the requirement of a declaration, or undefined if it permits no Redis replicas. */
-export function declaredDemand({ declared, permitted }: ReplicaDeclaration): Demand | undefined {
+export function declaredRequirement({
+  declared,
+  permitted,
+}: ReplicaDeclaration): ReplicaRequirement | undefined {
   const { required, maxLagMs } = declared;
   return permitted > 0 ? { replicas: required, replacedForMs: maxLagMs + RENEWAL_MS } : undefined;
 }
 
-function stricter(one: Demand | undefined, other: Demand | undefined): Demand | undefined {
+function stricter(
+  one: ReplicaRequirement | undefined,
+  other: ReplicaRequirement | undefined,
+): ReplicaRequirement | undefined {
   if (one === undefined || other === undefined) return one ?? other;
   return {
     replicas: Math.max(one.replicas, other.replicas),
@@ -122,16 +130,16 @@ export class ReplicaProofs {
    */
   async renew({ partition, attempt }: { partition: number; attempt: string }): Promise<void> {
     const { client, timeoutMs } = this.#options;
-    const place = client.isCluster ? partition : 0;
-    const proof = this.#proofs.get(place) ?? new ReplicaProof(this.#options, place);
-    this.#proofs.set(place, proof);
+    const index = client.isCluster ? partition : 0;
+    const proof = this.#proofs.get(index) ?? new ReplicaProof(this.#options, index);
+    this.#proofs.set(index, proof);
     await waitWithDeadline(systemClock.monotonicMs() + timeoutMs, proof.renew(timeoutMs)).catch(
       ignore,
     );
     if (!this.hold(partition)) {
       throw new UnverifiedPrimaryError(
         attempt,
-        proof.demand === undefined ? "TIMEOUT" : "NOREPLICAS",
+        proof.requirement === undefined ? "TIMEOUT" : "NOREPLICAS",
       );
     }
   }
@@ -145,7 +153,7 @@ export class ReplicaProofs {
 
 /** The primary's replication offset as one probe read it, with the probe's send time. */
 interface Mark {
-  readonly askedAtMs: number;
+  readonly sentAtMs: number;
   readonly replicationId: string | undefined;
   readonly offset: number;
 }
@@ -155,11 +163,11 @@ class ReplicaProof {
   /** The monotonic time until which the primary's replies are trusted. */
   untilMs = -Infinity;
   /** Undefined if no replicas are declared, and Redis is not known to require any. */
-  demand: Demand | undefined;
+  requirement: ReplicaRequirement | undefined;
   readonly #client: ScriptClient;
   readonly #keys: KeySpace;
   readonly #declaration: ReplicaDeclaration | undefined;
-  readonly #declared: Demand | undefined;
+  readonly #declared: ReplicaRequirement | undefined;
   /** In a cluster, the probes go to the node that holds this partition. */
   readonly #partition: number;
   /** The number of Redis replicas that the latest probe required. */
@@ -175,8 +183,8 @@ class ReplicaProof {
     this.#keys = keys;
     this.#partition = partition;
     this.#declaration = declaration;
-    this.#declared = declaration && declaredDemand(declaration);
-    this.demand = this.#declared;
+    this.#declared = declaration && declaredRequirement(declaration);
+    this.requirement = this.#declared;
   }
 
   /**
@@ -197,7 +205,7 @@ class ReplicaProof {
 
   async #renewNow(endsAtMs: number): Promise<void> {
     for (let waitMs = 0; !this.#hasStopped; waitMs = WAIT_MS) {
-      await this.#ask(waitMs);
+      await this.#probe(waitMs);
       const nowMs = systemClock.monotonicMs();
       if (nowMs <= this.untilMs || nowMs >= endsAtMs) return;
       if (waitMs > 0) await sleep(PROBE_GAP_MS);
@@ -205,9 +213,9 @@ class ReplicaProof {
   }
 
   /** Sends one probe. If `waitMs` is 0, the next probe picks up the acknowledgements. */
-  async #ask(waitMs = 0): Promise<void> {
-    const askedAtMs = systemClock.monotonicMs();
-    const readsConfig = askedAtMs >= this.#configDueAtMs;
+  async #probe(waitMs = 0): Promise<void> {
+    const sentAtMs = systemClock.monotonicMs();
+    const readsConfig = sentAtMs >= this.#configDueAtMs;
     const pipeline = this.#client.pipeline();
     if (readsConfig) pipeline.config("GET", "min-replicas-*");
     pipeline.info("replication");
@@ -220,7 +228,7 @@ class ReplicaProof {
     if (readsConfig) this.#readConfig(results.shift() ?? [null, undefined]);
     const [before, , , after] = results.map(([, reply]) => reply);
     for (const info of [before, after]) {
-      if (typeof info === "string") this.#judge(info, askedAtMs);
+      if (typeof info === "string") this.#evaluate(info, sentAtMs);
     }
     this.#schedule();
   }
@@ -230,10 +238,11 @@ class ReplicaProof {
    * required, and no bound for a replaced primary is promised.
    */
   #readConfig([error, reply]: readonly [Error | null, unknown]): void {
-    if (Array.isArray(reply)) this.demand = stricter(this.#declared, readDemand(toSettings(reply)));
+    if (Array.isArray(reply))
+      this.requirement = stricter(this.#declared, readRequirement(toSettings(reply)));
     // Redis counts and logs every denial, so do not repeat one with each probe.
     if (this.#declaration !== undefined && replyCode(error) !== undefined) {
-      this.#configDueAtMs = systemClock.monotonicMs() + READ_AGAIN_MS;
+      this.#configDueAtMs = systemClock.monotonicMs() + CONFIG_REFRESH_MS;
     }
   }
 
@@ -241,32 +250,32 @@ class ReplicaProof {
    * Sets `untilMs` from the latest probe that enough Redis replicas have acknowledged, and records
    * this probe's offset.
    */
-  #judge(info: string, askedAtMs: number): void {
-    this.#declaration?.note(countReplicas(info));
-    if (this.demand === undefined) {
+  #evaluate(info: string, sentAtMs: number): void {
+    this.#declaration?.record(countReplicas(info));
+    if (this.requirement === undefined) {
       this.untilMs = Infinity;
       return;
     }
-    const { replacedForMs } = this.demand;
-    const replicas = Math.max(this.demand.replicas, this.#declaration?.requiredFor(info) ?? 0);
+    const { replacedForMs } = this.requirement;
+    const replicas = Math.max(this.requirement.replicas, this.#declaration?.requiredFor(info) ?? 0);
     this.#required = replicas;
     const replicationId = /^master_replid:(\w+)/m.exec(info)?.[1];
-    const reached = [...info.matchAll(/state=online,offset=(\d+)/g)]
+    const offsets = [...info.matchAll(/state=online,offset=(\d+)/g)]
       .map(([, offset]) => Number(offset))
       .sort((one, other) => other - one)[replicas - 1];
     const proven = this.#marks
-      .filter((mark) => mark.replicationId === replicationId && mark.offset < (reached ?? 0))
+      .filter((mark) => mark.replicationId === replicationId && mark.offset < (offsets ?? 0))
       .at(-1);
     // A single node whose temporary replica is not attached has nothing to prove.
-    const provenAtMs = replicas === 0 ? askedAtMs : proven?.askedAtMs;
+    const provenAtMs = replicas === 0 ? sentAtMs : proven?.sentAtMs;
     if (this.untilMs === Infinity) this.untilMs = -Infinity;
     if (provenAtMs !== undefined) {
       this.untilMs = provenAtMs + replacedForMs * (1 - CLOCK_RATE_ERROR);
     }
     const offset = Number(/^master_repl_offset:(\d+)/m.exec(info)?.[1] ?? Infinity);
     this.#marks = [
-      ...this.#marks.filter((mark) => askedAtMs - mark.askedAtMs < replacedForMs),
-      { askedAtMs, replicationId, offset },
+      ...this.#marks.filter((mark) => sentAtMs - mark.sentAtMs < replacedForMs),
+      { sentAtMs, replicationId, offset },
     ];
   }
 
@@ -278,9 +287,10 @@ class ReplicaProof {
     this.#timer?.cancel();
     if (this.#hasStopped) return;
     // A declared single node needs no proof, but its probes detect an undeclared Redis replica.
-    const inMs = (this.demand ?? this.#declaration) === undefined ? READ_AGAIN_MS : ASK_AGAIN_MS;
+    const inMs =
+      (this.requirement ?? this.#declaration) === undefined ? CONFIG_REFRESH_MS : RETRY_MS;
     this.#timer = systemClock.setTimer(inMs, () => {
-      this.#ask().catch(ignore);
+      this.#probe().catch(ignore);
     });
   }
 }

@@ -21,7 +21,7 @@ import {
   HistoryChangedError,
   isChangeOfPrimary,
   isRefusal,
-  isTriedAgain,
+  isRetried,
   notReady,
   replyCode,
   silent,
@@ -57,7 +57,7 @@ import { ReplicaProofs } from "./replica-proofs.js";
 const OPEN_ATTEMPTS_MAX = 3;
 
 /** The minimum time between two forced reconnects away from a replaced primary, in ms. */
-const DEPARTURE_INTERVAL_MS = 2_000;
+const RECONNECT_INTERVAL_MS = 2_000;
 
 /** The scripts that open a partition, and therefore must not wait for it to be open. */
 const OPENING: ReadonlySet<ScriptName> = new Set([
@@ -68,7 +68,7 @@ const OPENING: ReadonlySet<ScriptName> = new Set([
 ]);
 
 /** Returns a fallback reply for a Redis error code, or undefined if there is no fallback. */
-type OtherWay = (code: string) => Promise<Reply> | undefined;
+type Fallback = (code: string) => Promise<Reply> | undefined;
 
 /** The options of a link. */
 export interface LinkOptions {
@@ -81,7 +81,7 @@ export interface LinkOptions {
   readonly meter: { readonly clock: Clock; readonly command: CommandMeter } | undefined;
   /** Entries kept in each stream of the audit trail. */
   readonly auditLength: number;
-  readonly knowledge: PartitionState;
+  readonly partitionState: PartitionState;
   /** The declared Redis replicas, if any. */
   readonly declaration?: ReplicaDeclaration | undefined;
   /** Receives the outcome of every script, for logging. */
@@ -116,10 +116,10 @@ export class ScriptRunner {
   /** Entries kept in each stream of the audit trail. */
   readonly auditLength: number;
   /** The latest time and revision of each partition, as reported in Redis's replies. */
-  readonly knowledge: PartitionState;
+  readonly state: PartitionState;
   readonly #client: ScriptClient;
   /**
-   * For each partition, the value of `knowledge.closings` when a pull last opened it on this
+   * For each partition, the value of `state.closings` when a pull last opened it on this
    * connection.
    */
   readonly #openedAfter: (number | undefined)[] = [];
@@ -135,7 +135,7 @@ export class ScriptRunner {
   readonly #isOpenElsewhere: LinkOptions["isOpenElsewhere"];
   #leftAtMs = -Infinity;
   #corked: { uncork(): void } | undefined;
-  #breaks = 0;
+  #disconnects = 0;
 
   constructor(options: LinkOptions) {
     const { client, keys, logRetention, pubSub, waitMaxMs } = options;
@@ -154,11 +154,11 @@ export class ScriptRunner {
       declaration: options.declaration,
     });
     this.auditLength = options.auditLength;
-    this.knowledge = options.knowledge;
+    this.state = options.partitionState;
     this.logArguments = [logRetention, pubSub ? keys.notificationChannel : ""];
     for (const event of ["close", "end", "refresh", "-node", "node error"]) {
       client.on(event, () => {
-        this.#breaks += 1;
+        this.#disconnects += 1;
         this.#proofs.reset();
         for (let partition = 0; partition < PARTITION_COUNT; partition += 1) this.#close(partition);
       });
@@ -166,13 +166,13 @@ export class ScriptRunner {
   }
 
   /** The calls that have been sent and have no reply yet. */
-  get outstanding(): Pick<Outstanding, "weight" | "takeLeastWaitMs"> {
+  get outstanding(): Pick<Outstanding, "weight" | "takeMinLatencyMs"> {
     return this.#outstanding;
   }
 
   /** The number of disconnects and cluster topology changes on this connection. */
-  get breaks(): number {
-    return this.#breaks;
+  get disconnects(): number {
+    return this.#disconnects;
   }
 
   /** True if there is a connection. */
@@ -208,7 +208,7 @@ export class ScriptRunner {
   /** True if calls in the partition can run without a pull first. */
   isOpen(partition: number): boolean {
     const opened = this.#openedAfter[partition];
-    return opened !== undefined && opened === this.knowledge.closings(partition);
+    return opened !== undefined && opened === this.state.closings(partition);
   }
 
   /**
@@ -223,7 +223,7 @@ export class ScriptRunner {
    * Runs a script, after opening its partition if necessary. Rejects with a store error. If Redis
    * replies with an error, `onRefusal` may supply a fallback reply.
    */
-  async run(name: ScriptName, call: LinkCall, onRefusal?: OtherWay): Promise<Reply> {
+  async run(name: ScriptName, call: LinkCall, onRefusal?: Fallback): Promise<Reply> {
     if (activeTraces().length > 0) {
       return await traceScript(name, call, () => this.run(name, call, onRefusal));
     }
@@ -243,7 +243,7 @@ export class ScriptRunner {
   /**
    * Runs a script without waiting for its partition to be open, as the scripts that open it must.
    */
-  async send(name: ScriptName, call: LinkCall, onRefusal?: OtherWay): Promise<Reply> {
+  async send(name: ScriptName, call: LinkCall, onRefusal?: Fallback): Promise<Reply> {
     if (this.#client.status !== "ready") {
       this.#state.failed(name, call.partition, "CLOSED");
       throw notReady(call.attempt);
@@ -256,12 +256,12 @@ export class ScriptRunner {
     try {
       this.#cork();
       const envelope = await this.#callUntilServed(name, call);
-      const reply = this.knowledge.open(call.partition, envelope);
+      const reply = this.state.open(call.partition, envelope);
       if (!this.#proofs.hold(call.partition)) await this.#proofs.renew(call);
       this.#measure(name, "ok", startedAtMs);
-      this.#state.answered(name, call.partition);
+      this.#state.recordSuccess(name, call.partition);
       // A caller learns of an event only once the journal has it (F-23).
-      if (hasEvents(envelope) && !OPENING.has(name)) await this.knowledge.saved?.();
+      if (hasEvents(envelope) && !OPENING.has(name)) await this.state.saved?.();
       return reply;
     } catch (error) {
       const code = replyCode(error);
@@ -273,8 +273,8 @@ export class ScriptRunner {
         this.#close(call.partition);
       }
       if (code === "DEPOSED" && this.#isOpenElsewhere(call.partition)) this.#leave();
-      const otherWay = code === undefined ? undefined : onRefusal?.(code);
-      if (otherWay !== undefined) return await otherWay;
+      const fallback = code === undefined ? undefined : onRefusal?.(code);
+      if (fallback !== undefined) return await fallback;
       throw toStoreError(call.attempt, error);
     }
   }
@@ -285,7 +285,7 @@ export class ScriptRunner {
     for (;;) {
       // Rebuild the arguments for each attempt, because other replies may have advanced the time or
       // revision.
-      const args = [...call.args, ...this.knowledge.arguments(call.partition)];
+      const args = [...call.args, ...this.state.arguments(call.partition)];
       const reply = callScript(this.#client, name, { keys: call.keys, args });
       try {
         return await this.#outstanding.watch(
@@ -296,8 +296,8 @@ export class ScriptRunner {
         const code = replyCode(error);
         // The reply may still arrive after a timeout. Record its revision and events, although the
         // caller has given up.
-        if (code === undefined) this.#learnLate(call.partition, reply).catch(() => undefined);
-        if (!isTriedAgain(call, code) || !(await this.#moves.next(code, endsAtMs))) throw error;
+        if (code === undefined) this.#recordLateReply(call.partition, reply).catch(() => undefined);
+        if (!isRetried(call, code) || !(await this.#moves.next(code, endsAtMs))) throw error;
         if (code === "MOVED") this.#close(call.partition);
         // The log on the slot's new node must be verified first, even if another call detected the
         // move.
@@ -306,8 +306,8 @@ export class ScriptRunner {
     }
   }
 
-  async #learnLate(partition: number, reply: Promise<Reply>): Promise<void> {
-    this.knowledge.open(partition, await reply);
+  async #recordLateReply(partition: number, reply: Promise<Reply>): Promise<void> {
+    this.state.open(partition, await reply);
   }
 
   /** Waits until the partition is open. Concurrent callers share one pull. */
@@ -335,10 +335,10 @@ export class ScriptRunner {
    */
   async #openNow(partition: number): Promise<void> {
     for (let attempt = 0; attempt < OPEN_ATTEMPTS_MAX; attempt += 1) {
-      const breaks = this.#breaks;
-      const closings = this.knowledge.closings(partition);
+      const disconnects = this.#disconnects;
+      const closings = this.state.closings(partition);
       await this.#openPartition?.(partition);
-      if (breaks === this.#breaks && closings === this.knowledge.closings(partition)) {
+      if (disconnects === this.#disconnects && closings === this.state.closings(partition)) {
         this.#openedAfter[partition] = closings;
         return;
       }
@@ -359,7 +359,7 @@ export class ScriptRunner {
    * connection that keeps failing does not repeatedly block the other.
    */
   #close(partition: number): void {
-    if (this.isOpen(partition)) this.knowledge.close(partition);
+    if (this.isOpen(partition)) this.state.close(partition);
   }
 
   /**
@@ -369,7 +369,7 @@ export class ScriptRunner {
    */
   #leave(): void {
     const nowMs = systemClock.monotonicMs();
-    if (this.#client.isCluster || nowMs - this.#leftAtMs < DEPARTURE_INTERVAL_MS) return;
+    if (this.#client.isCluster || nowMs - this.#leftAtMs < RECONNECT_INTERVAL_MS) return;
     this.#leftAtMs = nowMs;
     this.#client.disconnect(true);
   }

@@ -54,7 +54,7 @@ export class SentinelConnection {
       ...address,
       ...(options.tls && { tls: {} }),
       Connector: connectorTo({ open: options.open }),
-      // These options leave the driver's handshake empty, so that `#ask` decides about the login.
+      // These options leave the driver's handshake empty, so that `#request` decides about the login.
       protocol: 2,
       disableClientInfo: true,
       enableReadyCheck: false,
@@ -75,7 +75,7 @@ export class SentinelConnection {
     if (systemClock.monotonicMs() < this.#dueAtMs) return;
     this.#dueAtMs = Infinity;
     try {
-      this.named = await this.#ask(() => this.#readPrimary());
+      this.named = await this.#request(() => this.#readPrimary());
       this.failure = this.named === undefined ? "NO_PRIMARY" : undefined;
     } catch (error) {
       this.named = undefined;
@@ -86,7 +86,7 @@ export class SentinelConnection {
 
   /** Returns the other Sentinels that this one is connected to, or undefined if it does not say. */
   async peers(): Promise<readonly Address[] | undefined> {
-    const reply = await this.#ask(() => this.#call("sentinels")).catch(() => undefined);
+    const reply = await this.#request(() => this.#call("sentinels")).catch(() => undefined);
     if (!Array.isArray(reply)) return undefined;
     return reply.filter(Array.isArray).flatMap((fields: readonly unknown[]) => {
       const address = { host: fieldOf(fields, "ip"), port: Number(fieldOf(fields, "port")) };
@@ -124,7 +124,7 @@ export class SentinelConnection {
   }
 
   /** Logs in only if the Sentinel asks for it, so a Sentinel without a password receives none. */
-  async #ask<Reply>(request: () => Promise<Reply>): Promise<Reply> {
+  async #request<Reply>(request: () => Promise<Reply>): Promise<Reply> {
     this.#socketError = undefined;
     if (this.#client.status !== "ready") {
       this.#mayReadEpoch = true;
@@ -139,8 +139,8 @@ export class SentinelConnection {
     }
   }
 
-  async #logIn(demand: unknown): Promise<void> {
-    let refusal = demand;
+  async #logIn(challenge: unknown): Promise<void> {
+    let refusal = challenge;
     for (const login of this.#options.logins()) {
       try {
         await this.#client.call("auth", [...login]);

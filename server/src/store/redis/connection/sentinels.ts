@@ -25,7 +25,7 @@ const CHECK_MS = 1_000;
 /** The most Sentinels to remember in addition to those in the URL. */
 const PEERS_MAX = 16;
 
-const STAYING =
+const KEEPING_PRIMARY =
   "A Sentinel names another Redis primary, but without a majority of the Sentinels in the Redis " +
   "URL. Coatcheck stays with the current primary, which still works. Check the Sentinels";
 
@@ -67,7 +67,7 @@ export class Sentinels {
   #watch: Watch | undefined;
   #primary: NamedPrimary | undefined;
   /** Since when the Sentinels have preferred another node, and the primary has not been seen to work. */
-  #doubtedAtMs: number | undefined;
+  #unconfirmedAtMs: number | undefined;
   /** How many primaries have been adopted after a wait since the last election. */
   #guesses = 0;
   #warning: string | undefined;
@@ -86,11 +86,11 @@ export class Sentinels {
    */
   readonly follow = async (attempt: Attempt): Promise<Address> => {
     const watch = (this.#watch ??= this.#start());
-    const outcome = await new Promise<Address | SentinelError>((settle) => {
-      watch.attempts.set(attempt, settle);
-      if (watch.outcome !== undefined) settle(watch.outcome);
+    const outcome = await new Promise<Address | SentinelError>((resolve) => {
+      watch.attempts.set(attempt, resolve);
+      if (watch.outcome !== undefined) resolve(watch.outcome);
       attempt.signal.addEventListener("abort", () => {
-        settle(new SentinelError("CLOSED"));
+        resolve(new SentinelError("CLOSED"));
         watch.attempts.delete(attempt);
         if (watch.attempts.size > 0) return;
         watch.stop.abort();
@@ -117,7 +117,7 @@ export class Sentinels {
     });
     let hasDiscovered = false;
     let isElected = false;
-    for (let delayMs = 0; await lastsFor(delayMs, signal); delayMs = POLL_MS) {
+    for (let delayMs = 0; await waitUnlessAborted(delayMs, signal); delayMs = POLL_MS) {
       if (isElected || peerAddresses !== this.#peers) for (const peer of peers) peer.close();
       if (peerAddresses !== this.#peers) {
         peerAddresses = this.#peers;
@@ -137,11 +137,11 @@ export class Sentinels {
       );
       if (!isElected && isPending) continue;
 
-      const hasMoved = await this.#consider(choice, signal);
+      const hasMoved = await this.#applyChoice(choice, signal);
       watch.outcome = choice === undefined ? failureOf(listed) : this.#primary?.address;
-      for (const [attempt, settle] of watch.attempts) {
+      for (const [attempt, resolve] of watch.attempts) {
         if (hasMoved) attempt.leave(new SentinelError("FAILOVER"));
-        if (watch.outcome !== undefined) settle(watch.outcome);
+        if (watch.outcome !== undefined) resolve(watch.outcome);
       }
       const informed = polled.find(
         ({ named }) => named !== undefined && isSameNode(named, this.#primary),
@@ -154,27 +154,27 @@ export class Sentinels {
   }
 
   /** Adopts a choice if the rules allow it. Returns true if that replaces a primary. */
-  async #consider(choice: Choice | undefined, signal: AbortSignal): Promise<boolean> {
+  async #applyChoice(choice: Choice | undefined, signal: AbortSignal): Promise<boolean> {
     if (signal.aborted) return false;
     const primary = this.#primary;
     if (choice === undefined || isSameNode(choice, primary)) {
-      this.#doubtedAtMs = undefined;
+      this.#unconfirmedAtMs = undefined;
       if (choice?.isElected === true) this.#adopt(choice, undefined);
       return false;
     }
     const nowMs = systemClock.monotonicMs();
-    const doubtedMs = nowMs - (this.#doubtedAtMs ??= nowMs);
-    if (!choice.isElected && primary !== undefined && doubtedMs >= CHECK_MS) {
+    const unconfirmedMs = nowMs - (this.#unconfirmedAtMs ??= nowMs);
+    if (!choice.isElected && primary !== undefined && unconfirmedMs >= CHECK_MS) {
       const isWorking = await this.#options.isWorking(primary.address);
       // The replies are too old to act on if the polling stopped in the meantime.
       signal.throwIfAborted();
       if (isWorking) {
-        this.#doubtedAtMs = undefined;
-        this.#warn(STAYING);
+        this.#unconfirmedAtMs = undefined;
+        this.#warn(KEEPING_PRIMARY);
         return false;
       }
     }
-    if (doubtedMs < choice.waitMs) return false;
+    if (unconfirmedMs < choice.waitMs) return false;
     const warning = choice.isElected ? OUTDATED : GUESSING;
     this.#adopt(choice, choice.waitMs > 0 ? warning : undefined);
     return primary !== undefined;
@@ -187,7 +187,7 @@ export class Sentinels {
     if (!isGuess && this.#guesses > confirmed) this.#options.onCorrection();
     this.#guesses = isGuess ? this.#guesses + 1 : 0;
     this.#primary = choice;
-    this.#doubtedAtMs = undefined;
+    this.#unconfirmedAtMs = undefined;
     this.#warn(warning);
   }
 
@@ -225,7 +225,7 @@ function loginsOf(target: RedisTarget, credentials: RedisCredentials): (readonly
 }
 
 /** Waits, and returns false if the signal has aborted. */
-async function lastsFor(delayMs: number, signal: AbortSignal): Promise<boolean> {
+async function waitUnlessAborted(delayMs: number, signal: AbortSignal): Promise<boolean> {
   if (delayMs > 0) await new Promise<void>((resolve) => systemClock.setTimer(delayMs, resolve));
   return !signal.aborted;
 }

@@ -3,7 +3,7 @@ import type { NodeState } from "./node-state.js";
 import { type Denials, findDenials, type PermissionQuery } from "./permissions.js";
 
 /** Warns if Coatcheck connects to Redis as the default user. */
-export function judgeUser({ user }: NodeState): Finding {
+export function checkUser({ user }: NodeState): Finding {
   if (user === undefined) {
     return ok("user", "the name of the Redis user is unknown (ACL WHOAMI is denied)");
   }
@@ -20,14 +20,14 @@ export function judgeUser({ user }: NodeState): Finding {
 export async function inspectPermissions(query: PermissionQuery): Promise<readonly Finding[]> {
   const { permissions, features } = await findDenials(query);
   return [
-    judgeFeatures(features),
+    checkFeatures(features),
     permissions === undefined
       ? ok("permissions", "the Redis user has every permission that Coatcheck uses")
       : (permissions.isBlocking ? refuse : warn)("permissions", permissions.message),
   ];
 }
 
-function judgeFeatures(features: Denials["features"]): Finding {
+function checkFeatures(features: Denials["features"]): Finding {
   if (features === "unknown") {
     return warn("scripts", "the support for Coatcheck's scripts is unknown (EVAL is denied)");
   }
@@ -37,7 +37,7 @@ function judgeFeatures(features: Denials["features"]): Finding {
 }
 
 /** Warns if the DEBUG command is enabled, because it can block or crash Redis. */
-export function judgeDebugCommand({ config }: NodeState): Finding {
+export function checkDebugCommand({ config }: NodeState): Finding {
   const setting = config.get("enable-debug-command");
   if (setting === undefined) {
     return warn("debug-command", unreadable("enable-debug-command"));

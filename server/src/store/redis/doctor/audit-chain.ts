@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 
 /** One audit entry as it is stored in Redis. */
 export interface ChainedEntry {
-  readonly place: string;
+  readonly offset: string;
   /** The entry's chain hash, followed by its fields as JSON. */
   readonly text: string;
 }
@@ -20,13 +20,13 @@ const CHAIN_LENGTH = 40;
  */
 export function findChainBreak(entries: readonly ChainedEntry[]): ChainedEntry | undefined {
   const chains = new Map<string, string>();
-  return entries.find(({ place, text }) => {
+  return entries.find(({ offset, text }) => {
     const chain = text.slice(0, CHAIN_LENGTH);
     const content = text.slice(CHAIN_LENGTH);
     const owner = ownerOf(content);
     const before = chains.get(owner);
     chains.set(owner, chain);
-    return before !== undefined && chain !== sha1(before + place + content);
+    return before !== undefined && chain !== sha1(before + offset + content);
   });
 }
 

@@ -43,13 +43,13 @@ export async function inspectAuditTrail(
       const key = head.replace(/head$/, `a:${stream}`);
       const newest = await client.hget(head, `newest:${stream}`);
       const isDeleted =
-        (await isGone(client, key, { newest, nowMs: clock.wallMs() })) &&
+        (await isTrimmed(client, key, { newest, nowMs: clock.wallMs() })) &&
         Number(await client.hget(head, `aged:${stream}`)) <= Number(newest);
       const missing = isDeleted ? newest : await findMissingEnd(client, key);
       const chain = await readChain(client, key);
       entries += chain.length;
-      const place = missing ?? findChainBreak(chain)?.place;
-      if (place !== undefined) broken.push(`${key} at ${place}`);
+      const offset = missing ?? findChainBreak(chain)?.offset;
+      if (offset !== undefined) broken.push(`${key} at ${offset}`);
 
       const retainedSinceMs = clock.wallMs() - AUDIT_RETENTION_MS_MIN;
       const legacy = await inspectLegacyChain(client, { head, stream, retainedSinceMs });
@@ -72,7 +72,7 @@ export async function inspectAuditTrail(
  * True if the newest entry recorded in the partition's head is missing, although it is too recent
  * to have expired.
  */
-async function isGone(
+async function isTrimmed(
   client: Redis | Cluster,
   key: string,
   { newest, nowMs }: { readonly newest: string | null; readonly nowMs: number },
@@ -95,12 +95,12 @@ async function findMissingEnd(client: Redis | Cluster, key: string): Promise<str
   for (let first = 0; first < owners.length; first += CHAIN_PAGE) {
     const ends = await Promise.all(
       owners.slice(first, first + CHAIN_PAGE).map(async (owner) => {
-        const places = `${key}:o:${owner}`;
-        const end = await client.lindex(places, -1);
+        const offsetsKey = `${key}:o:${owner}`;
+        const end = await client.lindex(offsetsKey, -1);
         if (end === null || (await client.zcount(key, end, end)) > 0) return undefined;
         // An entry and its offset are deleted together, so the entry is missing only if its offset
         // is still listed.
-        return (await client.lindex(places, -1)) === end ? end : undefined;
+        return (await client.lindex(offsetsKey, -1)) === end ? end : undefined;
       }),
     );
     const missing = ends.find((end) => end !== undefined);
@@ -117,7 +117,7 @@ async function readChain(client: Redis | Cluster, key: string): Promise<readonly
     const range = ["BYSCORE", "REV", "LIMIT", 0, CHAIN_PAGE, "WITHSCORES"] as const;
     const found = await client.zrange(key, end, "0", ...range);
     for (let position = 0; position < found.length; position += 2) {
-      newestFirst.push({ text: found[position] ?? "", place: found[position + 1] ?? "" });
+      newestFirst.push({ text: found[position] ?? "", offset: found[position + 1] ?? "" });
     }
     if (found.length < 2 * CHAIN_PAGE) break;
     end = `(${found.at(-1) ?? ""}`;

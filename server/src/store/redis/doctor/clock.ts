@@ -43,7 +43,7 @@ const CLOCK_OFFSET_WARN_MS = 500;
 const CLOCK_OFFSET_REFUSE_MS = 3_600_000;
 
 /** Checks the offset between the Redis node's clock and this machine's clock. */
-export function judgeClock({ offsetMs }: NodeState): Finding {
+export function checkClock({ offsetMs }: NodeState): Finding {
   const distance = Math.abs(offsetMs);
   const direction = offsetMs < 0 ? "behind" : "ahead of";
   const detail = `the Redis clock is ${Math.round(distance)} ms ${direction} this machine's clock`;

@@ -1,5 +1,5 @@
 import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
-import { declaredDemand } from "../connection/replica-proofs.js";
+import { declaredRequirement } from "../connection/replica-proofs.js";
 import { type Finding, ok, refuse, tooFewReplicas, warn } from "./finding.js";
 import type { NodeState } from "./node-state.js";
 import { replicasNeeded, wasPromoted } from "./stale-primary.js";
@@ -19,14 +19,14 @@ const NO_BOUND = "so revocations report no time limit";
  * The bound comes from the declaration alone, even if Redis's own settings are readable and
  * stricter, because another authority instance may be unable to read them.
  */
-export function judgeDeclaration(
+export function checkDeclaration(
   state: NodeState,
   declaration: ReplicaDeclaration,
   hasSentinels: boolean,
 ): Verdict {
   const { declared, seen, isExceeded } = declaration;
   const { total, required, maxLagMs, temporary = 0 } = declared;
-  if (declared.isDurable === true) return { finding: judgeDurability(state), replacedForMs: 0 };
+  if (declared.isDurable === true) return { finding: checkDurability(state), replacedForMs: 0 };
   const setting = `COATCHECK_REDIS_REPLICAS is ${total}${temporary > 0 ? ` plus ${temporary} temporary` : ""}`;
   if (isExceeded) {
     const detail =
@@ -34,8 +34,8 @@ export function judgeDeclaration(
       "remove the extra Redis replicas, and then restart the authority";
     return { finding: refuse("replicas", detail), replacedForMs: Infinity };
   }
-  const demand = declaredDemand(declaration);
-  if (demand === undefined) {
+  const requirement = declaredRequirement(declaration);
+  if (requirement === undefined) {
     if (!wasPromoted(state)) {
       return { finding: ok("replicas", `${setting}, and none is connected`), replacedForMs: 0 };
     }
@@ -46,7 +46,7 @@ export function judgeDeclaration(
   }
   // Only Sentinels on the Redis hosts rule out that the old primary keeps all other replicas.
   const needed = Math.min(total, replicasNeeded(total, !hasSentinels));
-  const replacedForMs = required >= needed ? demand.replacedForMs : Infinity;
+  const replacedForMs = required >= needed ? requirement.replacedForMs : Infinity;
   const online = `Redis replicas online: ${state.lagsMs.length}, required: ${required}`;
   const silent = state.lagsMs.filter((lagMs) => lagMs > maxLagMs).length;
   if (state.lagsMs.length - silent < required) {
@@ -72,7 +72,7 @@ export function judgeDeclaration(
 }
 
 /** The durable services block CONFIG, so a node that permits it is probably an ordinary Redis. */
-function judgeDurability({ config }: NodeState): Finding {
+function checkDurability({ config }: NodeState): Finding {
   const setting = "COATCHECK_REDIS_DURABILITY is synchronous";
   return config.has("appendonly")
     ? warn(

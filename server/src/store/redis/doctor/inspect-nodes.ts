@@ -2,16 +2,16 @@ import type { Clock } from "../../../base/clock.js";
 import type { RedisTarget } from "../connection/redis-url.js";
 import type { ReplicaDeclaration } from "../connection/replica-declaration.js";
 import { primariesOf, type ScriptClient } from "../scripts/script-loader.js";
-import { judgeDebugCommand, judgeUser } from "./access.js";
-import { judgeClock } from "./clock.js";
-import { judgeDeclaration } from "./declared-replicas.js";
+import { checkDebugCommand, checkUser } from "./access.js";
+import { checkClock } from "./clock.js";
+import { checkDeclaration } from "./declared-replicas.js";
 import { type Finding, OVERRIDDEN, warn } from "./finding.js";
-import { judgeEviction, judgeListpack, judgeMemory } from "./memory.js";
+import { checkEviction, checkListpack, checkMemory } from "./memory.js";
 import { type NodeState, readNodeState } from "./node-state.js";
-import { judgePersistence } from "./persistence.js";
-import { findReplicaShortage, judgeReplicas, judgeRole } from "./replication.js";
+import { checkPersistence } from "./persistence.js";
+import { findReplicaShortage, checkReplicas, checkRole } from "./replication.js";
 import { replacedWindowMs } from "./stale-primary.js";
-import { judgeVersion } from "./version.js";
+import { checkVersion } from "./version.js";
 
 /** The result of inspecting all primaries of a Redis deployment. */
 interface Inspection {
@@ -54,13 +54,13 @@ export async function inspectNodes(
     const { host = "", port = "" } = node.options;
     const state = await readNodeState(node, clock);
     replicasMax = Math.max(replicasMax, state.replicas);
-    declaration?.note(state.replicas);
+    declaration?.record(state.replicas);
     const verdict =
       declaration === undefined
-        ? { finding: judgeReplicas(state), replacedForMs: replacedWindowMs(state, replicasMax) }
-        : judgeDeclaration(state, declaration, target.kind === "sentinel");
+        ? { finding: checkReplicas(state), replacedForMs: replacedWindowMs(state, replicasMax) }
+        : checkDeclaration(state, declaration, target.kind === "sentinel");
     const isDurable = declaration?.declared.isDurable === true;
-    const found = judgeNode(state, verdict.finding, isDurable).map((one) =>
+    const found = checkNode(state, verdict.finding, isDurable).map((one) =>
       override(one, skippedChecks),
     );
     findings.push(...(nodes.length === 1 ? found : found.map(at(`${host}:${port}`))));
@@ -69,18 +69,18 @@ export async function inspectNodes(
   return { findings, replacedForMs, replicas: replicasMax };
 }
 
-function judgeNode(state: NodeState, replicas: Finding, isDurable: boolean): readonly Finding[] {
+function checkNode(state: NodeState, replicas: Finding, isDurable: boolean): readonly Finding[] {
   return [
-    judgeVersion(state),
-    judgeRole(state),
-    judgeEviction(state),
-    judgeMemory(state),
-    ...judgePersistence(state, isDurable),
+    checkVersion(state),
+    checkRole(state),
+    checkEviction(state),
+    checkMemory(state),
+    ...checkPersistence(state, isDurable),
     replicas.level === "refuse" ? replicas : (findReplicaShortage(state) ?? replicas),
-    judgeUser(state),
-    judgeListpack(state),
-    judgeDebugCommand(state),
-    judgeClock(state),
+    checkUser(state),
+    checkListpack(state),
+    checkDebugCommand(state),
+    checkClock(state),
   ];
 }
 

@@ -23,7 +23,7 @@ const TTL_PAGES_MAX = 100;
 const EXPIRING = /^\{\w+\}:(?:[srpt]:|e\b)/;
 
 /** Requires `maxmemory-policy noeviction`, because an evicted revocation would be lost. */
-export function judgeEviction({ info }: NodeState): Finding {
+export function checkEviction({ info }: NodeState): Finding {
   const policy = info.get("maxmemory_policy");
   if (policy === undefined) {
     return refuse(
@@ -41,7 +41,7 @@ export function judgeEviction({ info }: NodeState): Finding {
 }
 
 /** Warns if `maxmemory` is not set or is nearly used up. */
-export function judgeMemory({ info }: NodeState): Finding {
+export function checkMemory({ info }: NodeState): Finding {
   if (!info.has("maxmemory")) return warn("maxmemory", unreported("maxmemory"));
   const bytes = Number(info.get("maxmemory"));
   if (bytes === 0) {
@@ -63,7 +63,7 @@ export function judgeMemory({ info }: NodeState): Finding {
 }
 
 /** Warns if session records may be too large for Redis's compact listpack encoding. */
-export function judgeListpack({ config }: NodeState): Finding {
+export function checkListpack({ config }: NodeState): Finding {
   const text = config.get("hash-max-listpack-value");
   if (text === undefined) {
     return warn("listpack", unreadable("hash-max-listpack-value"));
@@ -83,8 +83,8 @@ export async function inspectTimesToLive(
   client: ScriptClient,
   namespace: string,
 ): Promise<Finding> {
-  const lasting: string[] = [];
-  let looked = 0;
+  const persistent: string[] = [];
+  let scanned = 0;
   let isAll = true;
   try {
     for (const node of primariesOf(client)) {
@@ -96,8 +96,8 @@ export async function inspectTimesToLive(
           (key) => key.startsWith(namespace) && EXPIRING.test(key.slice(namespace.length)),
         );
         const times = await Promise.all(keys.map(async (key) => await client.pttl(key)));
-        lasting.push(...keys.filter((_, index) => times[index] === -1));
-        looked += keys.length;
+        persistent.push(...keys.filter((_, index) => times[index] === -1));
+        scanned += keys.length;
         cursor = next;
         pages += 1;
       } while (cursor !== "0" && pages < TTL_PAGES_MAX);
@@ -111,13 +111,13 @@ export async function inspectTimesToLive(
         "Grant the Redis user +scan +pttl in its ACL",
     );
   }
-  const keys = `${isAll ? "" : "the first "}${looked} keys that should expire`;
-  const [first] = lasting;
+  const keys = `${isAll ? "" : "the first "}${scanned} keys that should expire`;
+  const [first] = persistent;
   return first === undefined
     ? ok("ttl", `checked ${keys}, and each has a TTL`)
     : warn(
         "ttl",
-        `the TTL is missing on ${lasting.length} of ${keys}, such as ${first}, so they may ` +
+        `the TTL is missing on ${persistent.length} of ${keys}, such as ${first}, so they may ` +
           "use memory forever. If you copied the data, copy it again with its TTLs",
       );
 }

@@ -25,9 +25,9 @@ export interface NodeState {
 /** Reads everything that the checks need from one Redis node. */
 export async function readNodeState(node: Redis, clock: Clock): Promise<NodeState> {
   const info = await node.info();
-  const askedAtMs = clock.wallMs();
+  const sentAtMs = clock.wallMs();
   const [seconds, micros] = await node.time();
-  const halfwayMs = (askedAtMs + clock.wallMs()) / 2;
+  const midpointMs = (sentAtMs + clock.wallMs()) / 2;
   const config = parseConfig(await node.config("GET", "*").catch(ifRefused));
   const user = await node.acl("WHOAMI").then(String, ifRefused);
   return {
@@ -36,7 +36,7 @@ export async function readNodeState(node: Redis, clock: Clock): Promise<NodeStat
     replicas: countReplicas(info),
     lagsMs: parseLags(info),
     user,
-    offsetMs: Number(seconds) * 1000 + Number(micros) / 1000 - halfwayMs,
+    offsetMs: Number(seconds) * 1000 + Number(micros) / 1000 - midpointMs,
   };
 }
 

@@ -14,14 +14,14 @@ export class Rights {
   readonly #options: RightsOptions;
   readonly #report: StateReporter;
   #denial: Denial | undefined;
-  #isAsking = false;
+  #isChecking = false;
   #isDue = false;
 
   constructor(options: RightsOptions) {
     this.#options = options;
-    this.#report = new StateReporter(options.clock, ({ problem: trouble, isFirst }) => {
-      if (trouble !== undefined) {
-        options.log.warn({ denied: this.#denial?.names }, trouble);
+    this.#report = new StateReporter(options.clock, ({ problem, isFirst }) => {
+      if (problem !== undefined) {
+        options.log.warn({ denied: this.#denial?.names }, problem);
       } else if (!isFirst) {
         options.log.info({}, "The Redis user now has every permission that Coatcheck uses");
       }
@@ -43,11 +43,11 @@ export class Rights {
 
   /** Checks the permissions. An inconclusive check leaves the previous result in place. */
   async check(): Promise<void> {
-    this.#isDue = this.#isAsking;
-    if (this.#isAsking) {
+    this.#isDue = this.#isChecking;
+    if (this.#isChecking) {
       return;
     }
-    this.#isAsking = true;
+    this.#isChecking = true;
     try {
       const { permissions, features } = await findDenials(this.#options);
       const [topic, denial] =
@@ -57,7 +57,7 @@ export class Rights {
     } catch {
       this.#isDue = true;
     } finally {
-      this.#isAsking = false;
+      this.#isChecking = false;
     }
   }
 

@@ -146,10 +146,10 @@ function isRequired(name: string, { noAudit = false }: PermissionQuery): boolean
 async function missingOn(node: Redis, query: PermissionQuery): Promise<Missing> {
   const needs = needsOf(query.keys);
   const trials = trialsOf(query.keys);
-  const asked = [needs, trials].map((list) => JSON.stringify(list.map(({ words }) => words)));
+  const args = [needs, trials].map((list) => JSON.stringify(list.map(({ words }) => words)));
   let reply: unknown;
   try {
-    reply = await node.eval(loadScript("check_rights"), 0, ...asked);
+    reply = await node.eval(loadScript("check_rights"), 0, ...args);
   } catch (error) {
     // Other generic errors, such as a full client table, say nothing about scripts.
     if (replyCode(error) !== "ERR" || !/script|eval/i.test(driverMessage(error))) throw error;
@@ -162,9 +162,9 @@ async function missingOn(node: Redis, query: PermissionQuery): Promise<Missing> 
   const absent = needsAt(unknown)
     .map(({ words: [name = ""] }) => name)
     .filter((name) => !DIRECT.has(name) && isRequired(name, query));
-  const failed = trials.flatMap(({ lacks }, index) => {
+  const failed = trials.flatMap(({ missing }, index) => {
     const result = results[index] ?? "";
-    return result === "" ? [] : lacks(result.slice(1), result.startsWith("-"));
+    return result === "" ? [] : missing(result.slice(1), result.startsWith("-"));
   });
   return {
     needs: await narrowDown(node, query.keys, needsAt(denied)),

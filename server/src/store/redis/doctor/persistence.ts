@@ -2,12 +2,12 @@ import { configSet, type Finding, ok, refuse, unreadable, unreported, warn } fro
 import type { NodeState } from "./node-state.js";
 
 /** Checks how much data a Redis restart would lose, and whether the last write to disk failed. */
-export function judgePersistence(state: NodeState, isDurable: boolean): readonly Finding[] {
+export function checkPersistence(state: NodeState, isDurable: boolean): readonly Finding[] {
   if (isDurable) return [ok("persistence", "the service is declared to store every write durably")];
-  return [...judgeDisk(state), judgeFiles(state)];
+  return [...checkDisk(state), checkFiles(state)];
 }
 
-function judgeDisk({ info }: NodeState): readonly Finding[] {
+function checkDisk({ info }: NodeState): readonly Finding[] {
   const failed = [
     info.get("aof_last_write_status") === "err" ? "aof_last_write_status is err" : "",
     info.get("rdb_last_bgsave_status") === "err" ? "rdb_last_bgsave_status is err" : "",
@@ -23,7 +23,7 @@ function judgeDisk({ info }: NodeState): readonly Finding[] {
   ];
 }
 
-function judgeFiles({ info, config }: NodeState): Finding {
+function checkFiles({ info, config }: NodeState): Finding {
   if (!info.has("aof_enabled")) return warn("persistence", unreported("appendonly"));
   if (info.get("aof_enabled") === "1") {
     const fsync = config.get("appendfsync");

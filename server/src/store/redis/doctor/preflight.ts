@@ -65,9 +65,9 @@ export class Preflight {
   constructor(options: PreflightOptions) {
     this.#options = options;
     // A setting can stay wrong for years, so log it only once. The metric keeps reporting it.
-    this.#report = new StateReporter(options.clock, ({ problem: trouble, isFirst, isRepeat }) => {
+    this.#report = new StateReporter(options.clock, ({ problem, isFirst, isRepeat }) => {
       if (isRepeat) return;
-      if (trouble !== undefined) options.log.warn({}, trouble);
+      if (problem !== undefined) options.log.warn({}, problem);
       else if (!isFirst)
         options.log.info({}, "Redis now passes the checks for storing sessions safely");
     });

@@ -1,4 +1,4 @@
-import { readDemand } from "../connection/replica-proofs.js";
+import { readRequirement } from "../connection/replica-proofs.js";
 import {
   CONFIG_UNREADABLE,
   configSet,
@@ -13,7 +13,7 @@ import type { NodeState } from "./node-state.js";
 import { replicasNeeded } from "./stale-primary.js";
 
 /** Requires the node to be a primary, because a Redis replica cannot store revocations. */
-export function judgeRole({ info }: NodeState): Finding {
+export function checkRole({ info }: NodeState): Finding {
   const role = info.get("role");
   if (role === undefined) return refuse("role", unreported("the role of this Redis node"));
   return role === "master"
@@ -33,7 +33,7 @@ export function judgeRole({ info }: NodeState): Finding {
 export function findReplicaShortage({ info, config, replicas }: NodeState): Finding | undefined {
   const following = info.get("min_slaves_good_slaves");
   if (following === undefined || info.get("role") !== "master") return undefined;
-  const required = readDemand(config)?.replicas;
+  const required = readRequirement(config)?.replicas;
   if (Number(following) >= (required ?? 1)) return undefined;
   return tooFewReplicas(
     `min-replicas-to-write is ${required ?? "at least 1"}, but too few Redis replicas follow ` +
@@ -43,7 +43,7 @@ export function findReplicaShortage({ info, config, replicas }: NodeState): Find
 }
 
 /** Warns if `min-replicas-to-write` is too low to stop a replaced primary after a failover. */
-export function judgeReplicas({ info, config, replicas }: NodeState): Finding {
+export function checkReplicas({ info, config, replicas }: NodeState): Finding {
   if (!info.has("connected_slaves")) {
     return warn("replicas", unreported("the number of Redis replicas"));
   }
@@ -64,14 +64,14 @@ export function judgeReplicas({ info, config, replicas }: NodeState): Finding {
         `limit. Set COATCHECK_REDIS_REPLICAS to the number of replicas (${connected})`,
     );
   }
-  const least = readDemand(config)?.replicas ?? 0;
+  const minimum = readRequirement(config)?.replicas ?? 0;
   const needed = replicasNeeded(replicas, info.get("cluster_enabled") === "1");
   const setting =
-    least === 0
+    minimum === 0
       ? "min-replicas-to-write or min-replicas-max-lag is 0"
-      : `min-replicas-to-write is ${least}`;
-  if (least >= needed) return ok("replicas", `${setting} (${connected})`);
-  const lag = least === 0 ? ", and keep min-replicas-max-lag above 0" : "";
+      : `min-replicas-to-write is ${minimum}`;
+  if (minimum >= needed) return ok("replicas", `${setting} (${connected})`);
+  const lag = minimum === 0 ? ", and keep min-replicas-max-lag above 0" : "";
   return warn(
     "replicas",
     `${setting} (${connected}), so after a failover the old primary may keep accepting ` +

@@ -10,7 +10,7 @@ import type { KeySpace } from "../scripts/keys.js";
 interface Trial {
   readonly words: readonly string[];
   /** Names the features that the command's reply, or else its error, shows to be missing. */
-  readonly lacks: (text: string, isError: boolean) => readonly string[];
+  readonly missing: (text: string, isError: boolean) => readonly string[];
 }
 
 /** The feature that is missing if the server rejects the checking script itself. */
@@ -26,11 +26,11 @@ export function trialsOf(keys: KeySpace): readonly Trial[] {
   return [
     infoTrial("replication", ["role", "master_replid"]),
     infoTrial("memory", ["used_memory", "maxmemory"]),
-    { words: ["TIME"], lacks: (_text, isError) => (isError ? [inScripts("TIME")] : []) },
+    { words: ["TIME"], missing: (_text, isError) => (isError ? [inScripts("TIME")] : []) },
     {
       words: ["EXISTS", keys.head(0)],
       // Other errors are expected, because most nodes of a cluster do not hold this key.
-      lacks: (text) => (text.includes("undeclared") ? [inScripts("undeclared keys")] : []),
+      missing: (text) => (text.includes("undeclared") ? [inScripts("undeclared keys")] : []),
     },
   ];
 }
@@ -38,7 +38,7 @@ export function trialsOf(keys: KeySpace): readonly Trial[] {
 function infoTrial(section: string, fields: readonly string[]): Trial {
   return {
     words: ["INFO", section],
-    lacks: (text, isError) =>
+    missing: (text, isError) =>
       isError
         ? [inScripts("INFO")]
         : fields

@@ -1,4 +1,4 @@
-import { readDemand } from "../connection/replica-proofs.js";
+import { readRequirement } from "../connection/replica-proofs.js";
 import type { NodeState } from "./node-state.js";
 
 /**
@@ -17,7 +17,7 @@ export function replacedWindowMs(state: NodeState, replicas: number): number {
   const { info, config } = state;
   // By default, Redis keeps its replication backlog for an hour after the last replica disconnects.
   const hadReplicas = replicas > 0 || info.get("repl_backlog_active") !== "0";
-  const demand = readDemand(config);
+  const requirement = readRequirement(config);
   if (
     !hadReplicas &&
     !wasPromoted(state) &&
@@ -26,8 +26,8 @@ export function replacedWindowMs(state: NodeState, replicas: number): number {
     return 0;
   }
   const isCluster = info.get("cluster_enabled") === "1";
-  if (demand !== undefined && demand.replicas >= replicasNeeded(replicas, isCluster)) {
-    return demand.replacedForMs;
+  if (requirement !== undefined && requirement.replicas >= replicasNeeded(replicas, isCluster)) {
+    return requirement.replacedForMs;
   }
   // A cluster node is flagged as failing one node timeout after a ping, and that ping may be sent
   // up to half a timeout after the last contact.

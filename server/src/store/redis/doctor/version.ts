@@ -23,7 +23,7 @@ const PATCH_FLOORS: Readonly<Record<string, number>> = {
  * Checks that the server version in INFO supports Coatcheck's scripts and has no known Lua
  * vulnerabilities (S-38).
  */
-export function judgeVersion({ info }: Pick<NodeState, "info">): Finding {
+export function checkVersion({ info }: Pick<NodeState, "info">): Finding {
   const isValkey = info.has("valkey_version");
   const name = isValkey ? "valkey" : "redis";
   const version = info.get(`${name}_version`);
@@ -61,10 +61,10 @@ export async function inspectSchema(client: Redis | Cluster, keys: KeySpace): Pr
     const schema = await client.hget(keys.head(partition), "schema");
     if (schema !== null) schemas.add(schema);
   }
-  return judgeSchemas([...schemas]);
+  return checkSchemas([...schemas]);
 }
 
-function judgeSchemas(schemas: readonly string[]): Finding {
+function checkSchemas(schemas: readonly string[]): Finding {
   const newer = schemas.filter((schema) => Number(schema) > SCHEMA);
   if (newer.length > 0) {
     return refuse(

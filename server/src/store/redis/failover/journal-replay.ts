@@ -132,7 +132,7 @@ async function openSource(
 ): Promise<Source> {
   const { link, partition } = target;
   const incident = scan.state.incidents[partition];
-  if (incident !== undefined) link.knowledge.incidents.note(partition, incident);
+  if (incident !== undefined) link.state.incidents.record(partition, incident);
   const lanes = [partition, importLane(partition)];
   const revisions = scan.segments.flatMap(({ latest }) => latest);
   const own = revisions.filter((revision) => lanes.includes(revision.partition));

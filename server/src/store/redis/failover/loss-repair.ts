@@ -72,12 +72,12 @@ interface RepairOptions extends RepairSources, StoreOptions {
  * optional journal, and writes them to Redis again after a failover or restore has lost them.
  */
 export class LossRepair {
-  readonly knowledge: PartitionState;
+  readonly state: PartitionState;
   readonly #clock: Clock;
   readonly #report: LossReport;
   readonly #journal: Journal | undefined;
   readonly #replay: JournalReplay | undefined;
-  readonly #noted = { lifetimeMs: 0, deploymentId: "" };
+  readonly #recorded = { lifetimeMs: 0, deploymentId: "" };
 
   constructor(options: RepairOptions) {
     const { clock, log, namespace, journalPath: path, otherJournals = [] } = options;
@@ -86,39 +86,39 @@ export class LossRepair {
       directory &&
       new Journal({
         ...{ directory, clock, log, bytesMax: options.journalBytesMax ?? Infinity },
-        storeNowMs: () => this.knowledge.now(),
+        storeNowMs: () => this.state.now(),
         isReplaying: () => this.#replay?.isRunning === true,
       });
     this.#clock = clock;
     this.#journal = journal;
-    const keptMs = options.rememberForMs ?? REMEMBER_FOR_MS;
+    const retentionMs = options.rememberForMs ?? REMEMBER_FOR_MS;
     const events = new RecentEvents({
       clock,
-      keptMs,
-      keptMax: options.logRetention,
+      retentionMs,
+      capacity: options.logRetention,
       onNew: (event) => {
         journal?.append({ revision: event.revision, atMs: event.atMs, effect: effectOf(event) });
       },
     });
     const imports = new ImportMemory({
       clock,
-      keptMs,
+      retentionMs,
       onNew: ({ revision, effect }) => {
         const lane = { ...revision, partition: importLane(revision.partition) };
-        journal?.append({ revision: lane, atMs: Math.ceil(this.knowledge.now()), effect });
+        journal?.append({ revision: lane, atMs: Math.ceil(this.state.now()), effect });
       },
     });
     const incidents = new IncidentMemory((partition, incident) => {
       journal?.updateState({ incidents: { [partition]: incident } });
     });
-    this.knowledge = new PartitionState(clock, events, {
+    this.state = new PartitionState(clock, events, {
       imports,
       incidents,
       saved: journal?.flushed.bind(journal),
     });
     this.#report = new LossReport(clock, log);
     const directories = directory === undefined ? otherJournals : [directory, ...otherJournals];
-    const onReplayed = this.#report.noteJournalReplay.bind(this.#report);
+    const onReplayed = this.#report.recordJournalReplay.bind(this.#report);
     if (directories.length > 0) {
       this.#replay = new JournalReplay({ directories, clock, log, onReplayed });
     }
@@ -133,34 +133,34 @@ export class LossRepair {
    * Reports any evidence of a loss in the result of a pull, and updates the journal's state.
    * `isOwn` is false if the pull started at a client's position.
    */
-  notePull(findings: PullFindings, isOwn: boolean): void {
+  recordPull(findings: PullFindings, isOwn: boolean): void {
     const { result, found, restart, lifetimeMs, deploymentId } = findings;
     const { partition } = result.head;
     const isForked = result.verdict === "history-forked";
-    if (isForked && !isOwn) this.#report.noteClaim(result.head);
+    if (isForked && !isOwn) this.#report.recordClaim(result.head);
     if (found !== "" && found !== "begun") {
-      this.#report.note(partition, found);
+      this.#report.record(partition, found);
     } else if ((isForked && isOwn) || hasLostTime(restart)) {
-      this.#report.note(partition, "lost");
+      this.#report.record(partition, "lost");
     } else if (restart !== undefined && restart.pulledMs === undefined) {
       // A journal that is complete from the time of the data shows whether a revocation is missing.
       const { sinceMs = Infinity, lossUntilMs = 0 } = this.#journal ?? {};
       const isCovered = Math.max(sinceMs, lossUntilMs) <= restart.dataUntilMs;
-      if (!isCovered) this.#report.noteRestart(partition, restart.dataUntilMs);
+      if (!isCovered) this.#report.recordRestart(partition, restart.dataUntilMs);
     }
-    if (lifetimeMs > this.#noted.lifetimeMs) {
-      this.#noted.lifetimeMs = lifetimeMs;
+    if (lifetimeMs > this.#recorded.lifetimeMs) {
+      this.#recorded.lifetimeMs = lifetimeMs;
       this.#journal?.updateState({ lifetimeMs });
     }
-    if (deploymentId !== "" && deploymentId !== this.#noted.deploymentId) {
-      this.#noted.deploymentId = deploymentId;
+    if (deploymentId !== "" && deploymentId !== this.#recorded.deploymentId) {
+      this.#recorded.deploymentId = deploymentId;
       this.#journal?.updateState({ deploymentIds: [deploymentId] });
     }
   }
 
   /** True if the log with this head is known to contain the effect of every copied event. */
   isRepaired(head: Revision): boolean {
-    return this.knowledge.events.isHeldBy(head) && this.#replay?.isApplied(head) !== false;
+    return this.state.events.isHeldBy(head) && this.#replay?.isApplied(head) !== false;
   }
 
   /**
@@ -168,21 +168,21 @@ export class LossRepair {
    * only they can name a subject to watchers.
    */
   async repair(link: ScriptRunner, head: Revision): Promise<void> {
-    if (this.knowledge.events.isHeldBy(head)) {
+    if (this.state.events.isHeldBy(head)) {
       await this.#replay?.apply(link, head);
       return;
     }
-    const { knowledge } = this;
+    const { state } = this;
     const { partition } = head;
-    const { generation } = knowledge.history(partition);
-    const strays = knowledge.events.strays(partition);
+    const { generation } = state.history(partition);
+    const strays = state.events.strays(partition);
     // Imports go first, because replaying the events marks the generation as repaired.
     const ended = await reassertRememberedImports({ link, partition, generation });
-    this.#report.noteReassertion({ lost: 0, replayed: ended });
+    this.#report.recordReplay({ lost: 0, replayed: ended });
     // If more may have been lost meanwhile, the caller pulls and repairs again.
-    if (generation !== knowledge.history(partition).generation) return;
-    if (strays !== knowledge.events.strays(partition)) return;
-    this.#report.noteReassertion(await reassertEvents(link, partition));
+    if (generation !== state.history(partition).generation) return;
+    if (strays !== state.events.strays(partition)) return;
+    this.#report.recordReplay(await reassertEvents(link, partition));
   }
 
   condition(): Pick<StoreHealth, "eventsLost" | "eventsReplayed" | "rollbackEvidence" | "journal"> {

@@ -5,7 +5,7 @@ import type { Revision } from "../../../session/revision.js";
 import { ROLLBACK_EVIDENCE, type RollbackEvidence } from "../../store-metrics.js";
 
 /** Findings within this time are combined into one log line, in ms. */
-const GATHERING_MS = 200;
+const BATCH_DELAY_MS = 200;
 
 /** How long evidence of a loss is reported in the metric, in ms. */
 const EVIDENCE_MS = 3_600_000;
@@ -79,42 +79,42 @@ export class LossReport {
   }
 
   /** Records a finding about a partition. Findings without a message are ignored. */
-  note(partition: number, found: string): void {
+  record(partition: number, found: string): void {
     if (!isFinding(found)) return;
     const nowMs = this.#clock.monotonicMs();
     this.#foundAtMs.set(found, nowMs);
     this.#partitions.set(found, (this.#partitions.get(found) ?? new Set()).add(partition));
-    this.#alarm.set(nowMs + GATHERING_MS);
+    this.#alarm.set(nowMs + BATCH_DELAY_MS);
   }
 
   /** Records that Redis restarted unobserved, with data up to the given Unix time. */
-  noteRestart(partition: number, dataUntilMs: number): void {
+  recordRestart(partition: number, dataUntilMs: number): void {
     this.#dataUntilMs = dataUntilMs;
-    this.note(partition, "restarted");
+    this.record(partition, "restarted");
   }
 
   /** Records a client's position that the log lacks. It counts once per generation. */
-  noteClaim({ partition, generation }: Revision): void {
+  recordClaim({ partition, generation }: Revision): void {
     if (this.#claimedIn.get(partition) === generation) return;
     this.#claimedIn.set(partition, generation);
-    this.note(partition, "client");
+    this.record(partition, "client");
   }
 
   /** Records the result of replaying events from memory. */
-  noteReassertion({ lost, replayed }: Reassertion): void {
+  recordReplay({ lost, replayed }: Reassertion): void {
     if (lost + replayed === 0) return;
     this.#total = { lost: this.#total.lost + lost, replayed: this.#total.replayed + replayed };
     if (lost > 0) this.#foundAtMs.set("lost", this.#clock.monotonicMs());
-    this.#alarm.set(this.#clock.monotonicMs() + GATHERING_MS);
+    this.#alarm.set(this.#clock.monotonicMs() + BATCH_DELAY_MS);
   }
 
   /**
    * Records a replay from the journal. Only the events that took effect count as lost, because the
    * others may have been counted in the replay from memory.
    */
-  noteJournalReplay(partition: number, replayed: number): void {
+  recordJournalReplay(partition: number, replayed: number): void {
     this.#total = { lost: this.#total.lost + replayed, replayed: this.#total.replayed + replayed };
-    this.note(partition, "journal");
+    this.record(partition, "journal");
   }
 
   /** The kinds of recent evidence that Redis went back to older data. */

@@ -18,7 +18,7 @@ const PRELOAD_BATCH = 200;
 export async function preloadEvents(link: ScriptRunner, partition: number): Promise<void> {
   let before = "+";
   for (;;) {
-    const { generation } = link.knowledge.history(partition);
+    const { generation } = link.state.history(partition);
     const reply = await link.run("recall_events", {
       partition,
       attempt: "read recent revocation events",
@@ -27,11 +27,11 @@ export async function preloadEvents(link: ScriptRunner, partition: number): Prom
       args: [before, PRELOAD_BATCH],
     });
     const events = decodeEvents(partition, new ReplyList(reply));
-    const nowMs = link.knowledge.now();
+    const nowMs = link.state.now();
     const areRemembered = events.every((event) =>
-      link.knowledge.events.remember(event, Math.max(1, nowMs - event.atMs)),
+      link.state.events.remember(event, Math.max(1, nowMs - event.atMs)),
     );
-    if (events.length > 0) link.knowledge.noteSource(partition, generation);
+    if (events.length > 0) link.state.recordSource(partition, generation);
     const last = events.at(-1);
     if (last === undefined || events.length < PRELOAD_BATCH || !areRemembered) return;
     before = encodeRevision(last.revision);
@@ -55,7 +55,7 @@ interface Replay {
 }
 
 /** The parts of `ScriptRunner` that a replay needs. */
-type Link = Pick<ScriptRunner, "auditArgument" | "keys" | "knowledge" | "logArguments" | "send">;
+type Link = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArguments" | "send">;
 
 /**
  * Replays the events that this instance remembers and that the partition's log has lost. It runs
@@ -66,10 +66,10 @@ type Link = Pick<ScriptRunner, "auditArgument" | "keys" | "knowledge" | "logArgu
  * are searched separately, because some events may already have been replayed into a later one.
  */
 export async function reassertEvents(link: Link, partition: number): Promise<Reassertion> {
-  const { knowledge } = link;
-  const strays = knowledge.events.strays(partition);
-  const opened = knowledge.history(partition).generation;
-  const events = knowledge.events.latestFirst(partition);
+  const { state } = link;
+  const strays = state.events.strays(partition);
+  const opened = state.history(partition).generation;
+  const events = state.events.latestFirst(partition);
   const moved: RememberedEvent[] = [];
   let lost = 0;
   let replayed = 0;
@@ -82,14 +82,14 @@ export async function reassertEvents(link: Link, partition: number): Promise<Rea
     replayed += result.replayed;
     first = result.searched < part.length ? end : first + part.length;
   }
-  const { generation, sequence } = knowledge.history(partition);
+  const { generation, sequence } = state.history(partition);
   // The other connection has found a newer generation, which may lack the events that were just
   // replayed.
   if (generation !== opened) return { lost: 0, replayed };
   const place = { partition, generation, sequence };
   // Both connections may detect the same loss, so count it only once.
-  const isCounted = knowledge.events.isHeldBy(place);
-  knowledge.events.hold(place, moved, strays);
+  const isCounted = state.events.isHeldBy(place);
+  state.events.hold(place, moved, strays);
   return { lost: isCounted ? 0 : lost, replayed };
 }
 

@@ -18,8 +18,8 @@ const STEP = 50;
  */
 export async function reassertRememberedImports(target: ReplayTarget): Promise<number> {
   const { link, partition } = target;
-  const events = link.knowledge.events.latestFirst(partition).map(({ event }) => event);
-  const mappings = link.knowledge.imports.of(partition);
+  const events = link.state.events.latestFirst(partition).map(({ event }) => event);
+  const mappings = link.state.imports.of(partition);
   const revisions = [...events, ...mappings].map(({ revision }) => revision);
   if (revisions.every(({ generation }) => generation === target.generation)) return 0;
   const isLost = await findLost(target, revisions);

@@ -39,7 +39,7 @@ interface ReplicaWaitsOptions {
 interface Wait {
   readonly revision: Revision;
   readonly untilMs: number;
-  readonly settle: (result: Replication) => void;
+  readonly resolve: (result: Replication) => void;
 }
 
 /** The results of one round. */
@@ -78,21 +78,21 @@ export class ReplicaWaits {
   }
 
   /** Waits at most `withinMs` until every online Redis replica has all the revisions. */
-  async reach(revisions: readonly Revision[], withinMs: number): Promise<Replication> {
+  async waitFor(revisions: readonly Revision[], withinMs: number): Promise<Replication> {
     if (this.#options.declaration?.declared.isDurable === true) return "replicated";
     const untilMs = systemClock.monotonicMs() + withinMs;
     const results = await Promise.all(
-      revisions.map(async (revision) => await this.#reach(revision, untilMs)),
+      revisions.map(async (revision) => await this.#waitFor(revision, untilMs)),
     );
     if (results.includes("pending")) return "pending";
     return results.includes("alone") ? "alone" : "replicated";
   }
 
-  async #reach(revision: Revision, untilMs: number): Promise<Replication> {
+  async #waitFor(revision: Revision, untilMs: number): Promise<Replication> {
     const client = (this.#client ??= this.#connect());
     const node = client.isCluster ? revision.partition : 0;
-    return await new Promise((settle) => {
-      const wait = { revision, untilMs, settle };
+    return await new Promise((resolve) => {
+      const wait = { revision, untilMs, resolve };
       const waits = this.#waits.get(node);
       if (waits !== undefined) {
         waits.add(wait);
@@ -107,16 +107,16 @@ export class ReplicaWaits {
   /** Runs rounds until no wait is pending for the node. */
   async #serve(client: ScriptClient, node: number, waits: Set<Wait>): Promise<void> {
     while (waits.size > 0) {
-      const asked = [...waits];
-      const partitions = [...new Set(asked.map(({ revision }) => revision.partition))];
+      const pending = [...waits];
+      const partitions = [...new Set(pending.map(({ revision }) => revision.partition))];
       const expected = this.#expected.get(node) ?? 1;
       const round = await this.#takeRound(client, partitions, expected).catch(() => undefined);
       if (round !== undefined) this.#expected.set(node, round.needed);
-      for (const wait of asked) {
-        const result = judge(wait, round);
+      for (const wait of pending) {
+        const result = resultOf(wait, round);
         if (result !== undefined) {
           waits.delete(wait);
-          wait.settle(result);
+          wait.resolve(result);
         }
       }
       if (round === undefined && waits.size > 0) await sleep(RETRY_MS);
@@ -144,7 +144,7 @@ export class ReplicaWaits {
       return [partition, { partition, generation: generation ?? 0, sequence: sequence ?? 0 }];
     });
     const info = String(replies[partitions.length + 2]);
-    declaration?.note(countReplicas(info));
+    declaration?.record(countReplicas(info));
     return {
       heads: new Map(heads),
       acknowledged: Number(replies[partitions.length + 1]),
@@ -172,7 +172,7 @@ function isAlone(info: string, declaration: ReplicaDeclaration | undefined): boo
 }
 
 /** Returns the result of a wait, or undefined if it needs another round. */
-function judge({ revision, untilMs }: Wait, round: Round | undefined): Replication | undefined {
+function resultOf({ revision, untilMs }: Wait, round: Round | undefined): Replication | undefined {
   const head = round?.heads.get(revision.partition);
   if (round !== undefined && head !== undefined) {
     // This log lacks the revision or is in another generation, so the revision cannot be confirmed.

@@ -4,10 +4,7 @@ import { ReplyList } from "../scripts/reply.js";
 
 /** The partition and generation in which a replay runs, and the connection that it uses. */
 export interface ReplayTarget {
-  readonly link: Pick<
-    ScriptRunner,
-    "auditArgument" | "keys" | "knowledge" | "logArguments" | "send"
-  >;
+  readonly link: Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArguments" | "send">;
   readonly partition: number;
   readonly generation: number;
 }
@@ -34,6 +31,6 @@ export async function findLost(
 ): Promise<(revision: Revision) => boolean> {
   const generations = [...new Set(revisions.map(({ generation }) => generation))];
   const reply = await track(target, { generations });
-  const kept = new Map(generations.map((each, index) => [each, reply.number(index + 1)]));
-  return ({ generation, sequence }) => sequence > (kept.get(generation) ?? -1);
+  const stored = new Map(generations.map((each, index) => [each, reply.number(index + 1)]));
+  return ({ generation, sequence }) => sequence > (stored.get(generation) ?? -1);
 }

@@ -9,7 +9,7 @@ const CLOCK_SKEW_MS = 60_000;
 export const CLOCK_ERROR_MS = 300_000;
 
 /** A sign that a journal may lack events. */
-export interface Flaw {
+export interface Defect {
   /** Names the file and the cause. */
   readonly text: string;
   /** The Unix time at which the loss began, in ms, if the files show it. */
@@ -19,7 +19,7 @@ export interface Flaw {
 }
 
 /** Returns the flaws of a journal. Their times allow for clock error. */
-export function flawsOf(scan: JournalScan, nowMs: number): readonly Flaw[] {
+export function defectsOf(scan: JournalScan, nowMs: number): readonly Defect[] {
   const { segments, unreadable, markers } = scan;
   const lines = new Map(segments.map((segment) => [segment.name, segment.lines]));
   const shortened = segments
@@ -27,10 +27,10 @@ export function flawsOf(scan: JournalScan, nowMs: number): readonly Flaw[] {
     .filter(({ name, untilMs }) => untilMs > nowMs + CLOCK_SKEW_MS && !unreadable.includes(name))
     .filter((receipt) => receipt.lines > (lines.get(receipt.name) ?? 0));
   return [
-    ...[...markers].map(([name, atMs]) => markerFlaw(name, atMs)),
-    ...segments.filter(({ isDamaged }) => isDamaged).map((each) => segmentFlaw(each, "damaged")),
+    ...[...markers].map(([name, atMs]) => markerDefect(name, atMs)),
+    ...segments.filter(({ isDamaged }) => isDamaged).map((each) => segmentDefect(each, "damaged")),
     ...unreadable.map((name) => ({ text: `${name} cannot be read`, untilMs: Infinity })),
-    ...shortened.map((each) => segmentFlaw(each, lines.has(each.name) ? "truncated" : "missing")),
+    ...shortened.map((each) => segmentDefect(each, lines.has(each.name) ? "truncated" : "missing")),
   ];
 }
 
@@ -50,7 +50,7 @@ export function dueReceipts({ segments }: JournalScan, lifetimeMs: number): read
     }));
 }
 
-function markerFlaw(name: string, atMs: number): Flaw {
+function markerDefect(name: string, atMs: number): Defect {
   const untilMs = atMs + CLOCK_ERROR_MS;
   if (name.endsWith(".overflow.incomplete")) {
     const text = `${name} records that the journal exceeded journal_bytes_max`;
@@ -66,10 +66,13 @@ function markerFlaw(name: string, atMs: number): Flaw {
 }
 
 /** The lost lines may be later than any known one, but a segment is written only for an hour. */
-function segmentFlaw({ name, newestMs }: Pick<Receipt, "name" | "newestMs">, harm: string): Flaw {
+function segmentDefect(
+  { name, newestMs }: Pick<Receipt, "name" | "newestMs">,
+  problem: string,
+): Defect {
   const createdMs = Number(/\.(\d+)-\w+\.journal$/.exec(name)?.[1] ?? Infinity);
   return {
-    text: `${name} is ${harm}`,
+    text: `${name} is ${problem}`,
     fromMs: createdMs - CLOCK_ERROR_MS,
     untilMs: Math.max(createdMs, newestMs) + SEGMENT_AGE_MAX_MS + CLOCK_ERROR_MS,
   };

@@ -7,7 +7,7 @@ import type { Log } from "../../../base/log.js";
 import { randomBase62 } from "../../../base/random.js";
 import { StateReporter } from "../../../base/state-reporter.js";
 import type { JournalHealth } from "../../store-metrics.js";
-import { CLOCK_ERROR_MS, dueReceipts, type Flaw, flawsOf } from "./flaws.js";
+import { CLOCK_ERROR_MS, dueReceipts, type Defect, defectsOf } from "./flaws.js";
 import {
   codeOf,
   type JournalDirectory,
@@ -64,7 +64,7 @@ export class Journal {
   readonly #overdueMarker: string;
   #state = NO_STATE;
   #bytes = 0;
-  #flaws: readonly Flaw[] = [];
+  #defects: readonly Defect[] = [];
   /** The latest loss that no marker records yet. */
   #loss: { readonly cause: string; readonly atMs: number } | undefined;
   /** The latest segment that has received the receipts for earlier ones. */
@@ -93,7 +93,7 @@ export class Journal {
         this.#lose(cause);
       },
       onOverdue: (isOverdue) => {
-        this.#noteOverdue(isOverdue);
+        this.#reportOverdue(isOverdue);
       },
     });
   }
@@ -107,7 +107,7 @@ export class Journal {
   get lossUntilMs(): number {
     if (this.#isOverdue) return Infinity;
     const unmarkedMs = this.#loss === undefined ? 0 : this.#loss.atMs + CLOCK_ERROR_MS;
-    return this.#flaws.reduce((latest, { untilMs }) => Math.max(latest, untilMs), unmarkedMs);
+    return this.#defects.reduce((latest, { untilMs }) => Math.max(latest, untilMs), unmarkedMs);
   }
 
   /** Opens the journal. Rejects with a `RangeError` if its directory cannot be used. */
@@ -150,7 +150,7 @@ export class Journal {
   }
 
   condition(): Omit<JournalHealth, "lossUntilMs"> {
-    return { bytes: this.#bytes, isIncomplete: this.#trouble() !== undefined };
+    return { bytes: this.#bytes, isIncomplete: this.#problem() !== undefined };
   }
 
   /** Writes what is queued, and stops. */
@@ -167,9 +167,9 @@ export class Journal {
     this.#writer.finishSegment();
   }
 
-  #trouble(): string | undefined {
+  #problem(): string | undefined {
     return (
-      this.#flaws[0]?.text ??
+      this.#defects[0]?.text ??
       this.#loss?.cause ??
       (this.#isOverdue ? "the disk is slow" : undefined)
     );
@@ -179,16 +179,16 @@ export class Journal {
     const { clock, storeNowMs } = this.#options;
     // Use the later clock, so that a slow one does not make the loss look older than a backup.
     this.#loss = { cause, atMs: Math.max(clock.wallMs(), storeNowMs()) };
-    this.#report.record(this.#trouble());
+    this.#report.record(this.#problem());
     // On a full disk every write fails, so check the directory only once per second.
-    if (this.#flaws.length === 0) this.#maintain();
+    if (this.#defects.length === 0) this.#maintain();
     else this.#alarm.set(clock.monotonicMs() + 1_000);
   }
 
-  #noteOverdue(isOverdue: boolean): void {
+  #reportOverdue(isOverdue: boolean): void {
     const { directory, clock } = this.#options;
     this.#isOverdue = isOverdue;
-    this.#report.record(this.#trouble());
+    this.#report.record(this.#problem());
     const marking = isOverdue
       ? directory.mark(this.#overdueMarker, clock.wallMs())
       : directory.remove(this.#overdueMarker);
@@ -207,11 +207,11 @@ export class Journal {
       try {
         await this.#maintainOnce();
       } catch (error) {
-        this.#flaws = [
+        this.#defects = [
           { text: `the directory cannot be used (${codeOf(error)})`, untilMs: Infinity },
         ];
       }
-      this.#report.record(this.#trouble());
+      this.#report.record(this.#problem());
     }
     this.#maintaining = undefined;
     this.#alarm.set(this.#options.clock.monotonicMs() + MAINTENANCE_MS);
@@ -231,7 +231,7 @@ export class Journal {
     if (hasPruned || loss !== undefined) scan = await directory.scan();
     this.#bytes = scan.segments.reduce((sum, { bytes }) => sum + bytes, 0);
     const markers = new Map([...scan.markers].filter(([name]) => name !== this.#overdueMarker));
-    this.#flaws = flawsOf({ ...scan, markers }, this.#options.clock.wallMs());
+    this.#defects = defectsOf({ ...scan, markers }, this.#options.clock.wallMs());
     if (this.#loss === loss) this.#loss = undefined;
     if (active !== undefined && active !== this.#receiptsIn) {
       this.#receiptsIn = active;

@@ -32,12 +32,12 @@ export function unpackHistory(packed: Buffer): EarlierVersion[] {
 /** Encodes the earlier versions of a session's data in the stored format. */
 export function packHistory(history: readonly EarlierVersion[]): Buffer {
   return Buffer.concat(
-    history.flatMap(({ version, updatedAtMs, data: facts }) => {
+    history.flatMap(({ version, updatedAtMs, data }) => {
       const head = Buffer.alloc(HEAD_BYTES);
       head.writeDoubleLE(version, 0);
       head.writeDoubleLE(updatedAtMs, 8);
-      head.writeUInt32LE(facts.length, 16);
-      return [head, facts];
+      head.writeUInt32LE(data.length, 16);
+      return [head, data];
     }),
   );
 }

@@ -112,7 +112,7 @@ function deferFunctions(body: string): string {
     .map((part) => {
       const all = available + part;
       const used = dropUnusedFunctions(all);
-      const functions = all.split(FUNCTION).filter((_piece, index) => index % 2 === 1);
+      const functions = all.split(FUNCTION).filter((_part, index) => index % 2 === 1);
       available = functions.filter((source) => !used.includes(source)).join("");
       return used;
     })
@@ -125,16 +125,16 @@ function deferFunctions(body: string): string {
  */
 function dropUnusedFunctions(source: string): string {
   const named = new Set<string>();
-  const kept: string[] = [];
+  const included: string[] = [];
   for (const [index, piece] of [...source.split(FUNCTION).entries()].reverse()) {
     const words = piece.replaceAll(COMMENT_LINE, "").match(/\w+/g) ?? [];
     // The split puts the functions at the odd indexes. A function's name is its third word, after
     // `local function`.
     if (index % 2 === 1 && !named.has(words[2] ?? "")) continue;
     for (const word of words) named.add(word);
-    kept.unshift(piece);
+    included.unshift(piece);
   }
-  return kept.join("");
+  return included.join("");
 }
 
 /**

@@ -1,10 +1,10 @@
 import {
-  answeringPull,
+  servingPull,
   isSilent,
   nextQueue,
   NO_PULLS,
   type PullQueueEvent,
-  pullUnderWay,
+  pullInFlight,
 } from "#server/revocations/log/pull-queue.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -94,7 +94,7 @@ class PullQueueModel {
         return;
       }
       case "give-up": {
-        const pull = pullUnderWay(this.queue);
+        const pull = pullInFlight(this.queue);
         if (pull === undefined) return;
         expect(isSilent(this.queue, 0, this.#nowMs)).toBe(true);
         this.#givenUp.add(pull);
@@ -111,7 +111,7 @@ class PullQueueModel {
   settle(): void {
     for (let turn = 0; turn < 6; turn += 1) {
       this.#pass(SPACING_MS);
-      const pull = pullUnderWay(this.queue);
+      const pull = pullInFlight(this.queue);
       if (pull !== undefined) this.#answer(pull, false);
     }
     expect(this.queue.kind).toBe("idle");
@@ -119,7 +119,7 @@ class PullQueueModel {
   }
 
   #call(): void {
-    const pull = answeringPull(this.queue);
+    const pull = servingPull(this.queue);
     if (pull === undefined) throw new Error("There is no pull to wait for");
     this.callers.push({ pull, startedBefore: this.#started, end: "waiting" });
     this.#move({ kind: "call" });
@@ -135,7 +135,7 @@ class PullQueueModel {
   }
 
   #answer(pull: number, hasMore: boolean): void {
-    const counts = pullUnderWay(this.queue) === pull;
+    const counts = pullInFlight(this.queue) === pull;
     expect(counts, "only the answer of the pull in flight counts").toBe(this.#counts(pull));
     if (counts) {
       this.#end(pull, "answered");
@@ -145,7 +145,7 @@ class PullQueueModel {
   }
 
   #fail(pull: number): void {
-    const counts = pullUnderWay(this.queue) === pull;
+    const counts = pullInFlight(this.queue) === pull;
     if (counts) {
       this.#end(pull, "failed");
       this.#isUpdateWanted = false;
@@ -175,9 +175,9 @@ class PullQueueModel {
   }
 
   #move(event: PullQueueEvent): void {
-    const before = pullUnderWay(this.queue);
+    const before = pullInFlight(this.queue);
     this.queue = nextQueue(this.queue, event, { nowMs: this.#nowMs, spacingMs: SPACING_MS });
-    const pull = pullUnderWay(this.queue);
+    const pull = pullInFlight(this.queue);
     if (pull !== undefined && pull !== before) this.#onStart(pull);
   }
 
@@ -222,7 +222,7 @@ describe("the pull queue", () => {
         for (const command of after) if (command.kind !== "call") model.run(command);
 
         expect(model.queue).toEqual({ kind: "stopped" });
-        expect(answeringPull(model.queue)).toBeUndefined();
+        expect(servingPull(model.queue)).toBeUndefined();
       }),
       { numRuns: 200 },
     );
@@ -233,7 +233,7 @@ describe("the pull queue", () => {
 
     const queue = nextQueue(NO_PULLS, { kind: "call" }, timing);
 
-    expect(pullUnderWay(queue)).toBe(1);
+    expect(pullInFlight(queue)).toBe(1);
   });
 
   it("treats a pull as unresponsive once the timeout has elapsed", () => {

@@ -8,7 +8,7 @@ import {
 } from "#server/revocations/stream/next-message.js";
 import { nextDeadlineMs, passedDeadline } from "#server/revocations/stream/stream-deadlines.js";
 import {
-  askToReconnect,
+  requestReconnect,
   changeCursors,
   closeStream,
   createStreamState,
@@ -115,7 +115,7 @@ describe("nextMessage", () => {
       [{ partition: 5, cursor: { kind: "reset", at: at(5, 10), reason: "too-old" } }],
       0,
     );
-    askToReconnect(state, 2000, 0);
+    requestReconnect(state, 2000, 0);
 
     expect(kinds(state, MAX_STALENESS_MS / 4)).toEqual(["goaway", "reset", "progress", "batch"]);
   });
@@ -164,7 +164,7 @@ describe("nextMessage", () => {
       return (
         next.kind === "say" &&
         next.message.kind === "batch" &&
-        next.message.parts.map(({ through }) => through)
+        next.message.context.map(({ through }) => through)
       );
     });
 
@@ -213,7 +213,7 @@ describe("the deadlines of a stream", () => {
 
     expect(passedDeadline(state, AGE_MS - 1)).toBeUndefined();
     expect(passedDeadline(state, AGE_MS)).toBe("aged");
-    askToReconnect(state, 2000, AGE_MS);
+    requestReconnect(state, 2000, AGE_MS);
 
     expect(nextDeadlineMs(state)).toBe(AGE_MS + 2000);
     expect(passedDeadline(state, AGE_MS + 2000)).toBe("drained");
@@ -222,9 +222,9 @@ describe("the deadlines of a stream", () => {
   it("keep the earlier of two planned ends", () => {
     const state = openStream();
 
-    expect(askToReconnect(state, 2000, 0)).toBe(true);
-    expect(askToReconnect(state, 3000, 0)).toBe(false);
-    expect(askToReconnect(state, 1000, 0)).toBe(true);
+    expect(requestReconnect(state, 2000, 0)).toBe(true);
+    expect(requestReconnect(state, 3000, 0)).toBe(false);
+    expect(requestReconnect(state, 1000, 0)).toBe(true);
 
     expect(nextDeadlineMs(state)).toBe(1000);
   });

@@ -24,7 +24,7 @@ export class IncidentMemory {
   }
 
   /** Records a mode, unless a later one is known. */
-  note(partition: number, incident: StoredIncident): void {
+  record(partition: number, incident: StoredIncident): void {
     if (incident.rank <= (this.of(partition)?.rank ?? 0)) return;
     this.#latest.set(partition, incident);
     this.#onChange?.(partition, incident);

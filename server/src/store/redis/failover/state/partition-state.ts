@@ -96,7 +96,7 @@ export class PartitionState {
     clock: Clock,
     events: RecentEvents,
     {
-      imports = new ImportMemory({ clock, keptMs: 0 }),
+      imports = new ImportMemory({ clock, retentionMs: 0 }),
       incidents = new IncidentMemory(),
       saved,
     }: Partial<Copies> = {},
@@ -176,7 +176,7 @@ export class PartitionState {
     if (appended !== undefined) {
       const events = decodeEvents(partition, new ReplyList(appended));
       for (const event of events) this.events.remember(event);
-      this.noteSource(partition, Number(generation));
+      this.recordSource(partition, Number(generation));
     }
     return reply;
   }
@@ -186,9 +186,9 @@ export class PartitionState {
    * may have come from a replaced primary and be missing on its successor, so the partition is
    * closed for a replay.
    */
-  noteSource(partition: number, generation: number): void {
+  recordSource(partition: number, generation: number): void {
     if (generation < this.#of(partition).log.generation) {
-      this.events.noteStray(partition);
+      this.events.recordStray(partition);
       this.close(partition);
     }
   }
@@ -236,7 +236,7 @@ export class PartitionState {
    * other connection has reached a new primary in the meantime. Such a result is ignored, because
    * it would record the old primary as the most recently seen one.
    */
-  notePull(partition: number, pulled: FoundHistory, before: SeenHistory): void {
+  recordPull(partition: number, pulled: FoundHistory, before: SeenHistory): void {
     const { replicationId, found, generation } = pulled;
     const { floor, log } = this.#of(partition);
     if (generation < log.generation) return;

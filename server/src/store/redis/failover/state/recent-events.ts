@@ -27,9 +27,9 @@ export interface RememberedEvent {
 interface EventMemoryOptions {
   readonly clock: Clock;
   /** The time for which an event is remembered, in ms. */
-  readonly keptMs: number;
+  readonly retentionMs: number;
   /** The maximum number of events per partition. The oldest are dropped first. */
-  readonly keptMax: number;
+  readonly capacity: number;
   /** Called for each event that is about to be remembered and is not known yet. */
   readonly onNew?: (event: RevocationEvent) => void;
 }
@@ -51,18 +51,18 @@ function hasEnded({ kind, trigger }: RevocationEvent): boolean {
 /** The recent events that this authority instance can replay after a failover. */
 export class RecentEvents {
   readonly #clock: Clock;
-  readonly #keptMs: number;
-  readonly #keptMax: number;
+  readonly #retentionMs: number;
+  readonly #capacity: number;
   readonly #onNew: EventMemoryOptions["onNew"];
   readonly #partitions: readonly PartitionMemory[] = Array.from(
     { length: PARTITION_COUNT },
     () => ({ events: new Map<string, RememberedEvent>(), generation: undefined, strays: 0 }),
   );
 
-  constructor({ clock, keptMs, keptMax, onNew }: EventMemoryOptions) {
+  constructor({ clock, retentionMs, capacity, onNew }: EventMemoryOptions) {
     this.#clock = clock;
-    this.#keptMs = keptMs;
-    this.#keptMax = keptMax;
+    this.#retentionMs = retentionMs;
+    this.#capacity = capacity;
     this.#onNew = onNew;
   }
 
@@ -82,26 +82,26 @@ export class RecentEvents {
     const { partition } = event.revision;
     const { events } = this.#of(partition);
     const nowMs = this.#clock.monotonicMs();
-    const untilMs = nowMs + this.#keptMs - ageMs;
-    if (untilMs <= nowMs || (ageMs > 0 && events.size >= this.#keptMax)) return false;
+    const untilMs = nowMs + this.#retentionMs - ageMs;
+    if (untilMs <= nowMs || (ageMs > 0 && events.size >= this.#capacity)) return false;
     // Delete first, so that a repeated event moves to the end of the map's insertion order.
     if (!events.delete(event.eventId)) this.#onNew?.(event);
     events.set(event.eventId, { event, place: event.revision, untilMs });
     for (const [eventId, oldest] of events) {
-      if (oldest.untilMs > nowMs && events.size <= this.#keptMax) break;
+      if (oldest.untilMs > nowMs && events.size <= this.#capacity) break;
       events.delete(eventId);
     }
     return true;
   }
 
   /** Records that an event arrived from an outdated generation, so the current one may lack it. */
-  noteStray(partition: number): void {
+  recordStray(partition: number): void {
     const memory = this.#of(partition);
     memory.generation = undefined;
     memory.strays += 1;
   }
 
-  /** Returns how often `noteStray` has been called for the partition. */
+  /** Returns how often `recordStray` has been called for the partition. */
   strays(partition: number): number {
     return this.#of(partition).strays;
   }
@@ -129,8 +129,12 @@ export class RecentEvents {
     if (memory.strays === strays) memory.generation = place.generation;
     for (const { event, untilMs } of since) {
       // A replayed event was remembered again when it was appended, so keep its later expiry.
-      const againMs = memory.events.get(event.eventId)?.untilMs ?? untilMs;
-      memory.events.set(event.eventId, { event, place, untilMs: Math.max(untilMs, againMs) });
+      const existingUntilMs = memory.events.get(event.eventId)?.untilMs ?? untilMs;
+      memory.events.set(event.eventId, {
+        event,
+        place,
+        untilMs: Math.max(untilMs, existingUntilMs),
+      });
     }
   }
 

@@ -2,7 +2,7 @@ import type { Clock } from "../../../../base/clock.js";
 import type { Revision } from "../../../../session/revision.js";
 
 /** The maximum number of mappings per partition, which limits the memory that a bulk import takes. */
-const KEPT_MAX = 10_000;
+const CAPACITY = 10_000;
 
 /** An import mapping that this instance wrote. */
 export interface WrittenMapping {
@@ -19,7 +19,7 @@ export interface WrittenMapping {
 interface ImportMemoryOptions {
   readonly clock: Clock;
   /** The time for which a mapping is remembered, in ms. */
-  readonly keptMs: number;
+  readonly retentionMs: number;
   /** Called for each mapping that is remembered. */
   readonly onNew?: (mapping: WrittenMapping) => void;
 }
@@ -34,15 +34,15 @@ export class ImportMemory {
   }
 
   remember(mapping: WrittenMapping): void {
-    const { clock, keptMs, onNew } = this.#options;
+    const { clock, retentionMs, onNew } = this.#options;
     onNew?.(mapping);
     const { partition } = mapping.revision;
     const mappings = this.#partitions.get(partition) ?? new Set();
     this.#partitions.set(partition, mappings);
     const nowMs = clock.monotonicMs();
-    mappings.add({ ...mapping, untilMs: nowMs + keptMs });
+    mappings.add({ ...mapping, untilMs: nowMs + retentionMs });
     for (const oldest of mappings) {
-      if (oldest.untilMs > nowMs && mappings.size <= KEPT_MAX) break;
+      if (oldest.untilMs > nowMs && mappings.size <= CAPACITY) break;
       mappings.delete(oldest);
     }
   }

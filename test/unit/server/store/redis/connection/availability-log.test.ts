@@ -23,7 +23,7 @@ describe("the logging of Redis availability", () => {
   });
 
   function readAll(line = state): void {
-    for (const partition of [0, 1, 2]) line.answered(PULL, partition);
+    for (const partition of [0, 1, 2]) line.recordSuccess(PULL, partition);
   }
 
   /** Connects and reads every partition. */
@@ -39,11 +39,11 @@ describe("the logging of Redis availability", () => {
 
   it("reports healthy once every partition has been read, and not before", () => {
     state.up();
-    state.answered(PULL, 0);
-    state.answered(PULL, 1);
+    state.recordSuccess(PULL, 0);
+    state.recordSuccess(PULL, 1);
     expect(logged()).toEqual([]);
 
-    state.answered(PULL, 2);
+    state.recordSuccess(PULL, 2);
 
     expect(logged()).toEqual(["healthy"]);
   });
@@ -130,9 +130,9 @@ describe("the logging of Redis availability", () => {
   it("reports a refused script until it runs again, even while pulls succeed", () => {
     recover();
     state.failed("create_session", 0, "OOM");
-    state.answered(PULL, 0);
+    state.recordSuccess(PULL, 0);
     state.failed("create_session", 1, "OOM");
-    state.answered("create_session", 1);
+    state.recordSuccess("create_session", 1);
 
     expect(logged()).toEqual(["healthy", "OOM", "healthy"]);
   });
@@ -172,7 +172,7 @@ describe("the logging of Redis availability", () => {
     clock.advance(60_000);
     state.failed(PULL, 0, "READONLY");
     expect(logged()).toEqual(["healthy", "ECONNREFUSED", "ECONNREFUSED"]);
-    state.answered(PULL, 0);
+    state.recordSuccess(PULL, 0);
     other.up();
     readAll(other);
 

@@ -91,10 +91,10 @@ describe("a connection's pending calls", () => {
     replies[1]?.arrive("");
     await calls[1];
 
-    expect(outstanding.takeLeastWaitMs()).toBe(80);
-    expect(outstanding.takeLeastWaitMs()).toBe(0);
+    expect(outstanding.takeMinLatencyMs()).toBe(80);
+    expect(outstanding.takeMinLatencyMs()).toBe(0);
     replies[2]?.arrive("");
     await calls[2];
-    expect(outstanding.takeLeastWaitMs()).toBe(100);
+    expect(outstanding.takeMinLatencyMs()).toBe(100);
   });
 });

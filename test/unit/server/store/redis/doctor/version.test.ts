@@ -1,4 +1,4 @@
-import { judgeVersion } from "#server/store/redis/doctor/version.js";
+import { checkVersion } from "#server/store/redis/doctor/version.js";
 import { describe, expect, it } from "vitest";
 
 describe("the minimum server version (S-38)", () => {
@@ -25,10 +25,10 @@ describe("the minimum server version (S-38)", () => {
       [`${name}_version`, version],
     ]);
 
-    expect(judgeVersion({ info })).toMatchObject({ check: "version", level });
+    expect(checkVersion({ info })).toMatchObject({ check: "version", level });
   });
 
   it("is not met by a server that reports no version", () => {
-    expect(judgeVersion({ info: new Map() })).toMatchObject({ level: "refuse" });
+    expect(checkVersion({ info: new Map() })).toMatchObject({ level: "refuse" });
   });
 });

@@ -10,9 +10,9 @@ describe("the logging of timeline changes", () => {
     const log = new CollectedLog();
     const report = new LossReport(clock, log);
 
-    for (const partition of [3, 4, 3]) report.note(partition, "elsewhere");
-    report.note(5, "restored");
-    report.note(6, "unfollowed");
+    for (const partition of [3, 4, 3]) report.record(partition, "elsewhere");
+    report.record(5, "restored");
+    report.record(6, "unfollowed");
     clock.advance(1_000);
 
     expect(log.entries.map(({ level, fields }) => [level, fields])).toEqual([
@@ -27,8 +27,8 @@ describe("the logging of timeline changes", () => {
     const log = new CollectedLog();
     const report = new LossReport(clock, log);
 
-    report.noteReassertion({ lost: 2, replayed: 1 });
-    report.noteReassertion({ lost: 3, replayed: 2 });
+    report.recordReplay({ lost: 2, replayed: 1 });
+    report.recordReplay({ lost: 3, replayed: 2 });
     clock.advance(1_000);
 
     expect(log.entries.map(({ fields }) => fields)).toEqual([{ lost: 5, said: 3 }]);
@@ -39,8 +39,8 @@ describe("the logging of timeline changes", () => {
     const log = new CollectedLog();
     const report = new LossReport(clock, log);
 
-    report.note(3, "");
-    report.note(3, "begun");
+    report.record(3, "");
+    report.record(3, "begun");
     clock.advance(1_000);
 
     expect(log.entries).toEqual([]);

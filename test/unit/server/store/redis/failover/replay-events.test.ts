@@ -12,7 +12,7 @@ const START_MS = 1_800_000_000_000;
 describe("replayed events", () => {
   it("do not count as replayed if the other connection saw another generation meanwhile", async () => {
     const clock = new ManualClock();
-    const events = new RecentEvents({ clock, keptMs: 300_000, keptMax: 100 });
+    const events = new RecentEvents({ clock, retentionMs: 300_000, capacity: 100 });
     const knowledge = new PartitionState(clock, events);
     events.remember({
       revision: { partition: PARTITION, generation: 1, sequence: 1 },
@@ -30,7 +30,7 @@ describe("replayed events", () => {
 
     await reassertEvents(
       {
-        knowledge,
+        state: knowledge,
         keys: createKeySpace("cc:"),
         logArguments: [],
         auditArgument: () => ({}),

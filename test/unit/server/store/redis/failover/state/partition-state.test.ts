@@ -9,14 +9,14 @@ const START_MS = 1_800_000_000_000;
 
 function start(): { clock: ManualClock; state: PartitionState } {
   const clock = new ManualClock();
-  const events = new RecentEvents({ clock, keptMs: 300_000, keptMax: 100 });
+  const events = new RecentEvents({ clock, retentionMs: 300_000, capacity: 100 });
   return { clock, state: new PartitionState(clock, events) };
 }
 
 function pull(state: PartitionState, replicationId: string, found = ""): void {
   const before = state.history(PARTITION);
   const { generation } = before;
-  state.notePull(PARTITION, { replicationId, found, generation }, before);
+  state.recordPull(PARTITION, { replicationId, found, generation }, before);
 }
 
 describe("an instance's lower bound on the store's time (R6)", () => {

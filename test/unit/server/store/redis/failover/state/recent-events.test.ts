@@ -7,9 +7,9 @@ import { ManualClock } from "../../../../../../kit/time/manual-clock.js";
 const PARTITION = 5;
 const KEPT_MS = 300_000;
 
-function start(keptMax = 100): { clock: ManualClock; events: RecentEvents } {
+function start(capacity = 100): { clock: ManualClock; events: RecentEvents } {
   const clock = new ManualClock();
-  return { clock, events: new RecentEvents({ clock, keptMs: KEPT_MS, keptMax }) };
+  return { clock, events: new RecentEvents({ clock, retentionMs: KEPT_MS, capacity }) };
 }
 
 function event(sequence: number, generation = 1): RevocationEvent {
@@ -98,10 +98,10 @@ describe("an instance's recent events", () => {
     const place = { partition: PARTITION, generation: 2, sequence: 0 };
     events.hold(place, [], 0);
 
-    events.noteStray(PARTITION);
+    events.recordStray(PARTITION);
     expect(events.isHeldBy(place)).toBe(false);
     const strays = events.strays(PARTITION);
-    events.noteStray(PARTITION);
+    events.recordStray(PARTITION);
     events.hold(place, [], strays);
     expect(events.isHeldBy(place)).toBe(false);
 
