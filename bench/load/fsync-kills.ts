@@ -12,7 +12,7 @@ import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 
 import { startProcess } from "../../test/kit/process/child.js";
-import { type RedisServer, startRedisServer } from "../../test/kit/redis/start-redis.js";
+import { type RedisServer, startRedis } from "../../test/kit/redis/start-redis.js";
 import { eventually } from "../../test/kit/time/eventually.js";
 import { creationOf, makeSession, revocationOf } from "./store-commands.js";
 
@@ -71,7 +71,7 @@ export async function countKills(appendfsync: string, kills: number): Promise<Ki
   try {
     await Promise.all(
       Array.from({ length: Math.min(LANES, kills) }, async () => {
-        const redis = await startRedisServer({ config: { appendonly: "yes", appendfsync } });
+        const redis = await startRedis({ config: { appendonly: "yes", appendfsync } });
         try {
           while (begun < kills) {
             begun += 1;

@@ -2,7 +2,7 @@ import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 
-import { startRedisServer } from "../../test/kit/redis/start-redis.js";
+import { startRedis } from "../../test/kit/redis/start-redis.js";
 
 /** A Redis that nobody else uses, and the maker of a store on it whose reaper is off. */
 export interface OwnRedis {
@@ -12,7 +12,7 @@ export interface OwnRedis {
 
 /** Runs a measurement on a Redis of its own. */
 export async function withOwnRedis(measure: (redis: OwnRedis) => Promise<void>): Promise<void> {
-  const server = await startRedisServer({ config: { appendonly: "no" } });
+  const server = await startRedis({ config: { appendonly: "no" } });
   const admin = new Redis(server.url);
   const own = {
     url: server.url,

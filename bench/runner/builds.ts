@@ -26,7 +26,7 @@ export const NO_SLOWER = {
 };
 
 /** Compiles that release into a temporary directory, and returns the directory. */
-export function compileBaseline(): string {
+function compileBaseline(): string {
   const root = createTemporaryFolder("release");
   compileRelease(COMMIT, root);
   return root;

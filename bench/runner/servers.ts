@@ -5,7 +5,7 @@ import { Redis } from "ioredis";
 
 import type { AuthorityProcess } from "../../test/kit/deployment/authority-process.js";
 import { freePort } from "../../test/kit/process/free-port.js";
-import { startRedisServer } from "../../test/kit/redis/start-redis.js";
+import { startRedis as startRedisServer } from "../../test/kit/redis/start-redis.js";
 import { type BuildOptions, startBuilt } from "./builds.js";
 import type { Bench } from "./scenario.js";
 

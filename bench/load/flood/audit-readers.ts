@@ -8,7 +8,7 @@ import { spliceLibraries } from "../../../server/src/store/redis/scripts/script-
 import { invoke, SessionApi } from "../../../test/kit/clients/session-api.js";
 import { startChild } from "../../../test/kit/process/child.js";
 import { freePort } from "../../../test/kit/process/free-port.js";
-import { type RedisServer, startRedisServer } from "../../../test/kit/redis/start-redis.js";
+import { type RedisServer, startRedis } from "../../../test/kit/redis/start-redis.js";
 import type { Scenario } from "../../../test/kit/scenario.js";
 
 /*
@@ -32,7 +32,7 @@ export const AUDIT_READERS: readonly Scenario[] = [1, 4].map((auditors) => ({
 }));
 
 async function run(auditors: number): Promise<Findings> {
-  const redis = await startRedisServer();
+  const redis = await startRedis();
   const address = `127.0.0.1:${String(await freePort())}`;
   const child = startChild("server/src/main.ts", {
     env: {

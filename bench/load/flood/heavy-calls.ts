@@ -22,7 +22,7 @@ import {
 } from "../../../test/kit/deployment/callers.js";
 import { type Child, startChild } from "../../../test/kit/process/child.js";
 import { freePort } from "../../../test/kit/process/free-port.js";
-import { type RedisServer, startRedisServer } from "../../../test/kit/redis/start-redis.js";
+import { type RedisServer, startRedis } from "../../../test/kit/redis/start-redis.js";
 import type { Finding, Scenario } from "../../../test/kit/scenario.js";
 import { TestCa } from "../../../test/kit/tls/certificates.js";
 
@@ -112,7 +112,7 @@ async function runFlood(
   tls: boolean,
   make: (prepared: Prepared) => HeavyCall,
 ): Promise<readonly Finding[]> {
-  const redis = await startRedisServer();
+  const redis = await startRedis();
   const ca = tls ? new TestCa() : undefined;
   const [flood, calm] = [newServiceKey(), newServiceKey()];
   const configuration = new ConfigurationOnDisk({

@@ -2,13 +2,13 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { type RedisServer, startRedisServer } from "../../../test/kit/redis/start-redis.js";
+import { type RedisServer, startRedis } from "../../../test/kit/redis/start-redis.js";
 
 /** Runs `work` with a Redis and a directory of its own. */
 export async function withSite<Result>(
   work: (redis: RedisServer, folder: string) => Promise<Result>,
 ): Promise<Result> {
-  const redis = await startRedisServer();
+  const redis = await startRedis();
   const folder = await mkdtemp(join(tmpdir(), "coatcheck-journal-"));
   try {
     return await work(redis, folder);

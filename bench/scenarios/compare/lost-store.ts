@@ -6,7 +6,7 @@ import {
   startAuthorityProcess,
 } from "../../../test/kit/deployment/authority-process.js";
 import { productOfProgram, REDIS_PROGRAM } from "../../../test/kit/redis/program.js";
-import { startRedisServer } from "../../../test/kit/redis/start-redis.js";
+import { startRedis } from "../../../test/kit/redis/start-redis.js";
 import { START_TIMEOUT_MS } from "../../compare/app-process.js";
 import { installedVersions, installRivals } from "../../compare/install.js";
 import { COATCHECK, type Contestant, RACERS, SILENCED } from "../../compare/libraries.js";
@@ -51,7 +51,7 @@ async function main(): Promise<void> {
     process.exitCode = NOT_INSTALLED;
     return;
   }
-  const redis = await startRedisServer({ config: { appendonly: "yes" } });
+  const redis = await startRedis({ config: { appendonly: "yes" } });
   const authority = await startAuthorityProcess({
     redisUrl: redis.url,
     namespace: freshNamespace(),

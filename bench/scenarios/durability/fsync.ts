@@ -2,7 +2,7 @@ import { systemClock } from "#server/base/clock.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 
-import { startRedisServer, type RedisServer } from "../../../test/kit/redis/start-redis.js";
+import { startRedis, type RedisServer } from "../../../test/kit/redis/start-redis.js";
 import { countKills, withBusyDisk } from "../../load/fsync-kills.js";
 import { creationOf, makeSession, revocationOf, validationOf } from "../../load/store-commands.js";
 
@@ -46,7 +46,7 @@ async function compare(): Promise<void> {
 }
 
 async function measure(setting: Setting): Promise<Rates> {
-  const redis = await startRedisServer({ config: { appendonly: "yes", appendfsync: setting } });
+  const redis = await startRedis({ config: { appendonly: "yes", appendfsync: setting } });
   const store = await openStore(redis);
   try {
     const sessions = Array.from({ length: CALLS }, (_none, index) => makeSession(index));

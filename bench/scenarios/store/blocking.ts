@@ -8,7 +8,7 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import type { Store } from "#server/store/store.js";
 import { Redis } from "ioredis";
 
-import { startRedisServer } from "../../../test/kit/redis/start-redis.js";
+import { startRedis } from "../../../test/kit/redis/start-redis.js";
 
 /*
  * Measures the time that Redis spends in the scripts of one call of the store, by its own
@@ -36,7 +36,7 @@ interface Made {
 }
 
 async function main(): Promise<void> {
-  const server = await startRedisServer({ config: { "slowlog-max-len": "4096" } });
+  const server = await startRedis({ config: { "slowlog-max-len": "4096" } });
   const admin = new Redis(server.url);
   try {
     for (const bytes of FACTS_BYTES) {

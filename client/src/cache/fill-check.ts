@@ -13,7 +13,7 @@ const DENIALS_MAX = 1_000;
 /**
  * Orders responses: by the log revision that they reflect, and then by when their request was sent.
  */
-export interface ResponseOrder {
+interface ResponseOrder {
   readonly asOf: Revision;
   readonly sentTick: number;
 }

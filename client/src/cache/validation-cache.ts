@@ -374,7 +374,7 @@ export class ValidationCache {
  * Returns the newer of an entry's own lease and the partition's Sync lease, if that covers the
  * entry.
  */
-export function leaseOf(entry: CacheEntry, state: PartitionState, now: Instant): Lease {
+function leaseOf(entry: CacheEntry, state: PartitionState, now: Instant): Lease {
   const own: Lease = entry;
   const { lease } = state;
   if (lease === undefined || !state.covers(entry.snapshot.asOf)) return own;
@@ -382,7 +382,7 @@ export function leaseOf(entry: CacheEntry, state: PartitionState, now: Instant):
 }
 
 /** True if both the entry and the client's log position are at or after `minRevision`. */
-export function reaches(entry: CacheEntry, state: PartitionState, minRevision: Revision): boolean {
+function reaches(entry: CacheEntry, state: PartitionState, minRevision: Revision): boolean {
   const { asOf } = entry.snapshot;
   // Revisions of different partitions are not comparable. Miss, and let the authority reject it.
   if (asOf.partition !== minRevision.partition) return false;

@@ -347,7 +347,7 @@ export function partitionFreshness(state: PartitionState, now: Instant): Freshne
 }
 
 /** Returns the overall state: fresh or cold if every partition is, and jeopardy otherwise. */
-export function cacheFreshness(cache: ValidationCache, now: Instant): Freshness {
+function cacheFreshness(cache: ValidationCache, now: Instant): Freshness {
   if (cache.isFresh(now)) return "fresh";
   return cache.partitions.every((state) => state.applied === undefined) ? "cold" : "jeopardy";
 }

@@ -311,7 +311,7 @@ function revocations({
 }
 
 /** Builds the transport's validation methods. */
-export function validateCalls(
+function validateCalls(
   parts: CallContext<SessionServiceClient>,
 ): Pick<Transport, "validate" | "streamValidation"> {
   function unary(make: typeof callOnce) {

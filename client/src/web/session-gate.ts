@@ -30,7 +30,7 @@ const OVERRIDES: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Forbids every cache to store a response, whichever caching headers the handler has set. */
-export function forbidStoring(headers: ResponseHeaders): void {
+function forbidStoring(headers: ResponseHeaders): void {
   // By convention, the name of a header for one kind of cache has this ending (RFC 9213).
   const targeted = [...(headers.keys?.() ?? [])].filter((name) => /-cache-control$/i.test(name));
   for (const name of targeted) headers.set(name, "no-store");

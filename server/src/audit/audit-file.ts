@@ -36,7 +36,7 @@ export function createAuditFile(trail: Pick<AuditTrail, "export">, file: SinkFil
 }
 
 /** Formats an audit entry as one line of JSON, omitting empty fields. */
-export function formatEntry(entry: AuditEntry): string {
+function formatEntry(entry: AuditEntry): string {
   const { revision } = entry;
   const fields = {
     at: new Date(entry.offset.atMs).toISOString(),

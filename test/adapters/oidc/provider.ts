@@ -31,7 +31,7 @@ export async function listen(handler?: RequestListener): Promise<Listening> {
 }
 
 /** A running `oidc-provider`. Its login page accepts any user name as the `sub`. */
-export interface TestProvider {
+interface TestProvider {
   readonly issuer: string;
   /** The openid-client configuration for `OIDC_CLIENT`. */
   readonly config: openid.Configuration;

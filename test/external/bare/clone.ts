@@ -21,10 +21,10 @@ type Environment = Readonly<Record<string, string | undefined>>;
 /** Starts Redis as the tests do, and prints the reply that redis-cli gets from it. */
 const PROBE = `
 import { execFileSync } from "node:child_process";
-import { startRedisServer } from "./fixtures/redis-server.js";
-const server = await startRedisServer();
+import { startRedis } from "./test/kit/redis/start-redis.js";
+const server = await startRedis();
 process.stdout.write(execFileSync("redis-cli", ["-p", String(server.port), "ping"]));
-await server.stop();
+await server.close();
 `;
 
 /** A copy of the working tree with nothing installed. It is removed after the current test. */

@@ -6,7 +6,7 @@ import { Redis } from "ioredis";
 
 import { ROOT, startProcess } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import { startRedisServer } from "../../kit/redis/start-redis.js";
+import { startRedis } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { Shopper } from "../examples/shopper.js";
 import type { Cell } from "./cell.js";
@@ -30,7 +30,7 @@ async function snippet(sandbox: Sandbox, redisUrl?: string): Promise<void> {
 }
 
 async function snippetOnRedis(sandbox: Sandbox): Promise<void> {
-  const server = await startRedisServer({ config: { appendonly: "yes" } });
+  const server = await startRedis({ config: { appendonly: "yes" } });
   const redis = new Redis(server.url);
   try {
     await snippet(sandbox, server.url);

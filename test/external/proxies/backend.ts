@@ -43,7 +43,7 @@ const SECRET = "a secret of at least thirty-two bytes";
 const SHIPPED_RULES = `${ROOT}server/edge/edge.yaml`;
 
 /** All that is behind a proxy: an authority, an edge whose line to it can be cut, and a service. */
-export interface Site extends Scope {
+interface Site extends Scope {
   readonly ports: Ports;
   readonly line: TcpProxy;
   readonly sessions: SessionClient;

@@ -4,7 +4,7 @@ import { ROOT, startChild, type Child } from "../process/child.js";
 import { freePort } from "../process/free-port.js";
 
 /** The options of a replica. */
-export interface AuthorityProcessOptions {
+interface AuthorityProcessOptions {
   readonly redisUrl: string;
   /** Replicas with the same namespace are one deployment. */
   readonly namespace: string;

@@ -9,7 +9,7 @@ import { SessionApi } from "../clients/session-api.js";
 import { createAuthority } from "./authority.js";
 
 /** The keys of a configuration, by their ids. The same id is the same key in every authority. */
-export interface Keys {
+interface Keys {
   readonly ids: readonly string[];
   readonly write?: string;
 }

@@ -10,7 +10,7 @@ import { exchange } from "../clients/migration.js";
 import { SessionApi } from "../clients/session-api.js";
 import { type Child, startChild } from "../process/child.js";
 import { scanKeys } from "../redis/harness.js";
-import { startRedisServer } from "../redis/start-redis.js";
+import { startRedis } from "../redis/start-redis.js";
 import { boundStore } from "../store/wrapped-store.js";
 import { createAuthority } from "./authority.js";
 
@@ -40,7 +40,7 @@ interface KilledImport {
 
 /** Starts them. No limit hides a second session of a subject, and no grace a second exchange. */
 export async function startImportDeployment(): Promise<ImportDeployment> {
-  const server = await startRedisServer();
+  const server = await startRedis();
   const from = `${server.url}/1`;
   const authority = await createAuthority({
     policies: { default: { rotationGraceMs: 0, maxSessionsPerSubject: 0 } },

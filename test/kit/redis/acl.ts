@@ -21,7 +21,7 @@ function readWords(shape: RegExp): readonly string[] {
 }
 
 /** A Redis whose user has the documented permissions on the test namespaces. */
-export interface RestrictedRedis {
+interface RestrictedRedis {
   readonly server: RedisServer;
   /** The URL with that user. */
   readonly url: string;

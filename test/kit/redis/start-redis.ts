@@ -3,7 +3,7 @@ import { RedisServer, type RedisServerOptions } from "./redis-server.js";
 import { type ReplicatedOptions, ReplicatedRedis } from "./replicated.js";
 import { type SentinelOptions, SentinelRedis } from "./sentinel.js";
 
-export type { RedisCluster, RedisServer, ReplicatedRedis, SentinelRedis };
+export type { RedisCluster, RedisServer, SentinelRedis };
 
 interface Topologies {
   readonly single: { options: RedisServerOptions; started: RedisServer };
@@ -41,6 +41,3 @@ export async function startRedis<Name extends TopologyName = "single">(
 export function withLogin(url: string, login: string): string {
   return url.replace(/\/\/([^/]*@)?/, login === "" ? "//" : `//${login}@`);
 }
-
-/** The former name of `startRedis`. Delete it with its last importer. */
-export const startRedisServer = startRedis<"single">;

@@ -11,7 +11,7 @@ import { ReflectionService } from "@grpc/reflection";
  * package's own descriptor is not used because it comes from proto-loader, which misnames the map
  * entry type in HealthListResponse, so Go clients reject the whole file.
  */
-export const HEALTH_DESCRIPTORS = Buffer.from(
+const HEALTH_DESCRIPTORS = Buffer.from(
   [
     "CtMGChZoZWFsdGgvdjEvaGVhbHRoLnByb3RvEg5ncnBjLmhlYWx0aC52MSITChFIZWFsdGhMaXN0UmVxdWVzdCLE",
     "AQoSSGVhbHRoTGlzdFJlc3BvbnNlEkwKCHN0YXR1c2VzGAEgAygLMjAuZ3JwYy5oZWFsdGgudjEuSGVhbHRoTGlz",

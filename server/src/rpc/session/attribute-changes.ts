@@ -107,7 +107,7 @@ function bytesOf(attributes: Attributes): number {
  * Rejects attributes whose names suggest that they hold a secret (S-13). The error quotes the
  * configured denied name, but nothing from the request.
  */
-export function refuseDeniedNames(
+function refuseDeniedNames(
   field: string,
   attributes: ReadonlyMap<string, string>,
   denied: DeniedNames,

@@ -373,32 +373,29 @@ class ProcessStore implements MemoryStore {
 }
 
 /** Appends denied calls to the audit trail, at most `DENIED_BATCH_MAX` of them. */
-export function appendDenied(partition: MemoryPartition, calls: readonly DeniedCall[]): void {
+function appendDenied(partition: MemoryPartition, calls: readonly DeniedCall[]): void {
   for (const call of calls.slice(0, DENIED_BATCH_MAX)) {
     partition.audit.append("denied", call, partition.now());
   }
 }
 
 /** Reads entries of the audit trail, newest first. */
-export function readAudit(partition: MemoryPartition, query: AuditQuery): AuditPage {
+function readAudit(partition: MemoryPartition, query: AuditQuery): AuditPage {
   return partition.audit.read(query);
 }
 
 /** Returns the oldest audit entries that have not been exported yet. */
-export function exportAudit(partition: MemoryPartition, step: ExportStep): ExportBatch | undefined {
+function exportAudit(partition: MemoryPartition, step: ExportStep): ExportBatch | undefined {
   return partition.audit.export(step, partition.now());
 }
 
 /** Returns the next batch of ended sessions to write to the archive, oldest first. */
-export function exportArchive(
-  partition: MemoryPartition,
-  step: ArchiveStep,
-): ArchiveBatch | undefined {
+function exportArchive(partition: MemoryPartition, step: ArchiveStep): ArchiveBatch | undefined {
   return partition.archive.step(step, partition.now());
 }
 
 /** Reads the events after a position, together with the current head and incident mode. */
-export function pullRevocations(
+function pullRevocations(
   partition: MemoryPartition,
   from: Revision | undefined,
   limit: number,

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import type { Site } from "../deployment/deployment.js";
 
 /** A process or link that a fault hit. A link is named by the end that it leaves. */
-export interface Hit {
+interface Hit {
   readonly name: string;
   /** The process; undefined for a link. */
   readonly pid?: number;

@@ -344,7 +344,7 @@ function outcomeOf({ reason }: SessionEnd): "rotated" | "revoked" {
  * A partition's stored incident mode, which may have expired, and the rank of the call that set it.
  * The rank orders concurrent calls.
  */
-export interface IncidentState {
+interface IncidentState {
   readonly mode: (Omit<IncidentMode, "leftMs"> & { readonly endsAtMs: number }) | undefined;
   readonly rank: number;
 }
