@@ -19,7 +19,7 @@ import {
 import { startRedis } from "./start-redis.js";
 
 /** A running Redis, and the function that releases it. */
-interface AcquiredRedis {
+export interface AcquiredRedis {
   readonly url: string;
   readonly product: RedisProduct;
   /** A description of the source, for the log. */
@@ -51,7 +51,7 @@ export async function acquireRedis(): Promise<AcquiredRedis> {
 }
 
 /** No usable Redis was found. The message tells the user how to provide one. */
-class TestRedisMissing extends Error {
+export class TestRedisMissing extends Error {
   override readonly name = "TestRedisMissing";
 }
 
