@@ -22,6 +22,7 @@ const LISTS = [
   "server/dist/telemetry/instruments.js",
   "server/dist/cli/probe/probe-metrics.js",
   "client/dist/instruments.js",
+  "client/dist/reporting/instruments.js",
   "client/dist/telemetry/instruments.js",
 ];
 
