@@ -36,8 +36,8 @@ export type SessionMiddleware = (
  * for an unknown or invalid option, and emits a process warning for an option that has no effect.
  * The service needs the roles `validator`, `issuer` and `revoker`.
  */
-export function session(sessions: SessionClient, input: SessionOptions = {}): SessionMiddleware {
-  const options = readSessionOptions(input);
+export function session(sessions: SessionClient, given: SessionOptions = {}): SessionMiddleware {
+  const options = readSessionOptions(given);
   const store = storeFor(sessions, options);
   const loader = new SessionLoader(sessions, options, directoryOf(store));
 

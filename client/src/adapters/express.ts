@@ -55,7 +55,7 @@ export interface ExpressSessions extends Middleware {
    * The error middleware that turns a `SessionRefusal` thrown by a handler into a response.
    * Register it after your routes.
    */
-  readonly refusals: (...input: [error: unknown, Request, Response, NextFunction]) => void;
+  readonly refusals: (...given: [error: unknown, Request, Response, NextFunction]) => void;
 }
 
 /**

@@ -76,12 +76,12 @@ export interface FetchSessions extends Middleware {
  * Creates the adapter for Hono and the Fetch API. Throws an `InvalidArgumentError` for an unknown
  * or invalid option.
  */
-export function coatcheck(sessions: SessionClient, input: FetchOptions = {}): FetchSessions {
+export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): FetchSessions {
   const {
     onRefusal = (refusal: SessionRefusal) => refusal.getResponse(),
     onError = (error: unknown) => thrownResponse(error) ?? logAndFail(error),
     ...options
-  } = input;
+  } = given;
   const gate = new SessionGate(sessions, options);
   const visits = new WeakMap<Context, Visit>();
 
