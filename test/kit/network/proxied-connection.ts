@@ -137,9 +137,12 @@ export class ProxiedConnection {
 }
 
 export function resetSocket(socket: Socket | undefined): void {
-  // Node cannot send a TCP reset through a TLS socket.
-  if (socket instanceof TLSSocket) socket.destroy();
-  else socket?.resetAndDestroy();
+  if (socket === undefined) return;
+  // Node cannot send a TCP reset through a TLS socket. During a shutdown, a reset fails with EINVAL
+  // and leaks the handle, and the process then never exits.
+  const isShuttingDown = socket.writableEnded && !socket.writableFinished;
+  if (socket instanceof TLSSocket || isShuttingDown) socket.destroy();
+  else socket.resetAndDestroy();
 }
 
 type Segment = Buffer | "end" | "reset";
