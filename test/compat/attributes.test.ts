@@ -9,7 +9,7 @@ import { inspect } from "node:util";
 import { type CreateSessionRequest, RotationTrigger, ValidationOutcome } from "@coatcheck/proto";
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../kit/clients/session-api.js";
+import { type SessionApi, failure } from "../kit/clients/session-api.js";
 import { suiteDeployment } from "../kit/deployment/vitest.js";
 import { eventually } from "../kit/time/eventually.js";
 import { Build } from "./support/build.js";

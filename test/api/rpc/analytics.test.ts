@@ -4,7 +4,7 @@ import { DAY_MS, HOUR_MS } from "#server/store/statistics.js";
 import { type GetStatsResponse, ListAuditEventsRequest, RevocationReason } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { CollectedLog } from "../../kit/telemetry/collected-log.js";

@@ -7,7 +7,7 @@ import type { Authority } from "#server/authority/create-authority.js";
 import { InitiatingEntity, RevocationReason } from "@coatcheck/proto";
 import { beforeEach, expect, it } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { eventually } from "../../kit/time/eventually.js";

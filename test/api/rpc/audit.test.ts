@@ -21,7 +21,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
 import { erase } from "../../kit/clients/privacy-calls.js";
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { callersSection, keyedCaller, type TestCaller } from "../../kit/deployment/callers.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";

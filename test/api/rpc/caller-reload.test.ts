@@ -1,7 +1,7 @@
 import { RevocationReason, WatchRevocationsRequest } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure } from "../../kit/clients/session-api.js";
 import {
   callersSection,
   keyedCaller,

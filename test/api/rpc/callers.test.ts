@@ -12,10 +12,10 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import {
+  type ConfigurationOnDisk,
   callersSection,
-  ConfigurationOnDisk,
   keyedCaller,
   newServiceKey,
   type TestCaller,

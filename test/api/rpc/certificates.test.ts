@@ -8,13 +8,13 @@ import { WatchRevocationsRequest } from "@coatcheck/proto";
 import { credentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { type Certificate, TestCa } from "../../kit/tls/certificates.js";
+import { type TestCa, type Certificate } from "../../kit/tls/certificates.js";
 import { rawNames } from "../../kit/tls/x509.js";
 import { TestWatch } from "./watch-client.js";
 

@@ -4,7 +4,7 @@ import { credentials, status } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { HealthClient } from "../../kit/clients/health.js";
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { callersSection, keyedCaller, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";

@@ -14,7 +14,7 @@ import {
 import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 
-import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { storeUnderTest } from "../../kit/store/wrapped-store.js";

@@ -19,7 +19,7 @@ import {
   WINDOW_MAX,
   windowUpdate,
 } from "../../kit/clients/http2-frames.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 

@@ -14,7 +14,7 @@ import {
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import type { Instance } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";

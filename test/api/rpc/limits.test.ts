@@ -19,11 +19,11 @@ import { type ClientOptions, credentials, InterceptingCall, status as Status } f
 import { beforeEach, describe, expect, it } from "vitest";
 
 import {
+  type SessionApi,
   type Failure,
   failure,
   invoke,
   readDetails,
-  SessionApi,
 } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { heapBytes } from "../../kit/process/heap-bytes.js";

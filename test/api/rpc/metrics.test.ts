@@ -19,7 +19,7 @@ import {
 import { Metadata } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { readMetricTable, type MetricRow } from "../../kit/docs/metric-table.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";

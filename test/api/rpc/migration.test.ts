@@ -16,7 +16,7 @@ import {
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
-import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 

@@ -12,7 +12,7 @@ import { describe, expect, it } from "vitest";
 import { exchange, importOne } from "../../kit/clients/migration.js";
 import { erase, exportAll, exportPage } from "../../kit/clients/privacy-calls.js";
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { failure, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";

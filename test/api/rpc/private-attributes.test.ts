@@ -14,7 +14,7 @@ import {
 import { describe, expect, it } from "vitest";
 
 import { importOne } from "../../kit/clients/migration.js";
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { keyedConfiguration } from "../../kit/deployment/encryption-keys.js";
 import { deployment } from "../../kit/deployment/vitest.js";

@@ -5,7 +5,7 @@ import type { Store } from "#server/store/store.js";
 import { Propagation, RevokeAllSessionsRequest, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
-import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { boundStore, storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";

@@ -17,7 +17,7 @@ import {
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { type Intercept, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";

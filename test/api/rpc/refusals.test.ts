@@ -13,7 +13,7 @@ import {
 } from "@coatcheck/proto";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
 import { callersSection, keyedCaller } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";

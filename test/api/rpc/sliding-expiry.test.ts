@@ -8,7 +8,7 @@ import { TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { beforeEach, expect, it } from "vitest";
 
 import { warmCache } from "../../kit/clients/sdk.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";

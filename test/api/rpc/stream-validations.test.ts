@@ -21,7 +21,7 @@ import { trace } from "@opentelemetry/api";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { grpcMessage } from "../../kit/clients/http2-frames.js";
-import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { TestValidationStream } from "../../kit/clients/validation-stream.js";
 import {
   callersSection,

@@ -30,7 +30,7 @@ import {
   WINDOW_MAX,
   windowUpdate,
 } from "../../kit/clients/http2-frames.js";
-import { SessionApi } from "../../kit/clients/session-api.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.js";
 import { parseSeries, scrape } from "../../kit/telemetry/prometheus.js";

@@ -22,7 +22,12 @@ import {
 import { Client, credentials, Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { failure, readDetails, readFailure, SessionApi } from "../../kit/clients/session-api.js";
+import {
+  type SessionApi,
+  failure,
+  readDetails,
+  readFailure,
+} from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { SEED } from "../../kit/random/seed.js";
 import { drawBytes, seededRandom } from "../../kit/random/seeded-random.js";

@@ -9,7 +9,7 @@ import { promisify } from "node:util";
 import { RotationTrigger, SetIncidentModeRequest } from "@coatcheck/proto";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";

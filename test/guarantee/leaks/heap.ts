@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { SessionApi } from "../../kit/clients/session-api.js";
+import type { SessionApi } from "../../kit/clients/session-api.js";
 import { Deployment } from "../../kit/deployment/deployment.js";
 import { Canaries } from "./canaries.js";
 

@@ -6,7 +6,7 @@ import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/s
 import { ListAuditEventsRequest } from "@coatcheck/proto";
 import { Redis } from "ioredis";
 
-import { invoke, SessionApi } from "../../kit/clients/session-api.js";
+import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { Deployment } from "../../kit/deployment/deployment.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";

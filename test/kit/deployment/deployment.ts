@@ -115,7 +115,7 @@ export class Deployment implements AsyncDisposable {
   /** Starts an instance as a child process, and waits until it listens. It logs only warnings. */
   async startAuthorityProcess(options: ProcessOptions = {}): Promise<AuthorityProcess> {
     const { redisUrl, configuration, nodeArgs = [] } = options;
-    const { spawn = (given) => startChild("server/src/main.ts", given) } = options;
+    const { spawn = (child: ChildOptions) => startChild("server/src/main.ts", child) } = options;
     const port = options.port ?? (await freePort());
     const address = `127.0.0.1:${port}`;
     const env = {

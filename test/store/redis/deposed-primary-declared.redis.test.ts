@@ -171,8 +171,7 @@ describe("declared Redis replicas", () => {
 
     await Promise.all(
       Array.from({ length: PARTITION_COUNT }, async (_, partition) => {
-        const hasReplica =
-          Number(await first.cluster("KEYSLOT", harness.keys.head(partition))) <= 5_460;
+        const hasReplica = (await first.cluster("KEYSLOT", harness.keys.head(partition))) <= 5_460;
         await eventually(async () => {
           const outcome = await store.log
             .pull(partition, undefined, 1)

@@ -11,7 +11,7 @@ import type { RedisConfig } from "../../kit/redis/redis-server.js";
 import { tlsConfig } from "../../kit/redis/samples.js";
 import type { SentinelRedis } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { TestCa } from "../../kit/tls/certificates.js";
+import type { TestCa } from "../../kit/tls/certificates.js";
 import { createStore } from "./fixtures.js";
 
 const PARTITION = 5;

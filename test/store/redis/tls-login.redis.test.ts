@@ -18,7 +18,7 @@ import {
   untilServing,
 } from "../../kit/redis/clients.js";
 import { passwordOf, type SampleNode, SampleRedis, tlsConfig } from "../../kit/redis/samples.js";
-import { TestCa } from "../../kit/tls/certificates.js";
+import type { TestCa } from "../../kit/tls/certificates.js";
 
 const LOGIN = `coatcheck:${passwordOf("coatcheck")}`;
 

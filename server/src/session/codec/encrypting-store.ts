@@ -31,17 +31,6 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
     const part = privateDataOf(command);
     return part && encryptSessionData(keyring(), part);
   }
-  // The change has already been applied, so the error must not claim that nothing happened (R5).
-  function decrypted<Result extends { readonly record: SessionRecord }>(result: Result): Result {
-    const data = decryptSessionData(keyring(), result.record);
-    if (data === undefined)
-      throw new StoreUnavailableError(
-        "The change was applied, but no key in encryption.keys decrypts the session's " +
-          "attributes",
-        "unknown",
-      );
-    return { ...result, record: { ...result.record, data } };
-  }
   return {
     ...inner,
     create: async (command, isAwaited) => {
@@ -50,7 +39,7 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
         { ...command, data, privateData: sealPrivate(command) },
         isAwaited,
       );
-      return result.kind === "created" ? decrypted(result) : result;
+      return result.kind === "created" ? decrypted(keyring(), result) : result;
     },
     update: async (command) => {
       const data = command.data && seal(command.sessionId, command.data);
@@ -59,7 +48,7 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
         data,
         privateData: sealPrivate(command),
       });
-      return result.kind === "updated" ? decrypted(result) : result;
+      return result.kind === "updated" ? decrypted(keyring(), result) : result;
     },
     rotate: async (command) => {
       const { sessionId, dataUpdate } = command;
@@ -67,7 +56,7 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
       if (keyring().keys.size > 0) await refuseUnreadable(inner, keyring(), command);
       const sealed = dataUpdate && { ...dataUpdate, data: seal(sessionId, dataUpdate.data) };
       const result = await rotate({ ...command, dataUpdate: sealed });
-      return result.kind === "rotated" ? decrypted(result) : result;
+      return result.kind === "rotated" ? decrypted(keyring(), result) : result;
     },
     read: async (sessionId, precondition, options) => {
       const record = await inner.read(sessionId, precondition, options);
@@ -94,6 +83,21 @@ export function encryptingStore(inner: SessionStore, keyring: () => Keyring): Se
       return { ...page, records: page.records.map((record) => decryptRecord(keyring(), record)) };
     },
   };
+}
+
+// The change has already been applied, so the error must not claim that nothing happened (R5).
+function decrypted<Result extends { readonly record: SessionRecord }>(
+  keyring: Keyring,
+  result: Result,
+): Result {
+  const data = decryptSessionData(keyring, result.record);
+  if (data === undefined)
+    throw new StoreUnavailableError(
+      "The change was applied, but no key in encryption.keys decrypts the session's " +
+        "attributes",
+      "unknown",
+    );
+  return { ...result, record: { ...result.record, data } };
 }
 
 /**
