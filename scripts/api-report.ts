@@ -86,13 +86,13 @@ function extract(workspace: string, scratch: string): string {
   return readFileSync(join(scratch, "report.api.md"), "utf8");
 }
 
-/** A module that exports every typed entry point of a manifest. */
+/** A module that exports every public, typed entry point of a manifest. */
 function reexports(manifest: string): string {
   const { exports } = JSON.parse(readFileSync(manifest, "utf8")) as {
     exports: Record<string, string | { types: string }>;
   };
   const lines = Object.entries(exports).map(([path, target]) => {
-    if (typeof target === "string") return "";
+    if (typeof target === "string" || path.startsWith("./internal/")) return "";
     const file = target.types.replace(/^\.\/dist\/(.*)\.d\.ts$/, "../$1.js");
     return `export * ${path === "." ? "" : `as ${path.slice(2)} `}from "${file}";\n`;
   });

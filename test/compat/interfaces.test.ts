@@ -78,7 +78,9 @@ function entryPointsOf(build: Build): string[] {
   return WORKSPACES.flatMap((workspace) => {
     const text = readFileSync(join(build.root, workspace, "package.json"), "utf8");
     const { name, exports } = JSON.parse(text) as { name: string; exports: object };
-    return Object.keys(exports).map((path) => name + path.slice(1));
+    return Object.keys(exports)
+      .filter((path) => !path.startsWith("./internal/"))
+      .map((path) => name + path.slice(1));
   });
 }
 

@@ -1,6 +1,7 @@
+import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
+
 import type { BindingField, BindingMode, ValidationOutcome } from "../base/session.js";
 import type { SessionSnapshot } from "../cache/entry-table.js";
-import { isSameAddress } from "./address.js";
 
 /** The conditions of a call with every default filled in. */
 export interface ResolvedConditions {

@@ -1,6 +1,11 @@
+import {
+  type AddressPrefixes,
+  isSameAddress,
+  WHOLE_ADDRESS,
+} from "@coatcheck/proto/internal/ip-address";
+
 import type { ValidationOutcome } from "../outcome.js";
 import type { BindingMode } from "../policy.js";
-import { type AddressPrefixes, isSameAddress, WHOLE_ADDRESS } from "./address.js";
 
 /*
  * Implements the two optional checks of a validation: that the token comes from the device it was

@@ -1,4 +1,4 @@
-import { isSameAddress } from "#server/session/rules/address.js";
+import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 
 import { type Row, rule } from "./rule.js";
 
@@ -24,7 +24,7 @@ function comparison(one: string, other: string, expected: "same" | "other"): Row
   ];
 }
 
-/** The cases on which the TypeScript rule, the Lua rule and the SDK must all agree. */
+/** The cases on which the TypeScript rule and the Lua rule must agree. */
 export const ADDRESS_ROWS: readonly Row<Pair, string>[] = [
   comparison("203.0.113.7", "203.0.113.7", "same"),
   comparison("203.0.113.7", "203.0.113.8", "other"),

@@ -1,19 +1,30 @@
 /*
- * Compares IP addresses regardless of their notation. One address can be written in several ways (a
- * dual-stack socket reports `203.0.113.7` as `::ffff:203.0.113.7`), so comparing strings would log
- * users out. The authority compares addresses in the same way, and `test/store/contract/rules/address.ts`
- * runs the same cases against both.
+ * Compares IP addresses regardless of their notation. One address can be written in many ways. For
+ * example, a dual-stack socket reports `203.0.113.7` as `::ffff:203.0.113.7`. A binding that
+ * compared strings would log users out.
+ *
+ * Addresses are stored as the login service sent them, and both sides are parsed at each
+ * comparison, so sessions from older releases are treated the same way.
+ *
+ * The SDK and the memory store use this code, and Redis uses `server/lua/lib/address.lua`. Both must
+ * agree on every string, which rules out ipaddr.js: it accepts octal numbers, and treats
+ * `::203.0.113.7` as an IPv4 address.
  */
 
-/** How many leading bits of an address are compared, for each IP version. 0 compares all bits. */
-interface AddressPrefixes {
+/** The number of leading bits to compare for each address family. 0 compares the whole address. */
+export interface AddressPrefixes {
   /** The IPv4 prefix length, from 0 to 32. */
   readonly v4: number;
   /** The IPv6 prefix length, from 0 to 128. */
   readonly v6: number;
 }
 
-/** The longest string that is parsed as an address. Header values can be arbitrarily long. */
+/** The prefix lengths that compare whole addresses. */
+export const WHOLE_ADDRESS: AddressPrefixes = { v4: 0, v6: 0 };
+
+/**
+ * The longest string that is parsed as an address. Values from HTTP headers can have any length.
+ */
 const ADDRESS_CHARS_MAX = 64;
 
 const IPV4 = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/;
@@ -22,14 +33,14 @@ const ZONED = /^([^%]*)%[\w.~-]+$/;
 const GROUP = /^[\da-fA-F]{1,4}$/;
 
 /**
- * True if two addresses match in the prefix length of their IP version. A string that is not an IP
- * address matches only an identical string.
+ * True if two addresses have the same network prefix, using the prefix length of their family. A
+ * string that is not an IP address matches only an identical string.
  */
 export function isSameAddress(one: string, other: string, prefixes: AddressPrefixes): boolean {
   if (one === other) {
     return true;
   }
-  const [a, b] = [readAddress(one), readAddress(other)];
+  const [a, b] = [parseAddress(one), parseAddress(other)];
   if (a === undefined || b?.length !== a.length) {
     return false;
   }
@@ -43,24 +54,24 @@ export function isSameAddress(one: string, other: string, prefixes: AddressPrefi
 
 /**
  * Parses an address into 16-bit groups: two for IPv4 (including IPv4-mapped IPv6) and eight for
- * IPv6. Returns undefined if it is not an address. A zone id is ignored, because it only names a
- * local interface.
+ * IPv6. Returns undefined if the string is not an address. A zone suffix such as `%eth0` is
+ * ignored, because it only names a local interface.
  */
-function readAddress(text: string): readonly number[] | undefined {
+function parseAddress(text: string): readonly number[] | undefined {
   if (text.length > ADDRESS_CHARS_MAX) {
     return undefined;
   }
-  const v4 = readIpv4(text);
+  const v4 = parseIpv4(text);
   if (v4 !== undefined) {
     return v4;
   }
-  const groups = readIpv6(ZONED.exec(text)?.[1] ?? text);
+  const groups = parseIpv6(ZONED.exec(text)?.[1] ?? text);
   const isMapped =
     groups?.slice(0, 5).every((group) => group === 0) === true && groups[5] === 0xffff;
   return isMapped ? groups.slice(6) : groups;
 }
 
-function readIpv4(text: string): readonly number[] | undefined {
+function parseIpv4(text: string): readonly number[] | undefined {
   const parts = IPV4.exec(text)?.slice(1);
   // Reject leading zeros, because some parsers read 010 as octal and others as decimal.
   if (parts === undefined || parts.some((part) => Number(part) > 255 || /^0\d/.test(part))) {
@@ -70,16 +81,16 @@ function readIpv4(text: string): readonly number[] | undefined {
   return [a * 256 + b, c * 256 + d];
 }
 
-function readIpv6(text: string): readonly number[] | undefined {
+function parseIpv6(text: string): readonly number[] | undefined {
   const [, front = "", dotted = ""] = DOTTED_TAIL.exec(text) ?? [];
-  const v4 = readIpv4(dotted);
+  const v4 = parseIpv4(dotted);
   const plain = v4 === undefined ? text : front + v4.map((group) => group.toString(16)).join(":");
   const gap = plain.indexOf("::");
   if (gap < 0) {
-    const groups = readGroups(plain);
+    const groups = parseGroups(plain);
     return groups?.length === 8 ? groups : undefined;
   }
-  const [before, after] = [readGroups(plain.slice(0, gap)), readGroups(plain.slice(gap + 2))];
+  const [before, after] = [parseGroups(plain.slice(0, gap)), parseGroups(plain.slice(gap + 2))];
   if (before === undefined || after === undefined || before.length + after.length > 7) {
     return undefined;
   }
@@ -87,7 +98,7 @@ function readIpv6(text: string): readonly number[] | undefined {
   return [...before, ...zeros, ...after];
 }
 
-function readGroups(text: string): readonly number[] | undefined {
+function parseGroups(text: string): readonly number[] | undefined {
   const parts = text === "" ? [] : text.split(":");
   return parts.every((part) => GROUP.test(part))
     ? parts.map((part) => Number.parseInt(part, 16))

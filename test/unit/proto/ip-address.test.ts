@@ -1,12 +1,12 @@
 import { isIP } from "node:net";
 
-import { isSameAddress } from "#client/validation/address.js";
+import { isSameAddress } from "@coatcheck/proto/internal/ip-address";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { ADDRESS_ROWS } from "../../../store/contract/rules/address.js";
+import { ADDRESS_ROWS } from "../../store/contract/rules/address.js";
 
-describe("the addresses of a binding, as the SDK compares them", () => {
+describe("the addresses of a binding", () => {
   it.each(ADDRESS_ROWS)("%s", (_name, { one, other, v4 = 0, v6 = 0 }, expected) => {
     expect(isSameAddress(one, other, { v4, v6 }) ? "same" : "other").toBe(expected);
     expect(isSameAddress(other, one, { v4, v6 }) ? "same" : "other").toBe(expected);
