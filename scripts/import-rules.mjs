@@ -37,7 +37,7 @@ const TABLE = {
     "transport/internals": "",
     "overload/limits": "base session configuration/callers rpc/wire transport/internals",
     transport: "base transport/internals overload/limits",
-    "overload/queues": "base",
+    "overload/queues": "base transport/internals",
     "rpc/auth": `base session store/commands store configuration/callers rpc/wire
       transport/internals overload/queues`,
     "rpc/validation": "session store session/codec rpc/wire",

@@ -2,6 +2,7 @@ import { writeSync } from "node:fs";
 import { Writable } from "node:stream";
 
 import { systemClock } from "../base/clock.js";
+import { nativeHandleOf, redirectConsole } from "../transport/internals/node-streams.js";
 
 /*
  * Standard output and standard error for processes that must keep serving when nothing reads them.
@@ -23,13 +24,6 @@ const EXIT_WAIT_MS = 5_000;
 
 /** The same after a fatal error, whose message is worth a later restart. */
 const FATAL_EXIT_WAIT_MS = 20_000;
-
-/** Node's stream for a descriptor. It has a handle unless the descriptor is a file. */
-interface StandardStream {
-  readonly fd: number;
-  readonly isTTY?: boolean;
-  readonly _handle?: { setBlocking?(isBlocking: boolean): void } | null;
-}
 
 let isConsoleQueued = false;
 let exitWaitMs = EXIT_WAIT_MS;
@@ -143,7 +137,7 @@ export function queueConsole(): void {
     });
   }
   // Replacing the methods would not do: OpenTelemetry calls copies that it made when it was loaded.
-  Object.assign(console, { _stdout: streamTo(stdout), _stderr: streamTo(stderr) });
+  redirectConsole(streamTo(stdout), streamTo(stderr));
   isConsoleQueued = true;
 }
 
@@ -166,14 +160,14 @@ export function exitImmediately(exitCode: number): never {
 }
 
 /** Throws EAGAIN if the descriptor has no capacity. Returns the number of bytes written. */
-function writeWithoutBlocking(stream: StandardStream, bytes: Buffer): number {
+function writeWithoutBlocking(stream: { fd: number; isTTY?: boolean }, bytes: Buffer): number {
   // Node has no public way to set O_NONBLOCK, and another process may have cleared it.
-  stream._handle?.setBlocking?.(false);
+  nativeHandleOf(stream)?.setBlocking?.(false);
   try {
     return writeSync(stream.fd, bytes);
   } finally {
     // Other programs on a terminal expect it to block.
-    if (stream.isTTY === true) stream._handle?.setBlocking?.(true);
+    if (stream.isTTY === true) nativeHandleOf(stream)?.setBlocking?.(true);
   }
 }
 

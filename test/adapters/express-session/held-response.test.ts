@@ -134,6 +134,7 @@ async function observe(server: Server, [method, steps]: [string, string[]], prep
       if (isHalfApplied) return { seen, received: await received.catch(codeOf) };
     }
     seen.push(...STATE.map((key) => response[key]), { ...response.getHeaders() });
+    seen.push(Reflect.get(response, "_header") === null);
   }
   if (!response.headersSent) {
     response.removeHeader("trailer");

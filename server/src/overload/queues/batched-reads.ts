@@ -1,5 +1,6 @@
 import type { ServerHttp2Session } from "node:http2";
 
+import { type NativeHandle, nativeHandleOf } from "../../transport/internals/node-streams.js";
 import type { CallQueue } from "./call-queue.js";
 
 /*
@@ -32,19 +33,10 @@ const TIME_MAX_FACTOR = 20;
 const GROW_FRACTION = 0.65;
 const SHRINK_FRACTION = 0.85;
 
-/** What the connections of an instance share. */
+/** The state that the connections of an instance share. */
 export interface BatchingContext {
   readonly queue: Pick<CallQueue, "add" | "isCrowded">;
   readonly queueDelayTargetMs: number;
-}
-
-/**
- * The private handle of a socket. Node has no public way to stop reading the socket of an HTTP/2
- * session. Without these methods, the calls are read as they arrive and wait in the queue.
- */
-interface SocketHandle {
-  readStart?(): void;
-  readStop?(): void;
 }
 
 /** Pauses and resumes the reading of one connection. */
@@ -56,14 +48,14 @@ export class BatchedReads {
   /** The timeout of the connection's latest call, in ms. */
   timeoutMs = Infinity;
   /** Retained, because a closed session drops its socket, which must still read the peer's FIN. */
-  readonly #handle: SocketHandle | null | undefined;
+  readonly #handle: NativeHandle | undefined;
   readonly #context: BatchingContext;
   /** The number of calls that may skip the queue, because the connection has waited for them. */
   #prepaid = 0;
   #isPaused = false;
 
   constructor(session: ServerHttp2Session, context: BatchingContext) {
-    this.#handle = (session.socket as { _handle?: SocketHandle | null } | undefined)?._handle;
+    this.#handle = nativeHandleOf(session.socket);
     this.#context = context;
   }
 
