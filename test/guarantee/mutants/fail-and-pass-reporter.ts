@@ -1,10 +1,7 @@
 import type { Reporter, TestCase, Vitest } from "vitest/node";
 
-/**
- * Ends a run once one test is red and one is green. The first shows that a mutant is noticed, the
- * second that its code runs.
- */
-export default class RedAndGreen implements Reporter {
+/** Ends a run once one test has killed the mutant, and another has shown that its code runs. */
+export default class FailAndPassReporter implements Reporter {
   readonly #seen = new Set<string>();
   #vitest: Vitest | undefined;
 

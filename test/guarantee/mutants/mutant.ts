@@ -5,7 +5,7 @@ import { ROOT } from "../../kit/process/child.js";
 
 const MUTANTS_FOLDER = join(ROOT, "test/guarantee/mutants");
 
-/** A guard that is taken out. */
+/** The removal of one safety check from the source. */
 export interface Mutant {
   readonly name: string;
   /** From the repository's root. */
@@ -15,21 +15,19 @@ export interface Mutant {
   readonly replace: string;
   /** Test files, from the repository's root. */
   readonly tests: readonly string[];
-  /**
-   * Parts of the names of faults under which the fault harness must find it too, without any of
-   * these tests.
-   */
+  /** Substrings of the names of faults under which the fault harness must also kill it. */
   readonly faults?: readonly string[];
 }
 
-/** Reads the mutants of all tables. */
 export function loadMutants(): readonly Mutant[] {
   const mutants = readdirSync(MUTANTS_FOLDER)
     .filter((file) => file.endsWith("-mutants.json"))
     .sort()
     .flatMap((file) => JSON.parse(readFileSync(join(MUTANTS_FOLDER, file), "utf8")) as Mutant[]);
-  const twice = mutants.find(({ name }, at) => mutants.slice(0, at).some((m) => m.name === name));
-  if (twice !== undefined) throw new Error(`Two mutants have the name "${twice.name}"`);
+  const duplicate = mutants.find(({ name }, at) =>
+    mutants.slice(0, at).some((m) => m.name === name),
+  );
+  if (duplicate !== undefined) throw new Error(`Two mutants have the name "${duplicate.name}"`);
   return mutants;
 }
 

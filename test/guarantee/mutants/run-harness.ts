@@ -3,10 +3,7 @@ import { spawn } from "node:child_process";
 /** The time of one run, in s: enough for a few of the faults. */
 const SECONDS = 20;
 
-/**
- * Runs the fault harness in a tree, under the faults with these parts in their names. Returns the
- * promises that it found broken.
- */
+/** Runs the fault harness in a tree with the matching faults, and returns the violations. */
 export async function runHarness(
   tree: string,
   faults: readonly string[],
@@ -17,7 +14,7 @@ export async function runHarness(
       ...["--conditions=@coatcheck/source", "--import=tsx", "test/guarantee/harness/run.ts"],
       ...["--seconds", String(SECONDS), ...faults],
     ],
-    // The histories go with the tree.
+    // The histories are deleted with the tree.
     { cwd: tree, env: { ...process.env, TMPDIR: tree }, stdio: ["ignore", "pipe", "inherit"] },
   );
   let output = "";
@@ -27,8 +24,8 @@ export async function runHarness(
     child.once("close", resolve);
   });
   const found = [...output.matchAll(/^ {2}(\S+) at \d+ ms: (.+)$/gm)];
-  const labels = new Map(found.map(([, label = "", sentence = ""]) => [label, sentence]));
-  // A machine that is too busy for the harness says nothing of the mutant, nor does a fault that missed.
+  const labels = new Map(found.map(([, label = "", message = ""]) => [label, message]));
+  // An overloaded machine and a fault that was not injected do not count as kills.
   for (const label of ["I15", "no-fault"]) labels.delete(label);
-  return [...labels].map(([label, sentence]) => `${label}: ${sentence}`);
+  return [...labels].map(([label, message]) => `${label}: ${message}`);
 }

@@ -4,32 +4,30 @@ import { join } from "node:path";
 
 import { ROOT } from "../../kit/process/child.js";
 
-/** Enough random schedules to meet each mutant that needs them many times over. */
+/** Enough random schedules to kill each mutant that depends on them many times over. */
 const SCHEDULES = "2000";
 
-/** A test that waits for what a mutant keeps from happening is red after this, not after a minute. */
-export const IMPATIENT_MS = 10_000;
+/** The timeout of a test, which may wait for an event that the mutant prevents. */
+export const SHORT_TIMEOUT_MS = 10_000;
 
 /** A run of tests in one copy of the tree. */
 export interface Run {
   readonly tree: string;
   readonly tests: readonly string[];
   readonly redisUrl: string | undefined;
-  readonly msMax: number;
+  readonly timeoutMs: number;
   /** More options of vitest. */
   readonly options: readonly string[];
 }
 
-/** The outcome of a run of tests. */
 interface Outcome {
   readonly passed: number;
   readonly failed: number;
   /** The titles of the failed tests, in the order of the files. */
   readonly titles: readonly string[];
-  /** True if nothing failed but by its time limit, which a busy machine does too. */
-  readonly isOnlyLate: boolean;
-  /** True if a file could not be loaded. */
-  readonly isUnloaded: boolean;
+  /** True if every failure was a timeout, which a busy machine can cause too. */
+  readonly onlyTimedOut: boolean;
+  readonly hasLoadError: boolean;
 }
 
 interface VitestReport {
@@ -44,7 +42,6 @@ interface VitestReport {
   }[];
 }
 
-/** Runs tests in a tree. */
 export async function runTests(run: Run): Promise<Outcome> {
   const reportFile = join(run.tree, "report.json");
   rmSync(reportFile, { force: true });
@@ -57,8 +54,8 @@ export async function runTests(run: Run): Promise<Outcome> {
       passed: 0,
       failed: 1,
       titles: [lastLine(stderr) ?? "the tests did not run"],
-      isOnlyLate: true,
-      isUnloaded: false,
+      onlyTimedOut: true,
+      hasLoadError: false,
     };
   }
   const results = report.testResults.flatMap(({ assertionResults }) => assertionResults);
@@ -68,14 +65,14 @@ export async function runTests(run: Run): Promise<Outcome> {
   const unloaded = report.testResults.filter(
     ({ assertionResults, message }) => assertionResults.length === 0 && message !== "",
   );
-  const late = results.filter(
+  const timedOut = results.filter(
     ({ duration = 0, failureMessages }) =>
-      duration >= IMPATIENT_MS &&
+      duration >= SHORT_TIMEOUT_MS &&
       failureMessages.some((text) => !text.startsWith("AssertionError")),
   );
   return {
-    isOnlyLate: late.length > 0 && late.length === titles.length,
-    isUnloaded: unloaded.length > 0,
+    onlyTimedOut: timedOut.length > 0 && timedOut.length === titles.length,
+    hasLoadError: unloaded.length > 0,
     passed,
     failed: titles.length + unloaded.length,
     titles: [...titles, ...unloaded.map(({ message }) => message)],
@@ -84,7 +81,7 @@ export async function runTests(run: Run): Promise<Outcome> {
 
 /** Runs vitest in a tree to its end and returns what it wrote to stderr. */
 async function runVitest(
-  { tree, tests, redisUrl, msMax, options }: Run,
+  { tree, tests, redisUrl, timeoutMs, options }: Run,
   reportFile: string,
 ): Promise<string> {
   const vitest = join(ROOT, "node_modules/vitest/vitest.mjs");
@@ -92,7 +89,7 @@ async function runVitest(
     process.execPath,
     [
       ...["--conditions=@coatcheck/source", vitest, "run", "--config", "test/vitest.config.ts"],
-      // Kept by a file's content, so that only the mutated one is compiled again.
+      // Cached by a file's content, so that only the mutated one is compiled again.
       "--experimental.fsModuleCache",
       ...["--reporter=json", `--outputFile=${reportFile}`, ...options, ...tests],
     ],
@@ -106,7 +103,7 @@ async function runVitest(
         COATCHECK_TEST_SCHEDULES: SCHEDULES,
       },
       stdio: ["ignore", "ignore", "pipe"],
-      timeout: msMax,
+      timeout: timeoutMs,
       killSignal: "SIGKILL",
     },
   );
@@ -117,12 +114,11 @@ async function runVitest(
   return await new Promise((resolve, reject) => {
     child.once("error", reject);
     child.once("close", (_, signal) => {
-      resolve(signal === null ? stderr : `no end within ${msMax / 1000} s`);
+      resolve(signal === null ? stderr : `no end within ${timeoutMs / 1000} s`);
     });
   });
 }
 
-/** The last line of what a process said. */
 function lastLine(text: string): string | undefined {
   return text.trim().split("\n").at(-1);
 }

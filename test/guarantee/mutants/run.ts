@@ -8,36 +8,32 @@ import { print } from "../../kit/process/print.js";
 import { acquireRedis } from "../../kit/redis/acquire.js";
 import { loadMutants, type Mutant, problemsOf } from "./mutant.js";
 import { runHarness } from "./run-harness.js";
-import { IMPATIENT_MS, type Run, runTests } from "./run-tests.js";
+import { SHORT_TIMEOUT_MS, type Run, runTests } from "./run-tests.js";
 import { copyTree, withMutant } from "./tree.js";
 
 /*
- * Does each guard have a test that fails without it (S-56)? Every mutant in
- * `*-mutants.json` takes one guard out of a copy of the tree and runs the tests
- * that claim to need it. A mutant that no test notices is a failure. So is a test
- * that is red before anything was taken out, and a mutant under which every test
- * is red, others too: code that does not run proves nothing about the tests.
+ * Checks that each safety check has a test that fails without it (S-56). The run fails if a mutant
+ * survives, and also if no test at all passes with it, because code that does not run proves nothing.
  *
- * Two copies are worked on at a time, and all runs share one Redis, each test in
- * a namespace of its own as always.
+ * Two copies of the tree are tested at a time, and they share one Redis.
  */
 
 type Verdict =
-  | { readonly kind: "killed"; readonly by: readonly string[]; readonly isOnlyLate?: boolean }
+  | { readonly kind: "killed"; readonly by: readonly string[]; readonly onlyTimedOut?: boolean }
   | { readonly kind: "survived" }
-  /** The mutant cannot be made or does not run, and why. */
+  /** The mutant cannot be applied, or its code does not run. */
   | { readonly kind: "broken"; readonly why: string };
 
 const WORKERS = Math.min(2, availableParallelism());
 /** The slowest test file takes a quarter of this. A mutant that hangs the tests is noticed by them. */
 const MUTANT_MS_MAX = 120_000;
 /** All test files that any mutant names, one after the other on a slow machine. */
-const UNTOUCHED_MS_MAX = 900_000;
-/** One red test is enough, unless it is the very first: then others have to show that they run. */
+const BASELINE_MS_MAX = 900_000;
+/** One failure is enough, unless no test passed before it. */
 const FIRST_FAILURE = ["--bail=1"];
 const FIRST_PASS = ["--reporter=./test/guarantee/mutants/fail-and-pass-reporter.ts"];
-const IMPATIENT = [`--testTimeout=${IMPATIENT_MS}`];
-/** Chance decides what happens while a fault lasts, so one run that finds nothing says little. */
+const SHORT_TIMEOUT = [`--testTimeout=${SHORT_TIMEOUT_MS}`];
+/** The harness's timing is random, so one run can miss a mutant. */
 const HARNESS_ATTEMPTS = 3;
 const NAME_WIDTH = 56;
 const FILE_WIDTH = 40;
@@ -46,15 +42,15 @@ const FILE_WIDTH = 40;
 interface Selection {
   /** Text in their names, or the beginning of the paths of their files. */
   readonly only: string;
-  /** One of so many parts of them, from 1 on. */
+  /** Selects every `of`th mutant, starting at `number`. */
   readonly part: { readonly number: number; readonly of: number };
   /** Files that changed: their mutants are tried whatever the part. */
   readonly touched: ReadonlySet<string>;
-  /** True: all tests have just passed, and are not run before anything is taken out. */
+  /** True: skip the test run on the unmodified source. */
   readonly green: boolean;
-  /** After so many minutes no further mutant is begun. */
+  /** No further mutant starts after this time. */
   readonly minutes: number;
-  /** True: the fault harness has to find them, those that say under which faults. */
+  /** True: run the fault harness on the mutants that list faults. */
   readonly byFaults: boolean;
   /** True: list the mutants that no longer match the tree, and run no tests. */
   readonly checkOnly: boolean;
@@ -89,7 +85,6 @@ function readSelection(): Selection {
   };
 }
 
-/** The files that changed since a revision. */
 function changedSince(revision: string): ReadonlySet<string> {
   const { status, stdout } = spawnSync("git", ["diff", "--name-only", revision], {
     cwd: ROOT,
@@ -99,7 +94,7 @@ function changedSince(revision: string): ReadonlySet<string> {
   return new Set(stdout.split("\n"));
 }
 
-/** Those of touched files come first, because time may end before the others are tried. */
+/** The mutants of changed files come first, because the time limit may exclude the rest. */
 function select({ only, part, touched, byFaults }: Selection): readonly Mutant[] {
   const named = loadMutants().filter(
     ({ name, file, faults }) =>
@@ -125,8 +120,8 @@ async function main(selection: Selection): Promise<number> {
   const workers = selection.byFaults ? 1 : Math.min(WORKERS, mutants.length);
   const trees = Array.from({ length: workers }, copyTree);
   try {
-    if (!selection.green && !(await isGreen(trees[0] ?? "", tests, redis?.url))) return 1;
-    return await killAll(mutants, trees, { ...selection, redisUrl: redis?.url });
+    if (!selection.green && !(await passesUnmutated(trees[0] ?? "", tests, redis?.url))) return 1;
+    return await testMutants(mutants, trees, { ...selection, redisUrl: redis?.url });
   } finally {
     for (const tree of trees) rmSync(tree, { recursive: true, force: true });
     await redis?.release();
@@ -141,24 +136,24 @@ function check(mutants: readonly Mutant[]): number {
   return stale.length === 0 ? 0 : 1;
 }
 
-/** Runs the tests on the untouched tree: one that is red there says nothing of a mutant. */
-async function isGreen(
+/** A test that fails on the unmodified source would appear to kill every mutant. */
+async function passesUnmutated(
   tree: string,
   tests: readonly string[],
   redisUrl: string | undefined,
 ): Promise<boolean> {
-  const run = { tree, tests, redisUrl, msMax: UNTOUCHED_MS_MAX, options: [] };
+  const run = { tree, tests, redisUrl, timeoutMs: BASELINE_MS_MAX, options: [] };
   const { passed, failed, titles } = await runTests(run);
   if (failed > 0 || passed === 0) {
-    print(`Red before any mutation: ${titles.length === 0 ? "no test ran" : titles.join("; ")}`);
+    print(`Failed before any mutation: ${titles.length === 0 ? "no test ran" : titles.join("; ")}`);
     return false;
   }
-  print(`${tests.length} test files are green on the untouched tree (${passed} tests)\n`);
+  print(`${tests.length} test files pass on the unmodified tree (${passed} tests)\n`);
   return true;
 }
 
-/** Every mutant that there is time for, on as many trees as there are. Returns the exit code. */
-async function killAll(
+/** Tests one mutant at a time in each tree, until the time limit. Returns the exit code. */
+async function testMutants(
   mutants: readonly Mutant[],
   trees: readonly string[],
   { redisUrl, minutes, byFaults }: Selection & { readonly redisUrl: string | undefined },
@@ -166,62 +161,67 @@ async function killAll(
   const endMs = performance.now() + minutes * 60_000;
   print(`          ${"mutant".padEnd(NAME_WIDTH)}  ${"file".padEnd(FILE_WIDTH)}  killed by`);
   const waiting = [...mutants];
-  const left: Mutant[] = [];
+  const notKilled: Mutant[] = [];
   async function work(tree: string): Promise<void> {
     while (performance.now() < endMs) {
       const mutant = waiting.shift();
       if (mutant === undefined) return;
       const verdict = byFaults
-        ? await withMutant(tree, mutant, async () => await judgeByFaults(tree, mutant))
-        : await judgeByTests(tree, mutant, redisUrl);
+        ? await withMutant(tree, mutant, async () => await verdictOfHarness(tree, mutant))
+        : await testMutant(tree, mutant, redisUrl);
       print(row(mutant, verdict));
-      if (verdict.kind !== "killed") left.push(mutant);
+      if (verdict.kind !== "killed") notKilled.push(mutant);
     }
   }
   await Promise.all(trees.map(work));
-  if (waiting.length > 0) print(`\nnot tried, for want of time: ${waiting.length}`);
+  if (waiting.length > 0) print(`\nnot tried within the time limit: ${waiting.length}`);
   const tried = mutants.length - waiting.length;
-  print(`\n${tried - left.length} of ${tried} killed`);
-  return left.length === 0 ? 0 : 1;
+  print(`\n${tried - notKilled.length} of ${tried} killed`);
+  return notKilled.length === 0 ? 0 : 1;
 }
 
-/** Judges by the tests of a mutant. One that is only late counts where it is in time without it. */
-async function judgeByTests(
+/** A timeout counts as a kill only if the same test passes without the mutant. */
+async function testMutant(
   tree: string,
   mutant: Mutant,
   redisUrl: string | undefined,
 ): Promise<Verdict> {
-  const run = { tree, tests: mutant.tests, redisUrl, msMax: MUTANT_MS_MAX, options: IMPATIENT };
-  const verdict = await withMutant(tree, mutant, async () => await judgeRun(run, mutant));
-  if (verdict.kind === "killed" && verdict.isOnlyLate === true) {
+  const run = {
+    tree,
+    tests: mutant.tests,
+    redisUrl,
+    timeoutMs: MUTANT_MS_MAX,
+    options: SHORT_TIMEOUT,
+  };
+  const verdict = await withMutant(tree, mutant, async () => await verdictOfTests(run, mutant));
+  if (verdict.kind === "killed" && verdict.onlyTimedOut === true) {
     const { titles } = await runTests(run);
     if (verdict.by.some((title) => !titles.includes(title))) return verdict;
   } else if (verdict.kind !== "broken") {
     return verdict;
   }
-  const patient = { ...run, msMax: UNTOUCHED_MS_MAX, options: [] };
-  return await withMutant(tree, mutant, async () => await judgeRun(patient, mutant));
+  const longRun = { ...run, timeoutMs: BASELINE_MS_MAX, options: [] };
+  return await withMutant(tree, mutant, async () => await verdictOfTests(longRun, mutant));
 }
 
-async function judgeRun(run: Run, mutant: Mutant): Promise<Verdict> {
+async function verdictOfTests(run: Run, mutant: Mutant): Promise<Verdict> {
   const quickRun = { ...run, options: [...run.options, ...FIRST_FAILURE] };
   let quick = await runTests(quickRun);
   // On a busy machine another guard may step in, such as that of a late Sync for a dead call.
   if (quick.failed === 0) quick = await runTests(quickRun);
   if (quick.failed === 0) return { kind: "survived" };
-  const { titles, isOnlyLate, isUnloaded } = quick;
+  const { titles, onlyTimedOut, hasLoadError } = quick;
   const isRunning =
-    !isUnloaded &&
+    !hasLoadError &&
     (quick.passed > 0 ||
       (await runTests({ ...run, options: [...run.options, ...FIRST_PASS] })).passed > 0 ||
       (await runTests({ ...run, tests: [broadTestOf(mutant)] })).passed > 0);
   return isRunning
-    ? { kind: "killed", by: titles, isOnlyLate }
+    ? { kind: "killed", by: titles, onlyTimedOut }
     : { kind: "broken", why: `no test can pass: ${titles[0] ?? ""}` };
 }
 
-/** Judges by the fault harness: under the mutant's faults it has to find a broken promise. */
-async function judgeByFaults(tree: string, { faults = [] }: Mutant): Promise<Verdict> {
+async function verdictOfHarness(tree: string, { faults = [] }: Mutant): Promise<Verdict> {
   for (let attempt = 1; attempt <= HARNESS_ATTEMPTS; attempt += 1) {
     const found = await runHarness(tree, faults);
     if (found.length > 0) return { kind: "killed", by: found };
@@ -229,7 +229,7 @@ async function judgeByFaults(tree: string, { faults = [] }: Mutant): Promise<Ver
   return { kind: "survived" };
 }
 
-/** Names a file with many tests of the mutant's package: where one passes, its code runs. */
+/** Returns a broad test file. If any of its tests passes, the mutant's code runs. */
 function broadTestOf({ file }: Mutant): string {
   return file.startsWith("client/")
     ? "test/api/sdk/follow.test.ts"

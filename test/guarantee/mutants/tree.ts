@@ -29,7 +29,7 @@ const COPIED = [
 /** The modules and caches that each copy has for itself. */
 const UNSHARED = new Set(["@coatcheck", ".vite", ".vite-temp", ".experimental-vitest-cache"]);
 
-/** A copy whose own workspaces stand where `@coatcheck/*` is looked up. */
+/** Copies the repository, so that `@coatcheck/*` resolves to the copied workspaces. */
 export function copyTree(): string {
   const tree = mkdtempSync(join(tmpdir(), "coatcheck-mutants-"));
   for (const name of COPIED.filter((each) => existsSync(join(ROOT, each)))) {
@@ -64,7 +64,7 @@ function linkModules(from: string, to: string): void {
   }
 }
 
-/** Runs `work` while a guard is taken out of a tree. Returns why it cannot be where it cannot. */
+/** Runs `work` while a mutant is applied to a tree, or returns why it cannot be applied. */
 export async function withMutant<Result>(
   tree: string,
   { file, find, replace }: Mutant,
@@ -72,9 +72,9 @@ export async function withMutant<Result>(
 ): Promise<Result | { readonly kind: "broken"; readonly why: string }> {
   const path = join(tree, file);
   const source = readFileSync(path, "utf8");
-  const places = source.split(find).length - 1;
-  if (places !== 1) {
-    return { kind: "broken", why: `its text occurs ${places} times in the file, not once` };
+  const occurrences = source.split(find).length - 1;
+  if (occurrences !== 1) {
+    return { kind: "broken", why: `its text occurs ${occurrences} times in the file, not once` };
   }
   writeFileSync(
     path,
