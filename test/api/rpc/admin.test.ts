@@ -76,7 +76,7 @@ async function watchers(): Promise<ListWatchersResponse["watchers"]> {
 }
 
 describe("ListAuditEvents", () => {
-  it("has every state change of every method, with who made it (S-45)", async () => {
+  it("lists every state change of every method, with its caller (S-45)", async () => {
     const { token, session } = await api.create({ tenantId });
     const sessionId = session?.sessionId ?? "";
     await api.update({ sessionId, set: new Map([["plan", "gold"]]) });
@@ -115,7 +115,7 @@ describe("ListAuditEvents", () => {
     });
   });
 
-  it("is filtered by subject, session and instant", async () => {
+  it("filters by subject, session and time", async () => {
     const alice = await api.create({ tenantId });
     await api.create({ tenantId, subject: "bob" });
     const sessionId = alice.session?.sessionId ?? "";
@@ -128,7 +128,7 @@ describe("ListAuditEvents", () => {
     expect(await events({ sessionId, since: { seconds: seconds + 1n, nanos } })).toEqual([]);
   });
 
-  it("comes newest first over all partitions, and pages leave nothing out", async () => {
+  it("lists events newest first across partitions, and paging skips none", async () => {
     const subjects = Array.from({ length: 40 }, (_, index) => `subject-${index}`);
     await Promise.all(subjects.map((subject) => api.create({ tenantId, subject })));
 
@@ -147,7 +147,7 @@ describe("ListAuditEvents", () => {
     expect(paged).toEqual(whole);
   });
 
-  it("pages without a filter give the same as one page of everything", async () => {
+  it("returns the same unfiltered events in small pages as in one page", async () => {
     const first = await audit({ tenantId: "", pageSize: 500 });
     const paged: AuditEvent[] = [];
     let pageToken = "";
@@ -166,7 +166,7 @@ describe("ListAuditEvents", () => {
     ["page_token", { pageToken: Buffer.from("1.1.48").toString("base64url") }],
     ["session_id", { sessionId: "nonsense" }],
     ["since", { since: { seconds: -1n, nanos: 0 } }],
-  ])("refuses a wrong %s (S-24, S-43)", async (field, request) => {
+  ])("rejects an invalid %s (S-24, S-43)", async (field, request) => {
     expect(await failure(audit(request))).toMatchObject({
       code: "INVALID_ARGUMENT",
       metadata: { field },
@@ -175,7 +175,7 @@ describe("ListAuditEvents", () => {
 });
 
 describe("ListWatchers", () => {
-  it("has an open stream, and an instance that only syncs", async () => {
+  it("lists an open stream, and a client that only syncs", async () => {
     const instanceId = randomUUID();
     const stream = api.revocations.watchRevocations(
       WatchRevocationsRequest.create({ clientName: "orders", instanceId, sdkVersion: "1.2.3" }),
@@ -197,21 +197,21 @@ describe("ListWatchers", () => {
     expect(ours[1]?.lastSyncAge).toBeDefined();
   });
 
-  it("is taken by every client, of whatever length the names are, and has each on one page", async () => {
-    const { api: one } = await deployment.startAuthority();
+  it("keeps pages of the longest names within gRPC's size limit, and lists each watcher once", async () => {
+    const { api: freshApi } = await deployment.startAuthority();
     const name = "\u{1f9e5}".repeat(32);
-    const invented = Array.from({ length: 5000 }, (_, index) => `${index}`.padEnd(128, "x"));
-    for (let from = 0; from < invented.length; from += 250) {
+    const instanceIds = Array.from({ length: 5000 }, (_, index) => `${index}`.padEnd(128, "x"));
+    for (let from = 0; from < instanceIds.length; from += 250) {
       await Promise.all(
-        invented.slice(from, from + 250).map((instanceId) =>
-          one.sync({
+        instanceIds.slice(from, from + 250).map((instanceId) =>
+          freshApi.sync({
             ...{ clientName: name, instanceId, sdkVersion: "x".repeat(64) },
             staleAccepts: 2n ** 32n - 1n,
           }),
         ),
       );
     }
-    const list = one.admin.listWatchers.bind(one.admin);
+    const list = freshApi.admin.listWatchers.bind(freshApi.admin);
 
     const first = await invoke(list, ListWatchersRequest.create({ pageSize: 1000 }));
     const all = [...first.watchers];
@@ -223,20 +223,20 @@ describe("ListWatchers", () => {
     }
 
     expect(first.totalSize).toBe(2500);
-    // The longest silent of the caller are forgotten: the first half.
-    expect(all.map(({ instanceId }) => instanceId).sort()).toEqual(invented.slice(2500).sort());
-    // A page of 4,000 of the largest is smaller than what clients of gRPC take.
+    // The caller's least recently seen watchers, the first half, are evicted.
+    expect(all.map(({ instanceId }) => instanceId).sort()).toEqual(instanceIds.slice(2500).sort());
+    // A page of 4,000 of the largest entries is below the default message limit of gRPC clients.
     const bytes = Math.max(...all.map((watcher) => Watcher.encode(watcher).finish().length));
     expect(4000 * bytes).toBeLessThan(4 * 1024 * 1024);
   });
 
-  it("goes on after the place of its token, whatever has come and gone", async () => {
-    const { api: one } = await deployment.startAuthority();
-    for (const instanceId of ["b", "d", "f"]) await one.sync({ clientName: "x", instanceId });
-    const list = one.admin.listWatchers.bind(one.admin);
+  it("continues after the page token's position, even if watchers were added or removed", async () => {
+    const { api: freshApi } = await deployment.startAuthority();
+    for (const instanceId of ["b", "d", "f"]) await freshApi.sync({ clientName: "x", instanceId });
+    const list = freshApi.admin.listWatchers.bind(freshApi.admin);
 
     const first = await invoke(list, ListWatchersRequest.create({ pageSize: 2 }));
-    for (const instanceId of ["a", "e"]) await one.sync({ clientName: "x", instanceId });
+    for (const instanceId of ["a", "e"]) await freshApi.sync({ clientName: "x", instanceId });
     const { nextPageToken: pageToken } = first;
     const second = await invoke(list, ListWatchersRequest.create({ pageSize: 2, pageToken }));
 
@@ -249,7 +249,7 @@ describe("ListWatchers", () => {
     ["page_size", { pageSize: 4001 }],
     ["page_token", { pageToken: "no token" }],
     ["page_token", { pageToken: "A".repeat(5000) }],
-  ])("refuses a wrong %s (S-43)", async (field, request) => {
+  ])("rejects an invalid %s (S-43)", async (field, request) => {
     const list = api.admin.listWatchers.bind(api.admin);
 
     expect(await failure(invoke(list, ListWatchersRequest.create(request)))).toMatchObject({
@@ -261,14 +261,14 @@ describe("ListWatchers", () => {
   it.each([
     ["stale_accepts", { staleAccepts: 2n ** 32n }],
     ["deployment_id", { deploymentId: "x".repeat(129) }],
-  ])("is not reached by a Sync with a wrong %s (S-43)", async (field, request) => {
+  ])("does not list a client whose Sync has an invalid %s (S-43)", async (field, request) => {
     expect(await failure(api.sync(request))).toMatchObject({
       code: "INVALID_ARGUMENT",
       metadata: { field },
     });
   });
 
-  it("says of a stream whose instance syncs when that was", async () => {
+  it("reports the last Sync of a client that also has a stream", async () => {
     const instanceId = randomUUID();
     const service = deployment.sdk(authority, { clientName: instanceId });
     await service.ready({ signal: AbortSignal.timeout(60_000) });
@@ -299,7 +299,7 @@ describe("RevokeAllSessions", () => {
     expect(recorded.filter(({ reasonAdmin }) => reasonAdmin === "keys leaked")).toHaveLength(16);
   });
 
-  it("spares who logs in after it, a repeat with the same request id included", async () => {
+  it("leaves later logins active, even if it is retried with the same request id", async () => {
     const requestId = randomUUID();
     await revokeAll({ requestId });
     const { token } = await api.create({ tenantId });
@@ -310,7 +310,7 @@ describe("RevokeAllSessions", () => {
     expect(outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("does nothing unless it is told the words", async () => {
+  it("does nothing without the confirmation phrase", async () => {
     const { token } = await api.create({ tenantId });
 
     for (const confirm of ["", "yes", "Revoke all sessions", "revoke all sessions "]) {
@@ -323,9 +323,9 @@ describe("RevokeAllSessions", () => {
     expect(outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("is OK only when every partition confirmed; with some, the outcome is unknown", async () => {
+  it("succeeds only if every partition confirms, and otherwise reports an unknown outcome", async () => {
     let calls = 0;
-    const { api: halfApi } = await deployment.startAuthority({
+    const { api: failingApi } = await deployment.startAuthority({
       createStore: wrappedStore({
         before: (method) => {
           if (method === "revokeScope" && ++calls === 16) {
@@ -336,21 +336,21 @@ describe("RevokeAllSessions", () => {
     });
     const requestId = randomUUID();
 
-    expect(await failure(revokeAll({ requestId }, halfApi.admin))).toMatchObject({
+    expect(await failure(revokeAll({ requestId }, failingApi.admin))).toMatchObject({
       code: "UNAVAILABLE",
       reason: "STORE_OUTCOME_UNKNOWN",
     });
-    expect((await revokeAll({ requestId }, halfApi.admin)).revisions).toHaveLength(16);
+    expect((await revokeAll({ requestId }, failingApi.admin)).revisions).toHaveLength(16);
   });
 });
 
 describe("SetIncidentMode", () => {
   const lasts = { seconds: 60n, nanos: 0 };
 
-  it("stops the creation of sessions, and says when to come back", async () => {
+  it("stops session creation, and returns a retry delay", async () => {
     await setIncident({ lasts, stopCreating: true });
 
-    // Another replica hears of it with its next pull, and so does this one.
+    // Every instance, including this one, learns the mode from its next pull.
     const refusal = await eventually(async () => await failure(api.create({ tenantId })));
     await setIncident({ lasts: { seconds: 0n, nanos: 0 } });
     await eventually(async () => (await api.create({ tenantId })).token !== "");
@@ -371,13 +371,13 @@ describe("SetIncidentMode", () => {
     expect(before).toEqual({ seconds: 3n, nanos: 0 });
     expect(during).toEqual({ seconds: 1n, nanos: 0 });
     expect((await api.sync()).maxStaleness).toEqual({ seconds: 3n, nanos: 0 });
-    // The old bound with both clocks' errors, and how long another replica may go on
-    // without having heard of it.
+    // The old bound, plus both clocks' errors, plus the time that another instance may take to
+    // learn the mode.
     expect(reply.effectiveWithin).toEqual({ seconds: 3n, nanos: 503_000_000 });
     expect(reply.endsAt).toBeDefined();
   });
 
-  it("stops caches: an SDK asks for every answer, and hits again after it", async () => {
+  it("makes an SDK bypass its cache until the mode ends", async () => {
     const { token } = await api.create({ tenantId });
     const service = deployment.sdk(authority, { tenantId, clientName: "incident" });
     await warmCache(service, token);
@@ -386,9 +386,9 @@ describe("SetIncidentMode", () => {
     const { effectiveWithin } = await setIncident({ lasts, stopCaching: true });
     await sleep(effectiveWithin ? ceilMillis(effectiveWithin) : 0);
     const { cacheable } = await api.validate(token, { tenantId });
-    const asked = await api.validCount();
+    const validationsBefore = await api.validCount();
     expect(await validationOutcome(service, token)).toBe("valid");
-    expect(await api.validCount()).toBe(asked + 1);
+    expect(await api.validCount()).toBe(validationsBefore + 1);
 
     await setIncident({ lasts: { seconds: 0n, nanos: 0 } });
     await warmCache(service, token);
@@ -397,7 +397,7 @@ describe("SetIncidentMode", () => {
     expect(cacheable).toBe(false);
   });
 
-  it("refuses what would loosen, last for ever or do nothing", async () => {
+  it("rejects a mode that would raise the bound, never end or have no effect", async () => {
     const wrong: [string, Partial<SetIncidentModeRequest>][] = [
       ["lasts", { stopCaching: true }],
       ["lasts", { stopCaching: true, lasts: seconds(7n * 86_400n + 1n) }],

@@ -32,28 +32,27 @@ async function stats(days: number, tenantId = ""): Promise<GetStatsResponse> {
   return await invoke(api.admin.getStats.bind(api.admin), { days, tenantId });
 }
 
-/** Logs subjects in, and out again after a time. */
-async function visit(subjects: readonly string[], forMs: number): Promise<void> {
+async function logInAndOut(subjects: readonly string[], forMs: number): Promise<void> {
   for (const subject of subjects) await api.create({ subject, policy: "week" });
   clock.advance(forMs);
   for (const subject of subjects)
     await api.revokeSubject({ subject, reason: RevocationReason.USER_LOGOUT });
 }
 
-async function operate(...args: readonly string[]): Promise<unknown> {
+async function runCommand(...args: readonly string[]): Promise<unknown> {
   return JSON.parse((await runCli(["--target", authority.address, "--json", ...args])).stdout);
 }
 
 describe("GetStats with a period", () => {
-  it("refuses more days than are kept, and a tenant without days", async () => {
+  it("rejects more days than are retained, and a tenant without a period", async () => {
     expect((await failure(stats(32))).metadata).toMatchObject({ field: "days" });
     expect((await failure(stats(0, "acme"))).metadata).toMatchObject({ field: "tenant_id" });
   });
 
-  it("tells active, created, ended, peak, average and unique subjects, of each day and of all", async () => {
-    await visit(["ada", "bob", "eve"], 2 * DAY_MS);
+  it("reports active, created, ended, peak, average and unique subjects, per day and in total", async () => {
+    await logInAndOut(["ada", "bob", "eve"], 2 * DAY_MS);
     clock.advance(HOUR_MS);
-    await visit(["zoe"], 0);
+    await logInAndOut(["zoe"], 0);
     await api.create({ subject: "ada" });
 
     const { activeSessions, period, days } = await stats(4);
@@ -72,7 +71,7 @@ describe("GetStats with a period", () => {
     expect(days.map(({ peakSessions }) => peakSessions)).toEqual([0n, 3n, 3n, 3n]);
   });
 
-  it("tells of one tenant nothing that others have done (S-28)", async () => {
+  it("excludes other tenants' activity from a tenant's statistics (S-28)", async () => {
     await api.create({ tenantId: "globex" });
 
     expect(await stats(1, "acme")).toMatchObject({
@@ -85,7 +84,7 @@ describe("GetStats with a period", () => {
 });
 
 describe("one session", () => {
-  it("has an age, a number of uses, and a timeline from its origin to its expiry", async () => {
+  it("has an age, a touch count, and a timeline from its origin to its expiry", async () => {
     const { session, token } = await api.create({ origin: "login/pod-7" });
     const sessionId = session?.sessionId ?? "";
     clock.advance(90_000);
@@ -121,9 +120,9 @@ describe("one session", () => {
 });
 
 describe("an operator", () => {
-  it("sees in metrics how long sessions lasted, how idle they are, and the most at once", async () => {
+  it("sees session durations, idle times and peak concurrency in the metrics", async () => {
     await api.create({ subject: "ada" });
-    await visit(["bob"], 120_000);
+    await logInAndOut(["bob"], 120_000);
 
     const { text } = await scrape(authority.metricsAddress ?? "");
 
@@ -135,12 +134,12 @@ describe("an operator", () => {
     ).toEqual([0, 1]);
   });
 
-  it("is told by reap how many it removed, and by stats what became of them", async () => {
+  it("gets the number of removed sessions from reap, and how they ended from stats", async () => {
     await api.create();
     clock.advance(2 * HOUR_MS);
 
-    expect(await operate("reap", "--once")).toEqual({ removed: 1, more: false });
-    expect(await operate("stats", "--tenant", "acme")).toMatchObject([
+    expect(await runCommand("reap", "--once")).toEqual({ removed: 1, more: false });
+    expect(await runCommand("stats", "--tenant", "acme")).toMatchObject([
       { day: "2030-01-01", created: 1, expired_idle: 1, average_s: 1_800 },
       { day: "all", active: 0 },
     ]);

@@ -21,7 +21,7 @@ async function start(configuration: object | string): Promise<Instance> {
 }
 
 /** Returns `count` attributes with `bytes` of keys and values in total. */
-function sized(count: number, bytes: number): Map<string, string> {
+function attributesOfSize(count: number, bytes: number): Map<string, string> {
   const keys = Array.from({ length: count }, (_, index) => String(index).padStart(3, "0"));
   const each = Math.floor(bytes / count);
   return new Map(
@@ -39,7 +39,7 @@ function largestSession(): Partial<CreateSessionRequest> {
     amr: Array.from({ length: 16 }, () => "x".repeat(32)),
     authenticatedAt: now,
     provider: { issuer: longest, clientId: long, subject: long, sessionId: long, issuedAt: now },
-    attributes: sized(256, 24_576),
+    attributes: attributesOfSize(256, 24_576),
   };
 }
 
@@ -49,17 +49,22 @@ describe("the limits on attributes (S-13)", () => {
     [{ max_attributes: 100, max_attribute_bytes: 20_000 }, 100, 20_000],
   ])("under the policy %j are %d attributes and %d bytes", async (web, count, bytes) => {
     const { api } = await start({ policies: { web } });
-    const { session } = await api.create({ policy: "web", attributes: sized(count, bytes) });
+    const { session } = await api.create({
+      policy: "web",
+      attributes: attributesOfSize(count, bytes),
+    });
     const sessionId = session?.sessionId ?? "";
 
     const tooMany = await failure(
-      api.create({ policy: "web", attributes: sized(count + 1, bytes) }),
+      api.create({ policy: "web", attributes: attributesOfSize(count + 1, bytes) }),
     );
-    const tooLarge = await failure(api.update({ sessionId, set: sized(count, bytes + 1) }));
+    const tooLarge = await failure(
+      api.update({ sessionId, set: attributesOfSize(count, bytes + 1) }),
+    );
     const imported = await importOne(
       api,
       { tenantId: "acme", foreignId: "an-id-of-the-old-store" },
-      { session: { policy: "web", attributes: sized(count, bytes + 1) } },
+      { session: { policy: "web", attributes: attributesOfSize(count, bytes + 1) } },
     );
 
     expect(tooMany.message).toContain("raise policies.web.max_attributes (at most 256)");
@@ -71,7 +76,7 @@ describe("the limits on attributes (S-13)", () => {
 
   it("let a session above a lowered limit log in and shrink, but not grow", async () => {
     const { api, reconfigure } = await start({ policies: { default: LARGEST } });
-    const { token } = await api.create({ subject: "", attributes: sized(100, 20_000) });
+    const { token } = await api.create({ subject: "", attributes: attributesOfSize(100, 20_000) });
     reconfigure({});
 
     const { session } = await api.rotate({
@@ -101,7 +106,7 @@ describe("the limits on attributes (S-13)", () => {
 
   it("keep pages of the largest sessions below the 4 MB that gRPC clients accept", async () => {
     const { api } = await start({ policies: { default: LARGEST } });
-    const attributes = sized(1, 24_576);
+    const attributes = attributesOfSize(1, 24_576);
     for (let count = 0; count < 180; count += 1) await api.create({ attributes });
 
     const pages = [await api.list({ pageSize: 500 }), await api.find({ pageSize: 256 })];
@@ -174,9 +179,13 @@ describe("the express-session policy", () => {
     const [, sample = ""] =
       /#### The `express-session` policy.*?```yaml\n(.*?)```/s.exec(page) ?? [];
     const { api } = await start(sample);
-    const attributes = sized(256, 24_576);
+    const attributes = attributesOfSize(256, 24_576);
 
-    const created = await api.create({ policy, attributes, privateAttributes: sized(3, 8192) });
+    const created = await api.create({
+      policy,
+      attributes,
+      privateAttributes: attributesOfSize(3, 8192),
+    });
 
     expect(created).toMatchObject({ privateApplied: true, session: { attributes } });
   });

@@ -1,5 +1,3 @@
-// The audit trail's file as the operator's page shows it.
-
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -27,8 +25,8 @@ beforeEach(async () => {
   api = deployment.api(authority);
 });
 
-it("has the line that the operator's page shows, while the authority runs", async () => {
-  const shown = JSON.parse(MARKED.exec(PAGE)?.[1] ?? "") as Readonly<Record<string, string>>;
+it("writes the documented line to the audit file while the authority runs", async () => {
+  const documented = JSON.parse(MARKED.exec(PAGE)?.[1] ?? "") as Readonly<Record<string, string>>;
   const { token, session } = await api.create({ tenantId: "acme", subject: "ada" });
 
   await api.revoke({
@@ -41,16 +39,18 @@ it("has the line that the operator's page shows, while the authority runs", asyn
   const line = await eventually(() => lines().find((text) => text.includes("RevokeSession")));
   const written = JSON.parse(line) as Readonly<Record<string, string>>;
   // The values that differ from one session to the next have the same shape.
-  const changing = ["at", "event_id", "session_id", "revision"];
-  expect(Object.keys(written)).toEqual(Object.keys(shown));
+  const variableFields = ["at", "event_id", "session_id", "revision"];
+  expect(Object.keys(written)).toEqual(Object.keys(documented));
   expect(written).toMatchObject({
-    ...Object.fromEntries(Object.entries(shown).filter(([name]) => !changing.includes(name))),
+    ...Object.fromEntries(
+      Object.entries(documented).filter(([name]) => !variableFields.includes(name)),
+    ),
     session_id: session?.sessionId,
   });
-  for (const name of changing) expect(shapeOf(written[name])).toBe(shapeOf(shown[name]));
+  for (const name of variableFields) expect(shapeOf(written[name])).toBe(shapeOf(documented[name]));
 });
 
-it("has at its end what the last calls did", async () => {
+it("flushes the last calls to the audit file at shutdown", async () => {
   const { session } = await api.create({ tenantId: "acme" });
 
   await authority.close();
@@ -62,7 +62,7 @@ function lines(): readonly string[] {
   return readFileSync(path, "utf8").split("\n");
 }
 
-/** A text with each run of letters and digits as one sign. */
+/** Replaces each run of letters and digits with one character. */
 function shapeOf(text = ""): string {
   return text.replaceAll(/\w+/g, "x");
 }

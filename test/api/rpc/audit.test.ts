@@ -1,4 +1,4 @@
-// Shows which calls leave a trace in the audit trail, and who may read which of it (S-45, S-28).
+// Tests which calls the audit trail records, and which callers may read the entries (S-45, S-28).
 
 import { randomUUID } from "node:crypto";
 
@@ -33,10 +33,9 @@ const METHODS = {
 };
 
 /**
- * The effect of a method on the data: nothing that the trail has, or a change, with a
- * call that makes one. `uses`: the last use of a session is no event. `refusals`: they are
- * in the trail of refused calls, a moment later (refusals.test.ts). `encodes`: the same data in
- * other bytes.
+ * A function that makes an audited change, or the reason why the method has no audit event. `uses`:
+ * a touch is not an event. `refusals`: recorded asynchronously with the denied calls
+ * (refusals.test.ts). `encodes`: only the encoding of the data changes.
  */
 type Effect =
   | "reads"
@@ -45,10 +44,10 @@ type Effect =
   | "refusals"
   | ((api: SessionApi, tenantId: string) => Promise<unknown>);
 
-/** The time by which the authority is ahead, to let a session idle out. */
+/** The offset of the authority's clock, which lets a session reach its idle timeout. */
 let aheadMs = 0;
 
-/** A row for each method of the contract: one that is added does not compile without. */
+/** The type requires a row for every method of the contract. */
 const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   createSession: (api, tenantId) => api.create({ tenantId }),
   validateSession: "uses",
@@ -98,7 +97,7 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   watchRevocations: "reads",
   syncRevocations: "reads",
   getStats: "reads",
-  // It does what replicas do unasked: expiries have their own entries.
+  // Instances also do this in the background, and expiries have their own entries.
   reapSessions: "reads",
   listAuditEvents: "reads",
   listWatchers: "reads",
@@ -137,7 +136,7 @@ describe("the audit trail", async () => {
   });
 
   it.each(METHOD_NAMES.filter((name) => typeof EFFECTS[name] === "function"))(
-    "has what %s changes, with who called",
+    "records the change that %s makes, with its caller",
     async (name) => {
       const effect = EFFECTS[name];
       if (typeof effect === "string") return;
@@ -156,7 +155,7 @@ describe("the audit trail", async () => {
     },
   );
 
-  it("is told apart from reads by the contract: what has a request id changes something", () => {
+  it("covers every method that has a request id", () => {
     const repeatable = METHOD_NAMES.filter((name) => {
       const request: object = METHODS[name].requestDeserialize(Buffer.alloc(0));
       return "requestId" in request;
@@ -166,7 +165,7 @@ describe("the audit trail", async () => {
     expect(repeatable).toContain("createSession");
   });
 
-  it("says of an eviction that a creation did it, and which", async () => {
+  it("attributes an eviction to the creation that caused it", async () => {
     const tenantId = `tenant-${randomUUID()}`;
     const sessions = [];
     for (let made = 0; made < 4; made += 1) sessions.push(await api.create({ tenantId }));
@@ -184,13 +183,13 @@ describe("the audit trail", async () => {
     expect(evicted?.eventId).toBe(`${created?.eventId}.1`);
   });
 
-  it("says what an incident mode was set to", async () => {
+  it("records the settings of an incident mode", async () => {
     const set = api.admin.setIncidentMode.bind(api.admin);
     await invoke(
       set,
       SetIncidentModeRequest.create({
         maxStaleness: { seconds: 1n, nanos: 0 },
-        // Not `stopCreating`: it would hold in the next test until this replica's next pull.
+        // Not `stopCreating`, which would affect the next test until this instance's next pull.
         stopCaching: true,
         lasts: { seconds: 60n, nanos: 0 },
       }),
@@ -204,7 +203,7 @@ describe("the audit trail", async () => {
     ]);
   });
 
-  it("pages on without a hole or a repeat while entries are appended", async () => {
+  it("pages without gaps or duplicates while entries are appended", async () => {
     const tenantId = `tenant-${randomUUID()}`;
     const made: string[] = [];
     async function make(count: number): Promise<void> {
@@ -228,25 +227,28 @@ describe("the audit trail", async () => {
     expect(paged.toSorted()).toEqual(first);
   });
 
-  it("reads nothing but the list itself through a forged page token (S-24)", async () => {
+  it("exposes no other data through a forged page token (S-24)", async () => {
     const tenantId = `tenant-${randomUUID()}`;
     await api.create({ tenantId });
 
-    const future = await list(api, { tenantId, pageToken: forge(`${"9".repeat(15)}.0.0`) });
-    const past = await list(api, { tenantId, pageToken: forge("0.0.31") });
+    const future = await list(api, {
+      tenantId,
+      pageToken: forgePageToken(`${"9".repeat(15)}.0.0`),
+    });
+    const past = await list(api, { tenantId, pageToken: forgePageToken("0.0.31") });
 
     expect(future.events).toHaveLength(1);
     expect(past).toMatchObject({ events: [], nextPageToken: "" });
-    for (const place of ["1.1", "1.1.1.1", "-1.0.0", "1.1.99", "1e3.0.0", "*", "9".repeat(99)]) {
-      expect(await failure(list(api, { pageToken: forge(place) }))).toMatchObject({
+    for (const cursor of ["1.1", "1.1.1.1", "-1.0.0", "1.1.99", "1e3.0.0", "*", "9".repeat(99)]) {
+      expect(await failure(list(api, { pageToken: forgePageToken(cursor) }))).toMatchObject({
         metadata: { field: "page_token" },
       });
     }
   });
 });
 
-function forge(place: string): string {
-  return Buffer.from(place).toString("base64url");
+function forgePageToken(cursor: string): string {
+  return Buffer.from(cursor).toString("base64url");
 }
 
 /** A change that concerns no tenant. */
@@ -271,7 +273,7 @@ describe("an auditor of one tenant", () => {
     return deployment.api(authority, { serviceKey: key });
   }
 
-  it("sees its tenant's events, no other's, and nothing of the deployment", async () => {
+  it("sees only its tenant's events, and no deployment-wide event", async () => {
     const issuer = apiOf(ISSUER);
     const auditor = apiOf(AUDITOR);
     await issuer.create({ tenantId: "globex" });
@@ -290,7 +292,7 @@ describe("an auditor of one tenant", () => {
     }
   });
 
-  it("finds no token that a refused call had in the place of a session's id (S-04)", async () => {
+  it("does not see a token that a denied call sent as a session id (S-04)", async () => {
     const { token } = await apiOf(ISSUER).create({ tenantId: "acme" });
 
     const refused = await failure(apiOf(VALIDATOR).get(token, { tenantId: "acme" }));
@@ -304,7 +306,7 @@ describe("an auditor of one tenant", () => {
     expect(denied).toMatchObject({ caller: "shop", sessionId: "[redacted]" });
   });
 
-  it("sees nothing of another tenant's session under its own name", async () => {
+  it("sees no event of another tenant's session by querying it in its own tenant", async () => {
     const { session } = await apiOf(ISSUER).create({ tenantId: "globex" });
 
     const sessionId = session?.sessionId ?? "";

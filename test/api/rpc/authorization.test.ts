@@ -59,8 +59,8 @@ import {
 import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-// S-27 and S-28: every method × (seven roles and no caller) × (own tenant, foreign tenant), each
-// cell as a call on a real connection, all of them expected from the one table.
+// Calls every method × (seven roles and no caller) × (own tenant, foreign tenant) on a real
+// connection, and compares the result with the permission table (S-27, S-28).
 
 const METHODS = {
   ...SessionServiceService,
@@ -81,15 +81,14 @@ const CELLS: Cell[] = NAMES.flatMap((method) =>
   CALLERS.flatMap((role) => TENANTS.map((tenant): Cell => [method, role, tenant])),
 );
 
-/** The answer to a call. */
-interface Answer {
+interface CallResult {
   readonly code: string;
   readonly reason: string;
   readonly bytes: Buffer;
 }
 
 const keys = new Map<string, string>();
-/** Of each tenant that of a session that has idled out. */
+/** For each tenant, the recovery token of a session that has reached its idle timeout. */
 const recoveryTokens = new Map<string, string>();
 let authority: Authority;
 let client: Client;
@@ -129,29 +128,29 @@ describe("the table of methods and roles", () => {
     }
   });
 
-  it("opens every method to somebody and none to everybody", () => {
+  it("allows each method to some roles, but not to all", () => {
     for (const { roles } of Object.values(RPC_METHODS)) {
       expect(roles.length).toBeGreaterThan(0);
       expect(new Set<string>(roles).size).toBeLessThan(ROLES.length);
     }
   });
 
-  it("is the one that docs/operations/access.md shows", () => {
+  it("matches docs/operations/access.md", () => {
     const page = readFileSync(
       new URL("../../../docs/operations/access.md", import.meta.url),
       "utf8",
     );
-    const shown = [...page.matchAll(/^\| `(\w+)` +\| ([a-z, ]+?) +\| `(\w+)` +\|$/gm)];
+    const documented = [...page.matchAll(/^\| `(\w+)` +\| ([a-z, ]+?) +\| `(\w+)` +\|$/gm)];
 
     const table = NAMES.map((name) => [
       name.charAt(0).toUpperCase() + name.slice(1),
       RPC_METHODS[name].roles.join(", "),
       RPC_METHODS[name].tenants,
     ]);
-    expect(shown.map(([, ...cells]) => cells).sort()).toEqual(table.sort());
+    expect(documented.map(([, ...cells]) => cells).sort()).toEqual(table.sort());
   });
 
-  it("has no cell that is not tested", () => {
+  it("is tested in every cell", () => {
     expect(CELLS).toHaveLength(NAMES.length * 8 * 2);
     expect(CELLS.length).toBeGreaterThanOrEqual(200);
   });
@@ -161,24 +160,24 @@ describe("a call", () => {
   it.each(CELLS)("%s by %s with a tenant that is a %s", async (method, role, tenant) => {
     const row = RPC_METHODS[method];
     const isDeployment = row.tenants === "deployment";
-    // A call about every tenant matches a caller of every tenant and no other.
+    // A call that affects all tenants requires a caller with access to all tenants.
     const scope = isDeployment && tenant === "match" ? "all" : "acme";
     const request = await requestFor(method, isDeployment ? "acme" : tenantId(tenant));
 
-    const answer = await call(method, request, keys.get(`${role}-of-${scope}`));
+    const result = await call(method, request, keys.get(`${role}-of-${scope}`));
 
     if (role === "none") {
-      expect(answer).toMatchObject({ code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" });
+      expect(result).toMatchObject({ code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" });
     } else if (!(row.roles as readonly string[]).includes(role)) {
-      expect(answer).toMatchObject(NOT_ALLOWED);
+      expect(result).toMatchObject(NOT_ALLOWED);
     } else if (tenant === "match") {
-      expect(answer.code).toMatch(/^(OK|UNIMPLEMENTED)$/);
+      expect(result.code).toMatch(/^(OK|UNIMPLEMENTED)$/);
     } else {
-      expectNothing(method, answer);
+      expectNoForeignData(method, result);
     }
   });
 
-  it("that asks for the audit of every tenant is refused to a caller of one", async () => {
+  it("for the audit events of all tenants is denied to a single-tenant caller", async () => {
     const request = ListAuditEventsRequest.create();
 
     expect(await call("listAuditEvents", request, keys.get("auditor-of-acme"))).toMatchObject(
@@ -186,23 +185,28 @@ describe("a call", () => {
     );
   });
 
-  // A cell is passed by the very tenant or not at all: nothing that looks like it, or like none.
+  // Only the exact tenant id is authorized, not one that resembles it or the empty id.
   const LOOKALIKES = ["", "ACME", "Acme", " acme", "acme ", "acme\0", "acme\n", "acme,globex", "*",
     "\u0430cme", "acm\u0065\u0301", "\uff41cme", "ac\u200dme", "acme\ufffd", "__proto__"]; // prettier-ignore
-  const NAMING = NAMES.filter((name) =>
+  const TENANT_METHODS = NAMES.filter((name) =>
     ["field", "optional", "filter"].includes(RPC_METHODS[name].tenants),
   );
 
-  it.each(NAMING)("%s of a tenant that only looks like the caller's is refused", async (method) => {
-    const request = await requestFor(method, "acme");
-    const role = RPC_METHODS[method].roles[0] ?? "none";
+  it.each(TENANT_METHODS)(
+    "%s of a tenant that only looks like the caller's is refused",
+    async (method) => {
+      const request = await requestFor(method, "acme");
+      const role = RPC_METHODS[method].roles[0] ?? "none";
 
-    // No tenant at all in a filter means all that are the caller's, as tested above.
-    for (const lookalike of LOOKALIKES) {
-      const disguised = { ...request, tenantId: lookalike, tenantIds: [lookalike] };
-      expect(await call(method, disguised, keys.get(`${role}-of-acme`))).toMatchObject(NOT_ALLOWED);
-    }
-  });
+      // A filter without a tenant means all of the caller's tenants, as tested above.
+      for (const lookalike of LOOKALIKES) {
+        const disguised = { ...request, tenantId: lookalike, tenantIds: [lookalike] };
+        expect(await call(method, disguised, keys.get(`${role}-of-acme`))).toMatchObject(
+          NOT_ALLOWED,
+        );
+      }
+    },
+  );
 
   it("with an item of a tenant that only looks like the caller's fails for that item", async () => {
     const { token } = await newSession("acme", "lookalike");
@@ -218,7 +222,7 @@ describe("a call", () => {
     }
   });
 
-  it("with a field twice is judged by the one that it acts on", async () => {
+  it("with a duplicate field is authorized by the value that takes effect", async () => {
     const { token } = await newSession("globex", "twice");
     const [own, foreign] = ["acme", "globex"].map((tenantId) =>
       Buffer.from(
@@ -228,7 +232,7 @@ describe("a call", () => {
     const rest = Buffer.from(
       ValidateSessionRequest.encode(ValidateSessionRequest.create({ token })).finish(),
     );
-    async function validate(...parts: Buffer[]): Promise<Answer> {
+    async function validate(...parts: Buffer[]): Promise<CallResult> {
       const path = METHODS.validateSession.path;
       return await sendBytes(path, Buffer.concat(parts), bearer(keys.get("validator-of-acme")));
     }
@@ -249,10 +253,10 @@ describe("a call", () => {
     "/COATCHECK.V1.SessionService/ValidateSession",
     "/coatcheck.v1.SessionService/%56alidateSession",
     "/coatcheck.v1.SessionService/constructor",
-  ])("to %s is one to no method", async (path) => {
-    const answer = await sendBytes(path, Buffer.alloc(0), bearer(keys.get("root")));
+  ])("to %s matches no method", async (path) => {
+    const result = await sendBytes(path, Buffer.alloc(0), bearer(keys.get("root")));
 
-    expect(answer.code).toBe("UNIMPLEMENTED");
+    expect(result.code).toBe("UNIMPLEMENTED");
   });
 
   it("that names its own tenant beside a foreign one is refused", async () => {
@@ -263,13 +267,13 @@ describe("a call", () => {
     };
 
     for (const method of ["watchRevocations", "syncRevocations"] as const) {
-      const answer = await call(method, requests[method], keys.get("validator-of-acme"));
-      expect(answer).toMatchObject(NOT_ALLOWED);
+      const result = await call(method, requests[method], keys.get("validator-of-acme"));
+      expect(result).toMatchObject(NOT_ALLOWED);
     }
   });
 
   it.each(["", "Basic eDp5", "Bearer", "Bearer short"])(
-    "with the authorization %j comes from nobody",
+    "with the authorization %j is unauthenticated",
     async (value) => {
       const metadata = bearer(undefined);
       if (value !== "") metadata.set("authorization", value);
@@ -281,7 +285,7 @@ describe("a call", () => {
     },
   );
 
-  it("with a key that differs in its last character comes from nobody", async () => {
+  it("with a key that differs in its last character is unauthenticated", async () => {
     const key = String(keys.get("admin-of-all"));
     const wrong = key.slice(0, -1) + (key.endsWith("A") ? "Q" : "A");
 
@@ -290,7 +294,7 @@ describe("a call", () => {
     });
   });
 
-  it("is not believed about who makes it (S-32)", async () => {
+  it("cannot claim another identity in its headers (S-32)", async () => {
     const metadata = bearer(keys.get("validator-of-acme"));
     const forged = {
       forwarded: 'for="admin-of-all";by=127.0.0.1',
@@ -332,8 +336,8 @@ describe("a call", () => {
         token,
         binding: { ...binding, ipAddress },
       });
-      const answer = await send("validateSession", request, metadata);
-      return ValidateSessionResponse.decode(answer.bytes).outcome;
+      const result = await send("validateSession", request, metadata);
+      return ValidateSessionResponse.decode(result.bytes).outcome;
     }
 
     expect(await outcome("192.0.2.1", "203.0.113.9")).toBe(ValidationOutcome.VALID);
@@ -352,8 +356,8 @@ describe("a call", () => {
     const sessionId = session?.sessionId ?? "";
     const listing = ListAuditEventsRequest.create({ tenantId: "acme", sessionId });
     async function recorded(): Promise<object[]> {
-      const answer = await call("listAuditEvents", listing, keys.get("auditor-of-acme"));
-      const { events } = ListAuditEventsResponse.decode(answer.bytes);
+      const result = await call("listAuditEvents", listing, keys.get("auditor-of-acme"));
+      const { events } = ListAuditEventsResponse.decode(result.bytes);
       return events.filter(({ method }) => method.includes("Validate"));
     }
     const service = "coatcheck.v1.SessionService";
@@ -380,8 +384,8 @@ function tenantId(tenant: "match" | "mismatch"): string {
   return tenant === "match" ? "acme" : "globex";
 }
 
-/** Expects that a caller with the role is told nothing of a tenant that is not its own. */
-function expectNothing(method: MethodName, { code, reason, bytes }: Answer): void {
+/** Expects that the response reveals nothing about another tenant. */
+function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallResult): void {
   switch (method) {
     case "batchValidateSessions":
     case "streamValidations": {
@@ -531,7 +535,11 @@ async function newSession(
   return { ...created, sessionId: created.session.sessionId };
 }
 
-async function call(method: MethodName, request: object, key: string | undefined): Promise<Answer> {
+async function call(
+  method: MethodName,
+  request: object,
+  key: string | undefined,
+): Promise<CallResult> {
   return await send(method, request, bearer(key));
 }
 
@@ -540,11 +548,11 @@ async function send(
   method: MethodName,
   request: object,
   metadata: ReturnType<typeof bearer>,
-): Promise<Answer> {
+): Promise<CallResult> {
   const { path, requestStream, responseStream, requestSerialize } = METHODS[method];
   const serialize = requestSerialize as (value: object) => Buffer;
   const options = { deadline: Date.now() + 20_000 };
-  return await new Promise<Answer>((resolve) => {
+  return await new Promise<CallResult>((resolve) => {
     function told(error: ServiceError | null, bytes: Buffer = Buffer.alloc(0)): void {
       resolve({ code: "OK", reason: "", ...(error === null ? {} : readFailure(error)), bytes });
     }
@@ -552,7 +560,7 @@ async function send(
       const stream = client.makeServerStreamRequest(
         path,
         serialize,
-        asIs,
+        identity,
         request,
         metadata,
         options,
@@ -565,26 +573,34 @@ async function send(
       });
       stream.on("error", told);
     } else {
-      client.makeUnaryRequest(path, serialize, asIs, request, metadata, options, told);
+      client.makeUnaryRequest(path, serialize, identity, request, metadata, options, told);
     }
   });
 }
 
-/** Sends a message as it is, to any path. */
+/** Sends raw bytes to any path. */
 async function sendBytes(
   path: string,
   message: Buffer,
   metadata: ReturnType<typeof bearer>,
-): Promise<Answer> {
+): Promise<CallResult> {
   const options = { deadline: Date.now() + 20_000 };
-  return await new Promise<Answer>((resolve) => {
-    client.makeUnaryRequest(path, asIs, asIs, message, metadata, options, (error, bytes) => {
-      const failed = error === null ? {} : readFailure(error);
-      resolve({ code: "OK", reason: "", ...failed, bytes: bytes ?? Buffer.alloc(0) });
-    });
+  return await new Promise<CallResult>((resolve) => {
+    client.makeUnaryRequest(
+      path,
+      identity,
+      identity,
+      message,
+      metadata,
+      options,
+      (error, bytes) => {
+        const failed = error === null ? {} : readFailure(error);
+        resolve({ code: "OK", reason: "", ...failed, bytes: bytes ?? Buffer.alloc(0) });
+      },
+    );
   });
 }
 
-function asIs(bytes: Buffer): Buffer {
+function identity(bytes: Buffer): Buffer {
   return bytes;
 }

@@ -47,7 +47,7 @@ beforeEach(async () => {
   anonymousId = anonymous.session?.sessionId ?? "";
 });
 
-/** The same with other settings; the anonymous session is a new one. */
+/** Starts an authority with other settings, and creates a new anonymous session. */
 async function replaceAuthority(
   policy: PolicyOverrides[string],
   options: AuthorityOptions = {},
@@ -90,12 +90,12 @@ describe("binding an anonymous session to a subject", () => {
     });
   });
 
-  it("hands a repeat the same token, long after the anonymous session is gone", async () => {
+  it("returns the same token to a retry, long after the anonymous session is gone", async () => {
     const first = await api.rotate({ ...login, token });
 
-    const repeat = await api.rotate({ ...login, token });
+    const retry = await api.rotate({ ...login, token });
 
-    expect(repeat).toMatchObject({
+    expect(retry).toMatchObject({
       outcome: ValidationOutcome.VALID,
       token: first.token,
       replacedRevision: first.replacedRevision,
@@ -103,7 +103,7 @@ describe("binding an anonymous session to a subject", () => {
     expect(await subjectSessions()).toHaveLength(1);
   });
 
-  it("does the missing half where the process died between the two", async () => {
+  it("completes on a retry if the process died between the two steps", async () => {
     intercept.before = (method) => {
       if (method === "replace") throw new StoreUnavailableError("cut", "no");
     };
@@ -114,16 +114,16 @@ describe("binding an anonymous session to a subject", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     intercept.before = undefined;
 
-    const repeat = await api.rotate({ ...login, token });
+    const retry = await api.rotate({ ...login, token });
 
-    expect(repeat.outcome).toBe(ValidationOutcome.VALID);
-    expect(await subjectSessions()).toEqual([repeat.session?.sessionId]);
-    expect((await api.validate(repeat.token)).outcome).toBe(ValidationOutcome.VALID);
+    expect(retry.outcome).toBe(ValidationOutcome.VALID);
+    expect(await subjectSessions()).toEqual([retry.session?.sessionId]);
+    expect((await api.validate(retry.token)).outcome).toBe(ValidationOutcome.VALID);
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.ROTATED);
   });
 
   it.each(["create", "replace"] as const)(
-    "ends in one session where the answer to %s was lost",
+    "leaves one session if the response to %s was lost",
     async (lost) => {
       intercept.after = (method) => {
         if (method === lost) throw new StoreUnavailableError("lost", "unknown");
@@ -133,14 +133,14 @@ describe("binding an anonymous session to a subject", () => {
       });
       intercept.after = undefined;
 
-      const repeat = await api.rotate({ ...login, token });
+      const retry = await api.rotate({ ...login, token });
 
-      expect(repeat.outcome).toBe(ValidationOutcome.VALID);
-      expect(await subjectSessions()).toEqual([repeat.session?.sessionId]);
+      expect(retry.outcome).toBe(ValidationOutcome.VALID);
+      expect(await subjectSessions()).toEqual([retry.session?.sessionId]);
     },
   );
 
-  it("ends the new session where the anonymous one was revoked in between", async () => {
+  it("ends the new session if the anonymous one was revoked between the two steps", async () => {
     let isRevoked = false;
     intercept.before = async (method) => {
       if (method !== "replace" || isRevoked) return;
@@ -172,15 +172,15 @@ describe("binding an anonymous session to a subject", () => {
     expect(await subjectSessions()).toEqual([winners[0]?.session?.sessionId]);
   });
 
-  it("evicts once where two logins race for a subject at its limit (S-06)", async () => {
+  it("evicts once if two logins race for a subject at its limit (S-06)", async () => {
     await replaceAuthority({ maxSessionsPerSubject: 2 });
     const earlier = [await api.create({ subject }), await api.create({ subject })];
-    // Both have found their token valid before either creates.
-    let asked = 0;
+    // Both logins validate their token before either creates a session.
+    let arrivals = 0;
     intercept.after = async (method) => {
-      if (method !== "validate" || asked >= 2) return;
-      asked += 1;
-      await eventually(() => asked === 2);
+      if (method !== "validate" || arrivals >= 2) return;
+      arrivals += 1;
+      await eventually(() => arrivals === 2);
     };
 
     const logins = await Promise.all([
@@ -197,7 +197,7 @@ describe("binding an anonymous session to a subject", () => {
     ]);
   });
 
-  it("has a second login end the anonymous session for a first one that died halfway", async () => {
+  it("lets a second login end the anonymous session if the first stopped halfway", async () => {
     intercept.before = (method) => {
       if (method === "replace") throw new StoreUnavailableError("cut", "no");
     };
@@ -215,7 +215,7 @@ describe("binding an anonymous session to a subject", () => {
     expect((await api.validate(first.token)).outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("never says that nothing was applied once the new session is there (R5)", async () => {
+  it("never reports that nothing was applied once the new session exists (R5)", async () => {
     intercept.before = (method) => {
       if (method === "replace") throw new StoreUnavailableError("cut", "no");
     };
@@ -226,7 +226,7 @@ describe("binding an anonymous session to a subject", () => {
     });
   });
 
-  it("takes a token that comes back long after its validity for stolen (P-77)", async () => {
+  it("treats a token that is reused long after its validity as stolen (P-77)", async () => {
     let aheadMs = 0;
     const clock = { ...systemClock, wallMs: () => systemClock.wallMs() + aheadMs };
     await replaceAuthority({ rotationGraceMs: 0 }, { createStore: createMemoryStore, clock });
@@ -243,7 +243,7 @@ describe("binding an anonymous session to a subject", () => {
     expect(await subjectSessions()).toEqual([]);
   });
 
-  it("creates nothing for a token that is no longer valid, and is not a repeat", async () => {
+  it("creates nothing for a token that is no longer valid, unless the request is a retry", async () => {
     const first = await api.rotate({ ...login, token });
 
     const stale = await api.rotate({ ...login, token, requestId: "another" });
@@ -256,7 +256,7 @@ describe("binding an anonymous session to a subject", () => {
     expect(await subjectSessions()).toEqual([first.session?.sessionId]);
   });
 
-  it("completes a repeat whose new session has moved on: the fixed token dies all the same (S-06)", async () => {
+  it("invalidates the anonymous token on a retry, even if the new session has changed since (S-06)", async () => {
     intercept.before = (method) => {
       if (method === "replace") throw new StoreUnavailableError("cut", "no");
     };
@@ -270,7 +270,7 @@ describe("binding an anonymous session to a subject", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.ROTATED);
   });
 
-  it("is an ordinary rotation where the session is bound to that subject already", async () => {
+  it("is an ordinary rotation if the session already has that subject", async () => {
     const bound = await api.rotate({ ...login, token });
 
     const again = await api.rotate({ ...login, token: bound.token, requestId: "again" });
@@ -280,7 +280,7 @@ describe("binding an anonymous session to a subject", () => {
     expect(again.replacedRevision).toBeUndefined();
   });
 
-  it("is refused for another subject, and only a holder of the session is told so", async () => {
+  it("is refused for another subject, and only a holder of the session learns why", async () => {
     const bound = await api.rotate({ ...login, token });
 
     const refused = failure(

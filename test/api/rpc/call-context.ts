@@ -9,8 +9,8 @@ import { AdmissionControl } from "#server/rpc/pipeline/admission-control.js";
 import type { PipelineContext } from "#server/rpc/pipeline/pipeline-context.js";
 
 /**
- * Builds what calls share, for handlers that a test serves without an authority: no callers
- * are configured, the limits are the defaults, and refused calls are recorded nowhere.
+ * Builds the context for handlers that a test serves without an authority. It has no callers and
+ * the default limits, and does not record denied calls.
  */
 export function createCallContext(overrides: Partial<PipelineContext> = {}): PipelineContext {
   const { claims: connections, shedder: overload } = new OverloadControl(

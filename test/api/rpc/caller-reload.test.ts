@@ -13,7 +13,7 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { TestWatch } from "./watch-client.js";
 
-// Shows that a caller may do what the configuration says now, on open streams too (S-27, S-28).
+// A reload changes a caller's permissions immediately, even on open streams (S-27, S-28).
 
 const BOTH = ["acme", "globex"];
 const ROLES = ["issuer", "validator", "revoker"];
@@ -68,44 +68,47 @@ describe("an open stream of a caller whose rights a reload changes", () => {
     ["its place in the file", [writer], { reason: "CALLER_UNKNOWN" }],
   ];
 
-  it.each(losses)("ends at once where it loses %s", async (_, callers, refusal) => {
+  it.each(losses)("ends immediately if the caller loses %s", async (_, callers, refusal) => {
     const stream = await watch(reader);
 
     configure(...callers);
-    const told = stream.messages.length;
+    const messagesBefore = stream.messages.length;
     await stream.ended;
 
     expect(stream.refusal).toMatchObject(refusal);
-    // Nothing that was sent after the change was on its way.
-    expect(stream.messages.length).toBe(told);
+    // No message was sent after the change.
+    expect(stream.messages.length).toBe(messagesBefore);
   });
 
-  it("ends at once where a tenant that it named is not its own any more", async () => {
+  it("ends immediately if the caller loses a tenant that the stream named", async () => {
     const stream = await watch(reader, { tenantIds: BOTH });
-    const kept = await watch(reader, { tenantIds: ["acme"] });
+    const unaffected = await watch(reader, { tenantIds: ["acme"] });
 
     configure({ ...reader, tenants: ["acme"] }, writer);
     await stream.ended;
     await endAll("acme", "alice");
 
     expect(stream.refusal).toMatchObject({ reason: "CALLER_NOT_ALLOWED" });
-    await eventually(() => tenantsOf(kept).length === 1);
-    expect(kept.refusal).toBeUndefined();
+    await eventually(() => tenantsOf(unaffected).length === 1);
+    expect(unaffected.refusal).toBeUndefined();
   });
 
   it.each([
     ["narrowed", ["acme"]],
     ["widened", "*" as const],
-  ])("is to reconnect where the tenants that it did not name are %s", async (_, tenants) => {
-    const stream = await watch(reader);
+  ])(
+    "must reconnect if it named no tenants and the caller's tenants are %s",
+    async (_, tenants) => {
+      const stream = await watch(reader);
 
-    configure({ ...reader, tenants }, writer);
-    await stream.ended;
+      configure({ ...reader, tenants }, writer);
+      await stream.ended;
 
-    expect(stream.refusal).toMatchObject({ code: "UNAVAILABLE", reason: "DRAINING" });
-  });
+      expect(stream.refusal).toMatchObject({ code: "UNAVAILABLE", reason: "DRAINING" });
+    },
+  );
 
-  it("resumes with its position, and gets from there on what it may see now", async () => {
+  it("resumes from its position with the events that the caller may now see", async () => {
     const { heads, deploymentId } = await apiOf(reader).sync();
     const first = await watch(reader, { position: heads, deploymentId });
     await endAll("globex", "before");
@@ -122,13 +125,13 @@ describe("an open stream of a caller whose rights a reload changes", () => {
     expect(tenantsOf(first)).toEqual(["globex"]);
     expect(tenantsOf(resumed)).toEqual(["acme"]);
     expect(synced.events.map(({ tenantId }) => tenantId)).toEqual(["acme"]);
-    // An event that it may not see is covered all the same, or it could never be fresh.
+    // The position must also advance past hidden events, or the client could never become fresh.
     expect(new Map(synced.ranges.map(({ through }) => [through?.partition, through]))).toEqual(
       new Map(synced.heads.map((head) => [head.partition, head])),
     );
   });
 
-  it("goes on where only others' rights change, and an SDK stays fresh", async () => {
+  it("stays open if only other callers' rights change, and an SDK stays fresh", async () => {
     const stream = await watch(reader);
     const service = deployment.sdk(authority, { serviceKey: reader.key });
     await service.ready();
@@ -142,7 +145,7 @@ describe("an open stream of a caller whose rights a reload changes", () => {
     expect(service.status()).toMatchObject({ state: "fresh", isStreaming: true });
   });
 
-  it("is where callers are configured for the first time the local caller's no more", async () => {
+  it("ends for the local caller when callers are first configured", async () => {
     const { api, reconfigure } = await deployment.startAuthority({ configuration: "policies: {}" });
     const stream = new TestWatch(
       api.revocations.watchRevocations(WatchRevocationsRequest.fromPartial({})),
@@ -158,7 +161,7 @@ describe("an open stream of a caller whose rights a reload changes", () => {
 });
 
 describe("a unary call", () => {
-  it("is asked about anew each time, on a connection that stays open", async () => {
+  it("is authorized again each time, even on an open connection", async () => {
     const api = apiOf(reader);
     const { token } = await apiOf(writer).create();
     await api.validate(token);
@@ -171,7 +174,7 @@ describe("a unary call", () => {
     });
   });
 
-  it("is known by each of two keys while one is exchanged for the other", async () => {
+  it("is authenticated by either key during a key rotation", async () => {
     const successor = newServiceKey();
     const section = callersSection([reader, writer]) as { callers: object[] };
     const both = callersSection([{ ...reader, key: successor }]) as {

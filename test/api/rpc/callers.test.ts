@@ -70,8 +70,8 @@ describe("a caller restricted to one tenant", () => {
 
   it("cannot distinguish another tenant's session from a nonexistent one (S-28)", async () => {
     const { session, token } = await globex.create({ tenantId: "globex" });
-    const there = session?.sessionId ?? "";
-    const nowhere = mintSessionId(Number.parseInt(there.slice(0, 2), 16));
+    const existingId = session?.sessionId ?? "";
+    const unknownId = mintSessionId(Number.parseInt(existingId.slice(0, 2), 16));
     const tokenSha256 = createHash("sha256").update(token).digest();
     async function probe(sessionId: string): Promise<object[]> {
       return [
@@ -85,7 +85,7 @@ describe("a caller restricted to one tenant", () => {
       ];
     }
 
-    expect(await probe(there)).toEqual(await probe(nowhere));
+    expect(await probe(existingId)).toEqual(await probe(unknownId));
     expect((await globex.validate(token, { tenantId: "globex" })).outcome).toBe(
       ValidationOutcome.VALID,
     );
@@ -216,8 +216,8 @@ describe("a watcher restricted to one tenant", () => {
       createStore: (options) => (store = createMemoryStore(options)),
     });
     const service = deployment.sdk(authority, { serviceKey: ACME.key });
-    const told: string[] = [];
-    service.onRevoked(({ tenantId }) => void told.push(tenantId));
+    const eventTenants: string[] = [];
+    service.onRevoked(({ tenantId }) => void eventTenants.push(tenantId));
     const { token } = await service.create({ subject: "alice" });
     await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
     const states = new Set<string>();
@@ -249,10 +249,10 @@ describe("a watcher restricted to one tenant", () => {
     await own.revokeSubject({ reason: RevocationReason.ADMIN });
     await eventually(() => {
       states.add(service.status().state);
-      return told.length > 0;
+      return eventTenants.length > 0;
     });
 
-    expect(told).toEqual(["acme"]);
+    expect(eventTenants).toEqual(["acme"]);
     expect([...states]).toEqual(["fresh"]);
     expect(service.status().counters.resets).toEqual(before.resets);
     expect((await service.validate(token)).kind).toBe("invalid");

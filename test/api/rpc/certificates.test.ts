@@ -30,12 +30,16 @@ const suite = suiteDeployment();
 const ca = suite.certificateAuthority();
 const otherCa = suite.certificateAuthority("another authority");
 const server = ca.issue({ names: SERVER_NAMES });
-const right = ca.issue({ names: `URI:${LOGIN}` });
+const loginCertificate = ca.issue({ names: `URI:${LOGIN}` });
 const configuration = suite.configurationFile(callersSection(CALLERS));
 
-/** Creates TLS credentials that trust a CA. Without `own`, they have no client certificate. */
-function trusting(trusted: TestCa, own?: Certificate): ChannelCredentials {
-  return credentials.createSsl(trusted.cert, own?.key ?? null, own?.cert ?? null);
+/** Creates TLS credentials that trust a CA. */
+function tlsCredentials(trusted: TestCa, clientCertificate?: Certificate): ChannelCredentials {
+  return credentials.createSsl(
+    trusted.cert,
+    clientCertificate?.key ?? null,
+    clientCertificate?.cert ?? null,
+  );
 }
 
 function callAs(address: string, security: ChannelCredentials): SessionApi {
@@ -82,41 +86,41 @@ async function startMutual(name: string): Promise<Running> {
 describe("a client certificate", () => {
   let running: Running;
 
-  const zoo: [string, () => ChannelCredentials, object][] = [
-    ["that is missing", () => trusting(ca), { code: "UNAVAILABLE" }],
+  const invalidCredentials: [string, () => ChannelCredentials, object][] = [
+    ["that is missing", () => tlsCredentials(ca), { code: "UNAVAILABLE" }],
     [
       "that is self-signed",
-      () => trusting(ca, ca.selfSigned({ names: `URI:${LOGIN}` })),
+      () => tlsCredentials(ca, ca.selfSigned({ names: `URI:${LOGIN}` })),
       { code: "UNAVAILABLE" },
     ],
     [
       "that has expired",
-      () => trusting(ca, ca.issue({ names: `URI:${LOGIN}`, days: -1 })),
+      () => tlsCredentials(ca, ca.issue({ names: `URI:${LOGIN}`, days: -1 })),
       { code: "UNAVAILABLE" },
     ],
     [
       "from an untrusted CA",
-      () => trusting(ca, otherCa.issue({ names: `URI:${LOGIN}` })),
+      () => tlsCredentials(ca, otherCa.issue({ names: `URI:${LOGIN}` })),
       { code: "UNAVAILABLE" },
     ],
     [
       "with a name that belongs to no caller",
-      () => trusting(ca, ca.issue({ names: "URI:spiffe://example.org/intruder" })),
+      () => tlsCredentials(ca, ca.issue({ names: "URI:spiffe://example.org/intruder" })),
       { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
     ],
     [
       "with a caller's DNS name as an email address",
-      () => trusting(ca, ca.issue({ names: "DNS:localhost,email:edge.example" })),
+      () => tlsCredentials(ca, ca.issue({ names: "DNS:localhost,email:edge.example" })),
       { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
     ],
     [
       "with the names of two callers",
-      () => trusting(ca, ca.issue({ names: `URI:${LOGIN},DNS:edge.example` })),
+      () => tlsCredentials(ca, ca.issue({ names: `URI:${LOGIN},DNS:edge.example` })),
       { code: "UNAUTHENTICATED", reason: "CALLER_UNKNOWN" },
     ],
   ];
 
-  it.each(zoo)(
+  it.each(invalidCredentials)(
     "%s is rejected for Watch, Sync and CreateSession (S-26)",
     async (_, security, refusal) => {
       running = await startMutual("zoo");
@@ -135,7 +139,7 @@ describe("a client certificate", () => {
     },
   );
 
-  const strangers: [string, () => string][] = [
+  const unknownIdentities: [string, () => string][] = [
     ["a caller's URI in different letter case", () => "URI:spiffe://example.org/Login"],
     ["a caller's URI plus a trailing slash", () => `URI:${LOGIN}/`],
     [
@@ -155,9 +159,9 @@ describe("a client certificate", () => {
     ],
   ];
 
-  it.each(strangers)("with %s is rejected as CALLER_UNKNOWN", async (_, names) => {
+  it.each(unknownIdentities)("with %s is rejected as CALLER_UNKNOWN", async (_, names) => {
     running = await startMutual("stranger");
-    const api = callAs(running.authority.address, trusting(ca, ca.issue({ names: names() })));
+    const api = callAs(running.authority.address, tlsCredentials(ca, ca.issue({ names: names() })));
 
     expect(await failure(api.create())).toMatchObject({ reason: "CALLER_UNKNOWN" });
     expect(await failure(api.sync())).toMatchObject({ reason: "CALLER_UNKNOWN" });
@@ -166,32 +170,38 @@ describe("a client certificate", () => {
   it("takes precedence over a service key, unless it matches no caller", async () => {
     running = await startMutual("decides");
     const serviceKey = String(CALLERS[2]?.key);
-    const [login, nobody] = [right, ca.issue({ names: "DNS:sidecar.example" })].map((own) =>
-      deployment.api(running.authority, { security: trusting(ca, own), serviceKey }),
+    const [login, unknownCaller] = [
+      loginCertificate,
+      ca.issue({ names: "DNS:sidecar.example" }),
+    ].map((clientCertificate) =>
+      deployment.api(running.authority, {
+        security: tlsCredentials(ca, clientCertificate),
+        serviceKey,
+      }),
     );
 
     expect((await login?.create())?.token).not.toBe("");
     expect(await failure(Promise.resolve(login?.stats()))).toMatchObject({
       reason: "CALLER_NOT_ALLOWED",
     });
-    expect((await nobody?.stats())?.sessionsCreated).toBe(1n);
+    expect((await unknownCaller?.stats())?.sessionsCreated).toBe(1n);
   });
 
   it("identifies a caller even if it lists the caller's name twice or also lists an unknown name", async () => {
     running = await startMutual("twice");
 
     for (const names of ["DNS:edge.example,DNS:EDGE.example", `DNS:*.example,URI:${LOGIN}`]) {
-      const api = callAs(running.authority.address, trusting(ca, ca.issue({ names })));
+      const api = callAs(running.authority.address, tlsCredentials(ca, ca.issue({ names })));
       expect((await api.create()).token).not.toBe("");
     }
   });
 
   it("with a caller's URI or DNS name gets exactly that caller's permissions", async () => {
     running = await startMutual("right");
-    const login = callAs(running.authority.address, trusting(ca, right));
+    const login = callAs(running.authority.address, tlsCredentials(ca, loginCertificate));
     const edge = callAs(
       running.authority.address,
-      trusting(ca, ca.issue({ names: "DNS:Edge.Example" })),
+      tlsCredentials(ca, ca.issue({ names: "DNS:Edge.Example" })),
     );
 
     const { token } = await login.create();
@@ -207,10 +217,10 @@ describe("the authority's TLS listener", () => {
     const { authority } = await startMutual("plaintext");
 
     const plaintext = callAs(authority.address, credentials.createInsecure());
-    const suspicious = callAs(authority.address, trusting(otherCa, right));
+    const distrustingClient = callAs(authority.address, tlsCredentials(otherCa, loginCertificate));
 
     expect(await failure(plaintext.create())).toMatchObject({ code: "UNAVAILABLE" });
-    expect(await failure(suspicious.create())).toMatchObject({ code: "UNAVAILABLE" });
+    expect(await failure(distrustingClient.create())).toMatchObject({ code: "UNAVAILABLE" });
   });
 
   it("requires no client certificate if no client CA is configured", async () => {
@@ -219,7 +229,7 @@ describe("the authority's TLS listener", () => {
       tls: { certPath: files.certPath, keyPath: files.keyPath },
     });
 
-    expect((await callAs(authority.address, trusting(ca)).create()).token).not.toBe("");
+    expect((await callAs(authority.address, tlsCredentials(ca)).create()).token).not.toBe("");
   });
 
   it("rejects TLS 1.0 and 1.1, even if NODE_OPTIONS enables them (S-25)", async () => {
@@ -229,9 +239,9 @@ describe("the authority's TLS listener", () => {
     });
 
     const versions = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"] as const;
-    const spoken = await Promise.all(versions.map((version) => handshake(child.port, version)));
+    const negotiated = await Promise.all(versions.map((version) => handshake(child.port, version)));
 
-    expect(spoken).toEqual(["refused", "refused", "TLSv1.2", "TLSv1.3"]);
+    expect(negotiated).toEqual(["refused", "refused", "TLSv1.2", "TLSv1.3"]);
   });
 
   it("serves the container's health check, although its certificate matches no caller", async () => {
@@ -255,13 +265,13 @@ describe("the authority's TLS listener", () => {
 
   it.each(["without callers", "without TLS"])(
     "refuses to listen on a non-loopback address %s",
-    async (what) => {
+    async (condition) => {
       const files = new Files("exposed");
       const child = deployment.startChild("server/src/main.ts", {
         env: {
           COATCHECK_LISTEN: "0.0.0.0:0",
           COATCHECK_REDIS_URL: "redis://127.0.0.1:1",
-          ...(what === "without TLS"
+          ...(condition === "without TLS"
             ? { COATCHECK_CONFIG: configuration.path }
             : {
                 COATCHECK_TLS_CERT: files.certPath,
@@ -273,7 +283,7 @@ describe("the authority's TLS listener", () => {
 
       expect(await child.exited).toMatchObject({ code: 2 });
       expect(child.stderr).toContain(
-        what === "without TLS"
+        condition === "without TLS"
           ? "a non-loopback address needs TLS"
           : "without configured callers, only loopback addresses are allowed",
       );
@@ -301,15 +311,15 @@ describe("replaced certificate files", () => {
     function trustBoth({ key, cert }: Certificate): ChannelCredentials {
       return credentials.createSsl(both, key, cert);
     }
-    let own = right;
+    let clientCertificate = loginCertificate;
     let isLoaded = true;
     let calls = 0;
     const failures: unknown[] = [];
-    const { token } = await callAs(authority.address, trustBoth(right)).create();
+    const { token } = await callAs(authority.address, trustBoth(loginCertificate)).create();
     const load = Array.from({ length: 8 }, async () => {
       while (isLoaded) {
         // Open a new connection every five calls, so that the load includes TLS handshakes.
-        const api = deployment.api(authority, { security: trustBoth(own) });
+        const api = deployment.api(authority, { security: trustBoth(clientCertificate) });
         for (let call = 0; call < 5; call += 1) {
           calls += 1;
           await api.validate(token).catch((error: unknown) => failures.push(error));
@@ -328,7 +338,7 @@ describe("replaced certificate files", () => {
     await after(50);
     files.present(otherCa.issue({ names: SERVER_NAMES }));
     authority.reload();
-    own = successor;
+    clientCertificate = successor;
     await after(100);
     copyFileSync(otherCa.path, files.clientCaPath);
     authority.reload();
@@ -338,7 +348,7 @@ describe("replaced certificate files", () => {
 
     expect(failures).toEqual([]);
     expect(calls).toBeGreaterThan(250);
-    const old = callAs(authority.address, trustBoth(right));
+    const old = callAs(authority.address, trustBoth(loginCertificate));
     expect(await failure(old.validate(token))).toMatchObject({ code: "UNAVAILABLE" });
   });
 
@@ -348,7 +358,7 @@ describe("replaced certificate files", () => {
 
     files.present(successor);
 
-    await eventually(async () => (await servedBy(authority.port)) === "another authority");
+    await eventually(async () => (await serverIssuer(authority.port)) === "another authority");
   });
 
   it("that are invalid leave the old ones in use and log one error each, without key material", async () => {
@@ -389,14 +399,14 @@ describe("replaced certificate files", () => {
       },
     ];
 
-    for (const [made, mistake] of mistakes.entries()) {
+    for (const [index, mistake] of mistakes.entries()) {
       mistake();
       authority.reload();
 
-      const api = deployment.api(authority, { security: trusting(ca, right) });
+      const api = deployment.api(authority, { security: tlsCredentials(ca, loginCertificate) });
       expect((await api.create()).token).not.toBe("");
       api.close();
-      expect(errors()).toHaveLength(made + 1);
+      expect(errors()).toHaveLength(index + 1);
     }
     expect(errors().map((line) => /Cannot use .*?: ([^"]*)/.exec(line)?.[1])).toEqual([
       "the private key is unusable or does not match the certificate",
@@ -454,12 +464,12 @@ async function handshake(
 }
 
 /** Returns the issuer's common name of the certificate that the server currently presents. */
-async function servedBy(port: number): Promise<string> {
+async function serverIssuer(port: number): Promise<string> {
   const socket = connect({
     host: "127.0.0.1",
     port,
-    key: right.key,
-    cert: right.cert,
+    key: loginCertificate.key,
+    cert: loginCertificate.cert,
     rejectUnauthorized: false,
     ALPNProtocols: ["h2"],
   });
@@ -487,8 +497,8 @@ async function resume(port: number, session: Buffer | undefined): Promise<Resump
     host: "127.0.0.1",
     port,
     ca: ca.cert,
-    key: right.key,
-    cert: right.cert,
+    key: loginCertificate.key,
+    cert: loginCertificate.cert,
     maxVersion: "TLSv1.2",
     ALPNProtocols: ["h2"],
     ...(session === undefined ? {} : { session }),

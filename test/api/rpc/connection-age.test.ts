@@ -5,8 +5,8 @@ import { eventually } from "../../kit/time/eventually.js";
 import { StrictReader } from "../../unit/server/revocations/strict-reader.js";
 import { startWatchAuthority, type TestWatch, type WatchAuthority } from "./watch-client.js";
 
-// Connections age in a fraction of a second and are cut long after the test is over: what ends a
-// watch here is the server's handler, told by the age of the connection and by nothing else.
+// Connections reach their maximum age within a second, but their grace period outlasts the test.
+// Only the server's handler can therefore end a watch, in response to the connection's age.
 const CONNECTIONS = { ageMs: 400, ageGraceMs: 600_000 };
 
 let server: WatchAuthority;
@@ -21,11 +21,11 @@ beforeEach(async () => {
   deploymentId = await server.store.deploymentId();
 });
 
-describe("a connection that reaches its age", () => {
-  it("ends no watch that was not told to reconnect, nor one that opened late (P-100)", async () => {
+describe("a connection that reaches its maximum age", () => {
+  it("asks every watch to reconnect before ending it, even one that opened late (P-100)", async () => {
     const first = server.watch();
     const watches = [first];
-    // They all share a connection until it takes no more.
+    // The watches share a connection until it accepts no more streams.
     await eventually(
       () => {
         watches.push(server.watch());
@@ -49,7 +49,7 @@ describe("a connection that reaches its age", () => {
     }
   });
 
-  it("costs a watch that resumes no event (F-25)", async () => {
+  it("loses no event for a watch that resumes (F-25)", async () => {
     let newest = server.watch();
     const streams = [newest];
     const sent: string[] = [];
@@ -66,8 +66,8 @@ describe("a connection that reaches its age", () => {
     const last = await server.revoke(0);
     await eventually(() => newest.eventIds().includes(last));
 
-    const got = streams.flatMap((stream) => stream.eventIds());
-    expect(new Set(got)).toEqual(new Set([...sent, last]));
+    const received = streams.flatMap((stream) => stream.eventIds());
+    expect(new Set(received)).toEqual(new Set([...sent, last]));
     for (const stream of streams) {
       expect(new StrictReader().readAll(stream.messages).resets).toEqual([]);
     }

@@ -38,8 +38,8 @@ const FAILING =
 const suite = suiteDeployment();
 const ca = suite.certificateAuthority();
 const otherCa = suite.certificateAuthority("another authority");
-const own = ca.issue({ names: "DNS:service.example" });
-const foreign = otherCa.issue({ names: "DNS:service.example" });
+const trustedCertificate = ca.issue({ names: "DNS:service.example" });
+const untrustedCertificate = otherCa.issue({ names: "DNS:service.example" });
 
 /** Starts an authority with a certificate for these names, and returns its address. */
 async function tlsAuthority({ names = "IP:127.0.0.1", isMutual = false } = {}): Promise<string> {
@@ -60,11 +60,11 @@ async function addressOf(options?: InstanceOptions): Promise<string> {
 /** Starts a TLS server that does not serve gRPC, and returns its address. */
 async function tlsServer({ days = 1, protocol = "h2" }): Promise<string> {
   const { cert, key } = ca.issue({ names: "IP:127.0.0.1", days });
-  return await listening(createTlsServer({ cert, key, ALPNProtocols: [protocol] }));
+  return await listen(createTlsServer({ cert, key, ALPNProtocols: [protocol] }));
 }
 
 /** Starts a server other than an authority on a free port, and returns its address. */
-async function listening(server: Server): Promise<string> {
+async function listen(server: Server): Promise<string> {
   const sockets = new Set<Socket>();
   server.on("connection", (socket: Socket) => {
     sockets.add(socket.on("error", () => undefined));
@@ -109,7 +109,7 @@ function trusting(): ClientCredentials {
   return { rootCertificates: ca.cert };
 }
 
-function identified({ cert, key }: Certificate): ClientCredentials {
+function withCertificate({ cert, key }: Certificate): ClientCredentials {
   return { rootCertificates: ca.cert, certificateChain: cert, privateKey: key };
 }
 
@@ -118,7 +118,7 @@ function plaintext(): ClientCredentials {
 }
 
 /** Misconfigurations that persist until an operator fixes them. */
-const LASTING: readonly Row[] = [
+const PERMANENT_FAILURES: readonly Row[] = [
   [
     "a server certificate from a CA outside rootCertificates",
     "certificate-untrusted",
@@ -148,8 +148,7 @@ const LASTING: readonly Row[] = [
   ["an invalid address", "address-invalid", () => Promise.resolve("ipv4:999.1.1.1:1"), plaintext],
 ];
 
-/** Failures that may be temporary. */
-const PASSING: readonly Row[] = [
+const TRANSIENT_FAILURES: readonly Row[] = [
   [
     "the wrong port",
     "connection-refused",
@@ -167,20 +166,20 @@ const PASSING: readonly Row[] = [
     "a client certificate that the authority rejects",
     "connection-closed",
     () => tlsAuthority({ isMutual: true }),
-    () => identified(foreign),
+    () => withCertificate(untrustedCertificate),
   ],
-  ["an HTTP/1.1 server", "not-http2", () => listening(createHttpServer()), plaintext],
+  ["an HTTP/1.1 server", "not-http2", () => listen(createHttpServer()), plaintext],
   [
     "an HTTP/1.1 server with TLS",
     "tls-refused",
     () => tlsServer({ protocol: "http/1.1" }),
     trusting,
   ],
-  ["a server that never responds", "connect-timeout", () => listening(createServer()), plaintext],
+  ["a server that never responds", "connect-timeout", () => listen(createServer()), plaintext],
 ];
 
 describe("an SDK client that connects to an authority", () => {
-  it.each([...LASTING, ...PASSING])(
+  it.each([...PERMANENT_FAILURES, ...TRANSIENT_FAILURES])(
     "reports %s as the connection failure %s",
     async (...[, cause, target, credentials]) => {
       const { client, lines } = connect(await target(), { credentials: credentials() });
@@ -204,7 +203,7 @@ describe("an SDK client that connects to an authority", () => {
     },
   );
 
-  it.each(LASTING)(
+  it.each(PERMANENT_FAILURES)(
     "rejects ready() on a permanent failure: %s",
     async (...[, cause, target, credentials]) => {
       const { client } = connect(await target(), { credentials: credentials() });
@@ -218,7 +217,7 @@ describe("an SDK client that connects to an authority", () => {
     },
   );
 
-  it.each(PASSING)(
+  it.each(TRANSIENT_FAILURES)(
     "keeps ready() pending on a failure that may be temporary: %s",
     async (...[, , target, credentials]) => {
       const { client } = connect(await target(), { credentials: credentials() });
@@ -233,7 +232,7 @@ describe("an SDK client that connects to an authority", () => {
 
   it("becomes ready over mutual TLS with the right certificates", async () => {
     const target = await tlsAuthority({ isMutual: true });
-    const { client } = connect(target, { credentials: identified(own) });
+    const { client } = connect(target, { credentials: withCertificate(trustedCertificate) });
     await client.ready();
 
     expect(client.status().state).toBe("fresh");
@@ -241,7 +240,7 @@ describe("an SDK client that connects to an authority", () => {
 
   it("reports a call as not applied if it is cancelled before the connection is established", async () => {
     const silent = createServer();
-    const { client } = connect(await listening(silent));
+    const { client } = connect(await listen(silent));
     const { signal, abort } = abortable();
     const creating = refusal(client.create({ subject: "ada", signal, deadlineMs: 60_000 }));
     await once(silent, "connection");
@@ -261,7 +260,7 @@ describe("an SDK client that connects to an authority", () => {
         stream.on("error", () => undefined);
         onStream(stream);
       });
-      const { client } = connect(await listening(peer));
+      const { client } = connect(await listen(peer));
 
       expect(await refusal(client.create({ subject: "ada" }))).toMatchObject({
         reason: connectionFailure === undefined ? "timeout" : "unreachable",

@@ -15,12 +15,12 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const key = newServiceKey();
 
-interface Stranger {
+interface IdlePeer {
   readonly isClosed: () => boolean;
 }
 
 /** Opens a TCP connection that never sends any data. */
-async function stranger({ port }: Authority): Promise<Stranger> {
+async function connectIdlePeer({ port }: Authority): Promise<IdlePeer> {
   const socket = connectTcp({ port, host: "127.0.0.1" });
   let isClosed = false;
   socket
@@ -49,14 +49,14 @@ describe.each(["plaintext", "TLS"])(
       const security = tls && { security: credentials.createSsl(ca.cert) };
       const first = deployment.api(authority, security);
       const { token } = await first.create();
-      const strangers: Stranger[] = [];
-      for (let count = 0; count < 7; count += 1) strangers.push(await stranger(authority));
+      const idlePeers: IdlePeer[] = [];
+      for (let count = 0; count < 7; count += 1) idlePeers.push(await connectIdlePeer(authority));
 
       const second = deployment.api(authority, security);
       expect((await second.validate(token)).outcome).toBe(ValidationOutcome.VALID);
 
-      await eventually(() => strangers[0]?.isClosed());
-      expect(strangers.slice(1).map(({ isClosed }) => isClosed())).not.toContain(true);
+      await eventually(() => idlePeers[0]?.isClosed());
+      expect(idlePeers.slice(1).map(({ isClosed }) => isClosed())).not.toContain(true);
       expect((await first.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     });
 
@@ -64,10 +64,10 @@ describe.each(["plaintext", "TLS"])(
       const authority = await deployment.startAuthority({ limits: { connectionsMax: 4 } });
       const api = deployment.api(authority);
       const { token } = await api.create();
-      const strangers: Stranger[] = [];
-      for (let count = 0; count < 20; count += 1) strangers.push(await stranger(authority));
+      const idlePeers: IdlePeer[] = [];
+      for (let count = 0; count < 20; count += 1) idlePeers.push(await connectIdlePeer(authority));
 
-      await eventually(() => strangers.filter(({ isClosed }) => isClosed()).length === 17);
+      await eventually(() => idlePeers.filter(({ isClosed }) => isClosed()).length === 17);
       expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     });
   },
@@ -136,11 +136,15 @@ describe("the connections of one caller", () => {
     }
     const connection = connectHttp2(`http://${authority.address}`);
     connection.on("error", () => undefined);
-    const { stream, answered } = call(connection, "/coatcheck.v1.SessionService/ListSessions", {
-      authorization: `Bearer ${key}`,
-    });
+    const { stream, answered: responseHeaders } = call(
+      connection,
+      "/coatcheck.v1.SessionService/ListSessions",
+      {
+        authorization: `Bearer ${key}`,
+      },
+    );
 
-    expect((await answered)["grpc-status"]).toBe("8");
+    expect((await responseHeaders)["grpc-status"]).toBe("8");
     stream.destroy();
     await new Promise((resolve) => connection.once("close", resolve));
   });
@@ -167,8 +171,10 @@ describe("request metadata larger than 8 KiB", () => {
     deployment.defer(() => {
       connection.destroy();
     });
-    const { stream, answered } = call(connection, path, { "x-large": "<".repeat(9000) });
-    const headers = await answered;
+    const { stream, answered: responseHeaders } = call(connection, path, {
+      "x-large": "<".repeat(9000),
+    });
+    const headers = await responseHeaders;
 
     expect(headers["grpc-status"]).toBe("8");
     expect(decodeURI(String(headers["grpc-message"]))).toMatch(
@@ -227,8 +233,8 @@ function call(
     ...extra,
   });
   stream.on("error", () => undefined);
-  const answered = new Promise<IncomingHttpHeaders>((resolve) => {
+  const responseHeaders = new Promise<IncomingHttpHeaders>((resolve) => {
     stream.once("response", resolve);
   });
-  return { stream, answered };
+  return { stream, answered: responseHeaders };
 }

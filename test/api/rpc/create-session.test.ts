@@ -94,9 +94,9 @@ describe("CreateSession", () => {
     const fourth = await api.create({ subject });
 
     expect(fourth.evicted).toEqual([first.session?.sessionId]);
-    const answer = await api.validate(first.token);
-    expect(answer.outcome).toBe(ValidationOutcome.REVOKED);
-    expect(answer.ended?.reason).toBe(RevocationReason.LIMIT_EXCEEDED);
+    const response = await api.validate(first.token);
+    expect(response.outcome).toBe(ValidationOutcome.REVOKED);
+    expect(response.ended?.reason).toBe(RevocationReason.LIMIT_EXCEEDED);
   });
 
   it("creates an anonymous session, which cannot be listed by its empty subject", async () => {

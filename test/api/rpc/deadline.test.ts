@@ -1,4 +1,4 @@
-// No work for who has stopped waiting, S-41, R7.
+// The authority does no work for a caller that has stopped waiting (S-41, R7).
 
 import { systemClock } from "#server/base/clock.js";
 import { createAdminService } from "#server/rpc/admin/admin-service.js";
@@ -35,37 +35,37 @@ const UNARY = [
   ...Object.values(AdminServiceService),
 ].filter(({ responseStream }) => !responseStream);
 
-describe("a call whose deadline passed while it waited for its turn", () => {
+describe("a call whose deadline passed in the queue", () => {
   let server: Server;
   let client: Client;
-  let reached: string[];
+  let accessedPaths: string[];
 
-  /** Stands for everything a handler could work with, and tells what was reached for. */
-  function untouchable(path: string): never {
+  /** Replaces every dependency of a handler, and records each access. */
+  function recordingStub(path: string): never {
     return new Proxy(() => undefined, {
       get: (_, name) => {
-        reached.push(`${path}.${String(name)}`);
-        return untouchable(`${path}.${String(name)}`);
+        accessedPaths.push(`${path}.${String(name)}`);
+        return recordingStub(`${path}.${String(name)}`);
       },
     }) as never;
   }
 
   beforeEach(async () => {
-    reached = [];
+    accessedPaths = [];
     const calls = createCallContext({
-      // Of the handlers alone: grpc-js, which cuts calls off as well, thinks it is in time.
+      // Only the handlers use this clock, so grpc-js does not enforce the deadline itself.
       clock: { ...systemClock, wallMs: () => systemClock.wallMs() + 60_000 },
     });
     server = new Server();
     server.addService(SessionServiceService, {
-      ...createSessionService(untouchable("sessions"), calls),
-      ...createMigrationHandlers(untouchable("sessions"), calls),
+      ...createSessionService(recordingStub("sessions"), calls),
+      ...createMigrationHandlers(recordingStub("sessions"), calls),
     });
     server.addService(
       RevocationServiceService,
-      createRevocationService(untouchable("revocations"), calls),
+      createRevocationService(recordingStub("revocations"), calls),
     );
-    server.addService(AdminServiceService, createAdminService(untouchable("admin"), calls));
+    server.addService(AdminServiceService, createAdminService(recordingStub("admin"), calls));
     const port = await new Promise<number>((resolve, reject) => {
       server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, bound) => {
         if (error === null) resolve(bound);
@@ -73,7 +73,7 @@ describe("a call whose deadline passed while it waited for its turn", () => {
       });
     });
     client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
-    reached = [];
+    accessedPaths = [];
   });
 
   afterEach(() => {
@@ -81,7 +81,7 @@ describe("a call whose deadline passed while it waited for its turn", () => {
     server.forceShutdown();
   });
 
-  it.each(UNARY.map(({ path }) => path))("is not begun: %s", async (path) => {
+  it.each(UNARY.map(({ path }) => path))("is not started: %s", async (path) => {
     const error = await new Promise<ServiceError | null>((resolve) => {
       client.makeUnaryRequest(
         path,
@@ -97,21 +97,21 @@ describe("a call whose deadline passed while it waited for its turn", () => {
       code: "DEADLINE_EXCEEDED",
       reason: "NOT_STARTED",
     });
-    expect(reached).toEqual([]);
+    expect(accessedPaths).toEqual([]);
   });
 });
 
 describe("a creation that has to end many sessions first", () => {
   it.each(["CreateSession", "a login"])("ends no more of them once %s is cancelled", async (by) => {
-    let reached: (() => void) | undefined;
+    let accessedPaths: (() => void) | undefined;
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (release = resolve));
     const { api } = await deployment.startAuthority({
       policies: { endless: { maxSessionsPerSubject: 0 } },
       createStore: wrappedStore({
         before: async (method) => {
-          if (method !== "create" || reached === undefined) return;
-          reached();
+          if (method !== "create" || accessedPaths === undefined) return;
+          accessedPaths();
           await held;
         },
       }),
@@ -120,9 +120,9 @@ describe("a creation that has to end many sessions first", () => {
       await api.create({ subject: "alice", policy: "endless" });
     }
     const { token } = await api.create({ subject: "" });
-    const isReached = new Promise<void>((resolve) => (reached = resolve));
+    const isReached = new Promise<void>((resolve) => (accessedPaths = resolve));
 
-    const told = new Promise<ServiceError | null>((resolve) => {
+    const callError = new Promise<ServiceError | null>((resolve) => {
       const call =
         by === "CreateSession"
           ? api.client.createSession(
@@ -143,13 +143,13 @@ describe("a creation that has to end many sessions first", () => {
         })
         .catch(resolve);
     });
-    expect((await told)?.code).toBe(status.CANCELLED);
+    expect((await callError)?.code).toBe(status.CANCELLED);
     await api.validate(token);
     release();
 
-    // Each answer comes after the step that was let go.
-    const left = (await api.list({ subject: "alice" })).sessions.length;
-    expect(left).toBe(30);
+    // Each response arrives after the released step has run.
+    const remaining = (await api.list({ subject: "alice" })).sessions.length;
+    expect(remaining).toBe(30);
   });
 });
 
@@ -159,7 +159,7 @@ describe("a change that waits for another change of its session", () => {
     ["a rotation that raises facts", "rotate"],
   ] as const;
 
-  it.each(changes)("%s reads nothing once its caller has hung up", async (_, kind) => {
+  it.each(changes)("%s reads nothing once its caller has cancelled", async (_, kind) => {
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (release = resolve));
     const reads: string[] = [];
@@ -194,7 +194,7 @@ describe("a change that waits for another change of its session", () => {
               }),
               resolve,
             );
-      // An answer on the same connection: what was sent before has arrived.
+      // A response on the same connection proves that the earlier frames have arrived.
       api.validate(token).then(() => {
         call.cancel();
       }, resolve);

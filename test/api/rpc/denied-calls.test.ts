@@ -22,7 +22,7 @@ function apiOf({ key }: { readonly key?: string | undefined } = {}): SessionApi 
   return deployment.api(authority, { serviceKey: key });
 }
 
-/** Refusals are recorded a moment after they are told. */
+/** Denials are recorded shortly after the response is sent. */
 async function denials(count: number): Promise<readonly AuditEvent[]> {
   const { admin } = apiOf(AUDITOR);
   const list = admin.listAuditEvents.bind(admin);
@@ -34,7 +34,7 @@ async function denials(count: number): Promise<readonly AuditEvent[]> {
 }
 
 describe("the audit trail of refused calls (S-45)", () => {
-  it("has a caller without the role, by its name, with what it asked for", async () => {
+  it("records the name and request of a caller that lacks the role", async () => {
     await failure(apiOf(ORDERS).create({ tenantId: "acme" }));
 
     expect(await denials(1)).toMatchObject([
@@ -48,7 +48,7 @@ describe("the audit trail of refused calls (S-45)", () => {
     ]);
   });
 
-  it("has a caller that reached for another tenant, and a stream too", async () => {
+  it("records a call or a stream that names another tenant", async () => {
     const orders = apiOf(ORDERS);
     await failure(orders.validate("cc1_x", { tenantId: "globex" }));
     const stream = orders.revocations.watchRevocations(
@@ -65,7 +65,7 @@ describe("the audit trail of refused calls (S-45)", () => {
     expect(found.every(({ caller }) => caller === "orders")).toBe(true);
   });
 
-  it("has the items of a batch, once for each tenant that was reached for", async () => {
+  it("records the items of a batch once for each denied tenant", async () => {
     const item = { token: "cc1_x", tenantId: "globex" };
     const invalid = { ...item, tenantId: "acme", audienceClientIds: [""] };
     const { items } = await apiOf(ORDERS).batch([invalid, item, item]);
@@ -82,7 +82,7 @@ describe("the audit trail of refused calls (S-45)", () => {
     ]);
   });
 
-  it("has nothing of a health check, which needs no identity", async () => {
+  it("does not record a health check, which needs no identity", async () => {
     const key = newServiceKey();
     const health = new HealthClient(authority.address, credentials.createInsecure());
     expect(await health.check("")).toBe("SERVING");
@@ -92,7 +92,7 @@ describe("the audit trail of refused calls (S-45)", () => {
     expect(await denials(1)).toHaveLength(1);
   });
 
-  it("has a Sync that reached for another tenant, to the auditor of that tenant too", async () => {
+  it("records a Sync that names another tenant, and shows it to that tenant's auditor", async () => {
     await failure(apiOf(ORDERS).sync({ tenantIds: ["globex"] }));
 
     expect(await denials(1)).toMatchObject([
@@ -100,7 +100,7 @@ describe("the audit trail of refused calls (S-45)", () => {
     ]);
   });
 
-  it("has a stranger, under no name, and nothing of the key it showed", async () => {
+  it("records an unauthenticated call without a name or its key", async () => {
     const key = newServiceKey();
     await failure(apiOf({ key }).stats());
 
@@ -113,13 +113,13 @@ describe("the audit trail of refused calls (S-45)", () => {
         statusCode: status.UNAUTHENTICATED,
       },
     ]);
-    const told = JSON.stringify(found, (_, value: unknown) =>
+    const serialized = JSON.stringify(found, (_, value: unknown) =>
       typeof value === "bigint" ? String(value) : value,
     );
-    expect(told).not.toContain(key);
+    expect(serialized).not.toContain(key);
   });
 
-  it("has nothing of a call that failed for another reason", async () => {
+  it("does not record a call that failed for another reason", async () => {
     await failure(apiOf(ORDERS).validate("cc1_x", { tenantId: "acme", audienceClientIds: [""] }));
     await failure(apiOf(ORDERS).create({ tenantId: "acme" }));
 

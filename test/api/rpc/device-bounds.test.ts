@@ -6,8 +6,8 @@ import { warmCache } from "../../kit/clients/sdk.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 
 /*
- * The device as a browser tells it: a user agent of any length, an address however it is
- * written. The SDK and the authority have to keep and compare them in the same way.
+ * A browser can send a user agent of any length, and an address has several notations. The SDK and
+ * the authority must truncate and compare them in the same way.
  */
 
 const OFF = { ipAddress: "off", userAgent: "off", deviceId: "off" } as const;
@@ -28,7 +28,7 @@ beforeEach(() => {
 });
 
 describe("a user agent of any length", () => {
-  it("logs in, and is compared in what is kept of it", async () => {
+  it("is accepted at login, and compared by its stored prefix", async () => {
     const userAgent = `${"Mozilla/5.0 ".repeat(60)}tail`;
     const device = { userAgent };
     const { token, session } = await service.create({ subject: "ua", policy: "agent", device });
@@ -43,8 +43,8 @@ describe("a user agent of any length", () => {
       ["", "invalid"],
       [null, "invalid"],
     ] as const) {
-      const answer = await service.validate(token, { binding: { userAgent: presented } });
-      expect(answer.kind, String(presented)).toBe(kind);
+      const result = await service.validate(token, { binding: { userAgent: presented } });
+      expect(result.kind, String(presented)).toBe(kind);
     }
   });
 
@@ -56,13 +56,13 @@ describe("a user agent of any length", () => {
     ["a character over the bound", `${"x".repeat(511)}é`, "x".repeat(511)],
     ["at the bound", "x".repeat(512), "x".repeat(512)],
     ["a megabyte", "y".repeat(1_000_000), "y".repeat(512)],
-  ])("is cut where a character ends: %s", async (_name, userAgent, kept) => {
+  ])("is truncated at a character boundary: %s", async (_name, userAgent, stored) => {
     const { session } = await service.create({ subject: "cut", device: { userAgent } });
 
-    expect(session.device.userAgent).toBe(kept);
+    expect(session.device.userAgent).toBe(stored);
   });
 
-  it("does not spare the device's id, of which two that begin alike are two", async () => {
+  it("differs from a device id, which is never truncated", async () => {
     const name = "😀".repeat(70);
     const { session } = await service.create({ subject: "id", device: { name, id: "i" } });
 
@@ -73,11 +73,11 @@ describe("a user agent of any length", () => {
   });
 });
 
-describe("an address that is none", () => {
-  // Such as a chain of proxies, which a server hands on as it came.
+describe("an invalid address", () => {
+  // For example, a proxy chain that a server forwards unparsed.
   const chain = Array.from({ length: 6 }, (_, hop) => `203.0.113.${hop}`).join(", ");
 
-  it("does not stop a login, is not kept, and is the same as no other", async () => {
+  it("does not stop a login, is not stored, and matches no address", async () => {
     const device = { ipAddress: chain, id: null };
     const { token, session } = await service.create({
       subject: "chain",
@@ -88,12 +88,12 @@ describe("an address that is none", () => {
     expect(chain.length).toBeGreaterThan(64);
     expect(session.device).toMatchObject({ ipAddress: "", id: "" });
     for (const ipAddress of [chain, "", "203.0.113.0"]) {
-      const answer = await service.validate(token, { binding: { ipAddress } });
-      expect(answer, ipAddress).toMatchObject({ outcome: "binding-mismatch" });
+      const result = await service.validate(token, { binding: { ipAddress } });
+      expect(result, ipAddress).toMatchObject({ outcome: "binding-mismatch" });
     }
   });
 
-  it("of 64 bytes is kept as it came", async () => {
+  it("of 64 bytes is stored unchanged", async () => {
     const device = { ipAddress: "x".repeat(64) };
 
     expect((await service.create({ subject: "chain", device })).session.device).toMatchObject(
@@ -102,7 +102,7 @@ describe("an address that is none", () => {
   });
 });
 
-describe("an address, however it is written", () => {
+describe("an address in any notation", () => {
   const rows = [
     ["address", "::ffff:203.0.113.7", "203.0.113.7", true],
     ["address", "203.0.113.7", "::ffff:203.0.113.7", true],
@@ -118,18 +118,18 @@ describe("an address, however it is written", () => {
   ] as const;
 
   it.each(rows)(
-    "is the same to the SDK and the authority, under %s: %s from %s",
+    "is compared alike by the SDK and the authority, under %s: %s from %s",
     async (...row) => {
-      const [policy, made, presented, isSame] = row;
-      const device = { ipAddress: made };
+      const [policy, atCreation, presented, isSame] = row;
+      const device = { ipAddress: atCreation };
       const { token } = await service.create({ subject: `ip-${policy}`, policy, device });
       await warmCache(service, token.reveal());
 
-      const here = await service.validate(token, { binding: { ipAddress: presented } });
+      const sdkResult = await service.validate(token, { binding: { ipAddress: presented } });
       const binding = { ipAddress: presented, userAgent: "", deviceId: "" };
       const { outcome } = await api.validate(token.reveal(), { binding });
 
-      expect(here).toMatchObject(
+      expect(sdkResult).toMatchObject(
         isSame
           ? { kind: "valid", source: "cache" }
           : { kind: "invalid", outcome: "binding-mismatch" },
@@ -138,7 +138,7 @@ describe("an address, however it is written", () => {
     },
   );
 
-  it("is told with the prefixes that it is compared in", async () => {
+  it("is returned with the prefix lengths that the comparison uses", async () => {
     const { session } = await service.create({ subject: "told", policy: "household" });
 
     expect(session.bindingPolicy).toMatchObject({ ipPrefixV4: 24, ipPrefixV6: 64 });

@@ -7,7 +7,7 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const IDLE_MS = 600_000;
 
-it("onEnded tells an expiry, and none of a session that was used elsewhere or can be recovered", async () => {
+it("onEnded reports an expiry, unless the session was used elsewhere or can be recovered", async () => {
   let aheadMs = 0;
   const deadlines: (() => void)[] = [];
   const authority = await deployment.startAuthority({
@@ -21,19 +21,19 @@ it("onEnded tells an expiry, and none of a session that was used elsewhere or ca
   const service = deployment.sdk(authority, {
     clock: {
       ...systemClock,
-      // The timers of sessions are run by the test: nobody waits for one to idle out.
+      // The test fires the sessions' timers, instead of waiting for the idle timeout.
       setTimer: (delayMs, run) => {
         if (delayMs > IDLE_MS / 4) deadlines.push(run);
         return systemClock.setTimer(delayMs, run);
       },
     },
   });
-  const told: string[] = [];
+  const endings: string[] = [];
   await service.ready();
-  service.onEnded(({ session, cause }) => told.push(`${session.subject} ${cause}`));
+  service.onEnded(({ session, cause }) => endings.push(`${session.subject} ${cause}`));
   const busy = await other.create({ subject: "busy" });
-  const back = await other.create({ subject: "back", policy: "lenient" });
-  for (const { token } of [busy, back, await other.create({ subject: "silent" })]) {
+  const recoverable = await other.create({ subject: "back", policy: "lenient" });
+  for (const { token } of [busy, recoverable, await other.create({ subject: "silent" })]) {
     await eventually(
       async () => (await service.validate(token, { touch: false })).kind === "valid",
     );
@@ -43,10 +43,10 @@ it("onEnded tells an expiry, and none of a session that was used elsewhere or ca
   aheadMs = IDLE_MS;
 
   for (const run of deadlines.splice(0)) run();
-  await eventually(() => told.length + deadlines.length >= 3);
-  expect(told).toEqual(["silent expired-idle"]);
+  await eventually(() => endings.length + deadlines.length >= 3);
+  expect(endings).toEqual(["silent expired-idle"]);
 
-  await other.recover(back.recoveryToken ?? "");
-  await eventually(() => told.length > 1);
-  expect(told).toEqual(["silent expired-idle", "back replaced"]);
+  await other.recover(recoverable.recoveryToken ?? "");
+  await eventually(() => endings.length > 1);
+  expect(endings).toEqual(["silent expired-idle", "back replaced"]);
 });

@@ -9,8 +9,8 @@ import { wrappedStore } from "../../kit/store/wrapped-store.js";
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 /**
- * Counts the bits that are 1 in some of the samples and 0 in others. Of random samples every bit
- * is: with 64 of them, one in 2^55 runs would find less of 256 bits.
+ * Counts the bits that are 1 in some samples and 0 in others. With 64 random samples of 256 bits,
+ * the chance that any bit is constant is one in 2^55.
  */
 export function changingBits(samples: readonly Buffer[]): number {
   const [first = Buffer.alloc(0)] = samples;
@@ -29,22 +29,21 @@ export function secretBytes(secret: string): Buffer {
   return Buffer.from(value.toString(16).padStart(64, "0"), "hex");
 }
 
-// Everything secret is as random as it says (S-01). A generator that fills 8 bytes of 32 makes
-// tokens that look right and can be guessed: each bit has to be seen both set and clear.
+// Secrets have their documented entropy (S-01). A generator that fills 8 of 32 bytes makes tokens
+// that look right but can be guessed, so each bit must occur both set and clear.
 
 const SAMPLES = 64;
 /** Bytes of the nonce of a creation, and of a rotation. */
 const CREATION_NONCE = 32;
 const ROTATION_NONCE = 16;
 
-/** The nonces and event ids that the store was handed. */
-let handed: { nonce: string; eventId: string }[] = [];
+let storeInputs: { nonce: string; eventId: string }[] = [];
 
 const { api } = await suiteDeployment().startAuthority({
   createStore: wrappedStore({
     before: (_method, command) => {
       const { nonce = "", eventId = "" } = command as { nonce?: string; eventId?: string };
-      handed.push({ nonce, eventId });
+      storeInputs.push({ nonce, eventId });
     },
   }),
   policies: { default: { maxSessionsPerSubject: 0, recoveryWindowMs: 60_000 } },
@@ -53,59 +52,61 @@ const { api } = await suiteDeployment().startAuthority({
 
 describe("the random parts (S-01)", () => {
   it("of a creation: 256 bits of token, of recovery token and of nonce", async () => {
-    const made = await sample(() => api.create({ subject: "alice" }));
+    const results = await sample(() => api.create({ subject: "alice" }));
 
-    expect(changingBits(made.map(({ token }) => sessionSecret(token)))).toBe(256);
-    expect(changingBits(made.map(({ recoveryToken }) => recoverySecret(recoveryToken)))).toBe(256);
+    expect(changingBits(results.map(({ token }) => sessionSecret(token)))).toBe(256);
+    expect(changingBits(results.map(({ recoveryToken }) => recoverySecret(recoveryToken)))).toBe(
+      256,
+    );
     expectNonces(CREATION_NONCE);
-    expectCharacters(handed.map(({ eventId }) => eventId));
-    // Two characters are the partition, which is the subject's.
-    expectCharacters(made.map(({ session }) => session?.sessionId.slice(2) ?? ""));
+    expectCharacters(storeInputs.map(({ eventId }) => eventId));
+    // The first two characters encode the subject's partition.
+    expectCharacters(results.map(({ session }) => session?.sessionId.slice(2) ?? ""));
   });
 
-  it("of a creation that can be repeated: the nonce beside the caller's secret", async () => {
+  it("of an idempotent creation: a nonce in addition to the caller's secret", async () => {
     const retrySecret = systemRandomness.secret();
 
-    const made = await sample((index) =>
+    const results = await sample((index) =>
       api.create({ subject: "bob", requestId: `request ${index}`, retrySecret }),
     );
 
     expectNonces(CREATION_NONCE);
-    expect(changingBits(made.map(({ token }) => sessionSecret(token)))).toBe(256);
+    expect(changingBits(results.map(({ token }) => sessionSecret(token)))).toBe(256);
   });
 
-  it("of a rotation: the nonce beside the secret that was presented", async () => {
+  it("of a rotation: a nonce in addition to the presented secret", async () => {
     const { token } = await api.create({ subject: "carol" });
     let presented = token;
 
-    const made = await sample(async () => {
+    const results = await sample(async () => {
       const rotated = await api.rotate({ token: presented, trigger: RotationTrigger.LOGIN });
       presented = rotated.token;
       return rotated;
     });
 
-    expect(changingBits(made.map((rotated) => sessionSecret(rotated.token)))).toBe(256);
+    expect(changingBits(results.map((rotated) => sessionSecret(rotated.token)))).toBe(256);
     expectNonces(ROTATION_NONCE);
-    expectCharacters(handed.map(({ eventId }) => eventId));
+    expectCharacters(storeInputs.map(({ eventId }) => eventId));
   });
 
-  it("of a login: the nonce, and an id that is new", async () => {
-    const made = await sample(async () => {
+  it("of a login: the nonce and a new session id", async () => {
+    const results = await sample(async () => {
       const anonymous = await api.create({ subject: "" });
-      handed = [];
+      storeInputs = [];
       const { token, session } = await api.rotate({
         token: anonymous.token,
         trigger: RotationTrigger.LOGIN,
         bindSubject: "dave",
       });
-      return { token, session, nonce: handed.find(({ nonce }) => nonce !== "")?.nonce ?? "" };
+      return { token, session, nonce: storeInputs.find(({ nonce }) => nonce !== "")?.nonce ?? "" };
     });
 
-    expect(changingBits(made.map(({ token }) => sessionSecret(token)))).toBe(256);
-    expect(changingBits(made.map(({ nonce }) => Buffer.from(nonce, "hex")))).toBe(
+    expect(changingBits(results.map(({ token }) => sessionSecret(token)))).toBe(256);
+    expect(changingBits(results.map(({ nonce }) => Buffer.from(nonce, "hex")))).toBe(
       ROTATION_NONCE * 8,
     );
-    expectCharacters(made.map(({ session }) => session?.sessionId.slice(2) ?? ""));
+    expectCharacters(results.map(({ session }) => session?.sessionId.slice(2) ?? ""));
   });
 
   it("of the SDK: 256 bits of secret, and request ids that differ", () => {
@@ -114,19 +115,19 @@ describe("the random parts (S-01)", () => {
 
     expect(changingBits(secrets)).toBe(256);
     expect(secrets.every((secret) => secret.length === 32)).toBe(true);
-    // A UUID of version 4: 6 of its 128 bits say so.
+    // A version 4 UUID has 6 fixed bits out of 128.
     expect(changingBits(requestIds.map((id) => Buffer.from(id.replaceAll("-", ""), "hex")))).toBe(
       122,
     );
   });
 });
 
-/** Runs a call so often that every bit is expected to change, and forgets what was handed before. */
+/** Resets `storeInputs`, and repeats a call often enough for every random bit to change. */
 async function sample<T>(call: (index: number) => Promise<T>): Promise<T[]> {
-  handed = [];
-  const made: T[] = [];
-  for (let index = 0; index < SAMPLES; index += 1) made.push(await call(index));
-  return made;
+  storeInputs = [];
+  const results: T[] = [];
+  for (let index = 0; index < SAMPLES; index += 1) results.push(await call(index));
+  return results;
 }
 
 function sessionSecret(token: string): Buffer {
@@ -141,18 +142,18 @@ function recoverySecret(token: string): Buffer {
 }
 
 function expectNonces(bytes: number): void {
-  const nonces = handed.filter(({ nonce }) => nonce !== "").map(({ nonce }) => nonce);
+  const nonces = storeInputs.filter(({ nonce }) => nonce !== "").map(({ nonce }) => nonce);
   expect(nonces).toHaveLength(SAMPLES);
   expect(nonces.every((nonce) => nonce.length === bytes * 2)).toBe(true);
   expect(changingBits(nonces.map((nonce) => Buffer.from(nonce, "hex")))).toBe(bytes * 8);
 }
 
-/** Expects 22 base62 characters (131 bits) that are other ones in each place. */
+/** Expects 22 base62 characters (131 bits) that vary at every position. */
 function expectCharacters(texts: readonly string[]): void {
   expect(texts.length).toBeGreaterThanOrEqual(SAMPLES);
   expect(texts.every((text) => /^[0-9A-Za-z]{22}$/.test(text))).toBe(true);
-  for (let place = 0; place < 22; place += 1) {
+  for (let position = 0; position < 22; position += 1) {
     // 64 draws of 62 show 40 of them on average; fewer than 20 is no accident.
-    expect(new Set(texts.map((text) => text[place])).size).toBeGreaterThanOrEqual(20);
+    expect(new Set(texts.map((text) => text[position])).size).toBeGreaterThanOrEqual(20);
   }
 }

@@ -7,9 +7,9 @@ import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 
-// The environment that a process finds itself in, and that nobody wrote for it.
+// Environment variables that the platform sets, and that are not meant for Coatcheck.
 
-describe("a proxy of the environment", () => {
+describe("a proxy named in environment variables", () => {
   const suite = suiteDeployment();
   const NAMES = ["http_proxy", "https_proxy", "grpc_proxy", "HTTP_PROXY", "HTTPS_PROXY"];
   let authority: Authority;
@@ -49,15 +49,15 @@ describe("a proxy of the environment", () => {
   });
 
   it("gets no call of the operator's command, and so no service key", async () => {
-    const told = await runCli(["--target", authority.address, "stats"], {
+    const result = await runCli(["--target", authority.address, "stats"], {
       ...env,
       COATCHECK_SERVICE_KEY: "a key that is at least forty-three characters",
     });
 
-    expect([told.code, told.stderr, proxied]).toEqual([0, "", 0]);
+    expect([result.code, result.stderr, proxied]).toEqual([0, "", 0]);
   });
 
-  it("gets no question of the container's health check", async () => {
+  it("gets no request from the container's health check", async () => {
     const check = deployment.startChild("server/src/cli/health.ts", {
       args: ["", authority.address],
       env,
@@ -68,8 +68,8 @@ describe("a proxy of the environment", () => {
   });
 });
 
-describe("a Service of Kubernetes that is called coatcheck", () => {
-  it("does not keep the authority from starting, nor its health check from asking", async () => {
+describe("a Kubernetes Service named coatcheck", () => {
+  it("breaks neither the authority's start-up nor its health check", async () => {
     const env = {
       COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
       COATCHECK_SERVICE_HOST: "10.3.104.46",
@@ -84,7 +84,7 @@ describe("a Service of Kubernetes that is called coatcheck", () => {
     const child = deployment.startChild("server/src/main.ts", { env });
     await child.waitForLine(/coatcheck serve/);
 
-    // It asks where the authority listens: no argument names the port.
+    // The health check gets no port argument, so it must use the authority's listen address.
     const check = deployment.startChild("server/src/cli/health.ts", { env });
 
     expect(await check.exited, check.stdout).toMatchObject({ code: 0 });

@@ -1,5 +1,5 @@
-// A canary in the message of whatever can be thrown, in every layer: it must not be on the wire
-// and not in the log (S-44, INC-10).
+// Every layer throws values that contain a canary, which must appear neither on the wire nor in the
+// log (S-44, INC-10).
 
 import type { Authority } from "#server/authority/create-authority.js";
 import type { Store } from "#server/store/store.js";
@@ -37,7 +37,7 @@ async function start(): Promise<{ break: (layer: Layer, thrown: unknown) => void
       get: (object, name) => {
         const value: unknown = Reflect.get(object, name, object);
         if (typeof value !== "function") return value;
-        // Life-cycle and subscriptions go on: a test has to end.
+        // Lifecycle methods and subscriptions keep working, so that the test can end.
         if (name === "close" || name === "onNotification") return value.bind(object) as unknown;
         return (...parts: unknown[]): unknown => {
           if (broken?.layer === layer) throw broken.thrown;
@@ -73,7 +73,7 @@ async function start(): Promise<{ break: (layer: Layer, thrown: unknown) => void
   };
 }
 
-/** Every RPC that asks a store for something. What came back, as text, and whether it failed. */
+/** Calls every RPC that uses the store, and returns each response or failure as a string. */
 async function callEverything(token: string, sessionId: string): Promise<string[]> {
   const calls: (() => Promise<unknown>)[] = [
     () => api.create({ subject: "bob" }),
@@ -94,9 +94,9 @@ async function callEverything(token: string, sessionId: string): Promise<string[
     () => invoke(api.admin.getStats.bind(api.admin), GetStatsRequest.create()),
     () => invoke(api.admin.listWatchers.bind(api.admin), ListWatchersRequest.create()),
   ];
-  const told: string[] = [];
-  for (const call of calls) told.push(await call().then(answerText, errorText));
-  return told;
+  const results: string[] = [];
+  for (const call of calls) results.push(await call().then(responseText, errorText));
+  return results;
 }
 
 const LAYERS: readonly (readonly [layer: Layer, failuresMin: number])[] = [
@@ -106,7 +106,6 @@ const LAYERS: readonly (readonly [layer: Layer, failuresMin: number])[] = [
   ["store", 0],
 ];
 
-/** The things that may be thrown: errors of all sorts, and values that are none. */
 const THROWN: readonly (readonly [name: string, thrown: unknown])[] = [
   ["an Error", new Error(CANARY)],
   ["a RangeError with a cause", new RangeError(CANARY, { cause: new Error(CANARY) })],
@@ -116,30 +115,30 @@ const THROWN: readonly (readonly [name: string, thrown: unknown])[] = [
   ["an object", { message: CANARY, code: 3, details: CANARY }],
 ];
 
-describe.each(LAYERS)("what the layer %s throws", (layer, failuresMin) => {
-  it.each(THROWN)("is not told where it is %s", async (_name, thrown) => {
+describe.each(LAYERS)("a value that the layer %s throws", (layer, failuresMin) => {
+  it.each(THROWN)("is not disclosed if it is %s", async (_name, thrown) => {
     const store = await start();
     const { token, session } = await api.create();
 
     store.break(layer, thrown);
-    const told = await callEverything(token, session?.sessionId ?? "");
+    const results = await callEverything(token, session?.sessionId ?? "");
     const metrics = await scrape(authority.metricsAddress ?? "");
 
-    expect(told.filter((text) => text.startsWith("failed")).length).toBeGreaterThanOrEqual(
+    expect(results.filter((text) => text.startsWith("failed")).length).toBeGreaterThanOrEqual(
       failuresMin,
     );
-    expect(told.join("\n")).not.toContain(CANARY);
+    expect(results.join("\n")).not.toContain(CANARY);
     expect(metrics.text).not.toContain(CANARY);
     expect(logged).not.toContain(CANARY);
   });
 });
 
-describe("a request that is no message", () => {
-  it("is refused without a word of what was in it", async () => {
+describe("an undecodable request", () => {
+  it("is rejected without echoing its content", async () => {
     await start();
     const { token } = await api.create();
 
-    const told = await Promise.all(
+    const results = await Promise.all(
       [
         Buffer.from(token),
         Buffer.concat([Buffer.from([0x12, 0xff, 0x7f]), Buffer.from(token)]),
@@ -147,19 +146,19 @@ describe("a request that is no message", () => {
       ].map(sendRaw),
     );
 
-    expect(told.every((text) => text.startsWith("failed"))).toBe(true);
-    expect(told.join("\n")).not.toContain(token.slice(28, 71));
+    expect(results.every((text) => text.startsWith("failed"))).toBe(true);
+    expect(results.join("\n")).not.toContain(token.slice(28, 71));
     expect(logged).not.toContain(token.slice(28, 71));
   });
 });
 
-describe("an error that nobody caught", () => {
+describe("an uncaught error", () => {
   it.each([
     ["an error", "throw new Error(process.env.CANARY)"],
     ["a rejection", "Promise.reject(new Error(process.env.CANARY))"],
     ["an error with a name", "throw Object.assign(new Error('x'), { name: process.env.CANARY })"],
     ["no error", "throw process.env.CANARY"],
-  ])("ends the process with 1 and is not printed where it is %s", async (_name, statement) => {
+  ])("ends the process with code 1 and is not printed if it is %s", async (_name, statement) => {
     await start();
     const preload = `process.once("SIGUSR2", () => { ${statement}; });`;
     const child = deployment.startChild("server/src/main.ts", {
@@ -202,7 +201,7 @@ async function sendRaw(bytes: Buffer): Promise<string> {
         (value) => value,
         bytes,
         (error, reply) => {
-          resolve(error === null ? answerText(reply) : errorText(error));
+          resolve(error === null ? responseText(reply) : errorText(error));
         },
       );
     });
@@ -211,11 +210,11 @@ async function sendRaw(bytes: Buffer): Promise<string> {
   }
 }
 
-function answerText(answer: unknown): string {
-  const text = JSON.stringify(answer, (_key, value: unknown) =>
+function responseText(response: unknown): string {
+  const text = JSON.stringify(response, (_key, value: unknown) =>
     typeof value === "bigint" ? String(value) : value,
   );
-  // An item of a batch fails alone, within an answer.
+  // A batch item fails individually, inside a successful response.
   return text.includes('"status"') ? `failed ${text}` : text;
 }
 

@@ -1,5 +1,3 @@
-// FindSessions, BatchRevokeSessions and RevokeTenantSessions: sessions that nobody names one by one.
-
 import { randomUUID } from "node:crypto";
 
 import { StoreUnavailableError } from "#server/store/store-error.js";
@@ -39,7 +37,7 @@ async function outcome({ token }: { readonly token: string }): Promise<Validatio
   return (await api.validate(token, { tenantId })).outcome;
 }
 
-/** The ids on all pages, each once. */
+/** Returns the ids from all pages, which must have no duplicates. */
 async function find(request: Partial<FindSessionsRequest> = {}): Promise<string[]> {
   const ids = new Set<string>();
   let pageToken = "";
@@ -71,7 +69,7 @@ describe("FindSessions", () => {
     expect((await failure(api.find({ subject: "x".repeat(5000) }))).code).toBe("INVALID_ARGUMENT");
   });
 
-  it("finds sessions by each fact that is known of them", async () => {
+  it("finds sessions by each searchable field", async () => {
     const tv = await create({ clientId: "tv", subject: "" });
     const kiosk = await create({ device, subject: "bob" });
     const pod = await create({ origin: "login/pod-7" });
@@ -86,7 +84,7 @@ describe("FindSessions", () => {
     expect(await find()).toHaveLength(4);
   });
 
-  it("is not taken in by an attribute that reads as the fact does in bytes", async () => {
+  it("does not match an attribute whose bytes look like the searched field", async () => {
     const attributes = new Map([["a", "r\u0003pod j\u0002tv"]]);
     const { session } = await create({ attributes });
     const pod = await create({ origin: "pod" });
@@ -111,7 +109,7 @@ describe("FindSessions", () => {
     expect(sessions.every(({ ended }) => ended?.reasonUser === "Bye")).toBe(true);
   });
 
-  it("has every session on its pages, however small they are", async () => {
+  it("returns every session at any page size", async () => {
     const sessions = await Promise.all(
       Array.from({ length: 60 }, (_, index) => create({ subject: `subject-${index}` })),
     );
@@ -124,21 +122,21 @@ describe("FindSessions", () => {
     ["state", { state: 4 as SessionState }],
     ["created_before", { createdBefore: { seconds: -1n, nanos: 0 } }],
     ["page_token", { pageToken: "nonsense" }],
-    ["page_token", { pageToken: forge("16.") }],
-    ["page_token", { pageToken: forge("3.1-18446744073709551616") }],
-  ])("refuses a wrong %s (S-24, S-43)", async (field, request) => {
+    ["page_token", { pageToken: forgePageToken("16.") }],
+    ["page_token", { pageToken: forgePageToken("3.1-18446744073709551616") }],
+  ])("rejects an invalid %s (S-24, S-43)", async (field, request) => {
     expect(await failure(api.find(request))).toMatchObject({
       code: "INVALID_ARGUMENT",
       metadata: { field },
     });
   });
 
-  it("reads nothing but the search itself through a forged page token (S-24)", async () => {
+  it("exposes no other data through a forged page token (S-24)", async () => {
     await create();
 
     const { sessions } = await api.find({
       tenantId,
-      pageToken: forge("15.7-18446744073709551615"),
+      pageToken: forgePageToken("15.7-18446744073709551615"),
     });
 
     expect(sessions.filter((session) => session.tenantId !== tenantId)).toEqual([]);
@@ -146,10 +144,10 @@ describe("FindSessions", () => {
 });
 
 describe("BatchRevokeSessions", () => {
-  it("ends exactly the sessions that are listed, and says what became of each", async () => {
+  it("ends exactly the listed sessions, and reports each outcome", async () => {
     const [first, second, other] = [await create(), await create(), await create()];
-    const stranger = await create({ tenantId: `${tenantId}-b` });
-    const sessionIds = [first, second, stranger, first].map(({ sessionId }) => sessionId);
+    const foreign = await create({ tenantId: `${tenantId}-b` });
+    const sessionIds = [first, second, foreign, first].map(({ sessionId }) => sessionId);
     sessionIds.push(`0f${"a".repeat(22)}`);
     const request = { tenantId, sessionIds, reason: RevocationReason.SECURITY_POLICY };
 
@@ -165,11 +163,11 @@ describe("BatchRevokeSessions", () => {
     expect(heads).toEqual(expect.arrayContaining(again.revisions));
     expect(await outcome(first)).toBe(ValidationOutcome.REVOKED);
     expect(await outcome(other)).toBe(ValidationOutcome.VALID);
-    const kept = await api.validate(stranger.token, { tenantId: `${tenantId}-b` });
-    expect(kept.outcome).toBe(ValidationOutcome.VALID);
+    const foreignResult = await api.validate(foreign.token, { tenantId: `${tenantId}-b` });
+    expect(foreignResult.outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("repeated is handed its result, and refused with another reason", async () => {
+  it("returns the original result to a retry, and rejects a retry with another reason", async () => {
     const sessionIds = [(await create()).sessionId, (await create({ subject: "b" })).sessionId];
     const request = { tenantId, sessionIds, requestId: randomUUID() };
 
@@ -182,28 +180,28 @@ describe("BatchRevokeSessions", () => {
     });
   });
 
-  it("that stops half-way has ended some, says that it is not known, and goes on", async () => {
+  it("reports an unknown outcome if it stops halfway, and completes on a retry", async () => {
     let calls = 0;
-    const half = await openWith({
+    const failing = await startWithIntercept({
       before: (method) => {
         if (method === "revoke" && ++calls === 3) throw new StoreUnavailableError("away", "no");
       },
     });
     const sessionIds: string[] = [];
     for (let count = 0; count < 5; count += 1) {
-      const { session } = await half.api.create({ tenantId, subject: `subject-${count}` });
+      const { session } = await failing.api.create({ tenantId, subject: `subject-${count}` });
       sessionIds.push(session?.sessionId ?? "");
     }
     const request = { tenantId, sessionIds, requestId: randomUUID() };
 
-    const told = await failure(half.api.batchRevoke(request));
-    const rest = await half.api.batchRevoke(request);
+    const error = await failure(failing.api.batchRevoke(request));
+    const rest = await failing.api.batchRevoke(request);
 
-    expect(told).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
+    expect(error).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
     expect(rest).toMatchObject({ revoked: 5, alreadyRevoked: 0, notFound: 0 });
   });
 
-  it("refuses what is no list of ids", async () => {
+  it("rejects an invalid list of ids", async () => {
     const id = `00${"a".repeat(22)}`;
     for (const sessionIds of [["x"], [""], Array.from({ length: 257 }, () => id)]) {
       expect(await failure(api.batchRevoke({ sessionIds }))).toMatchObject({
@@ -215,13 +213,13 @@ describe("BatchRevokeSessions", () => {
 });
 
 describe("RevokeTenantSessions", () => {
-  it("ends them all in every partition, anonymous ones too, and no login right after it", async () => {
+  it("ends all sessions in every partition, including anonymous ones, but no later login", async () => {
     const sessions = await Promise.all(
       Array.from({ length: 40 }, (_, index) =>
         create({ subject: index < 5 ? "" : `subject-${index}` }),
       ),
     );
-    const stranger = await api.create({ tenantId: `${tenantId}-b` });
+    const foreign = await api.create({ tenantId: `${tenantId}-b` });
 
     const revoked = await api.revokeTenant({ tenantId, reason: RevocationReason.SECURITY_POLICY });
     const login = await create();
@@ -232,11 +230,11 @@ describe("RevokeTenantSessions", () => {
     const outcomes = await Promise.all(sessions.map(outcome));
     expect(new Set(outcomes)).toEqual(new Set([ValidationOutcome.REVOKED]));
     expect(await outcome(login)).toBe(ValidationOutcome.VALID);
-    const kept = await api.validate(stranger.token, { tenantId: `${tenantId}-b` });
-    expect(kept.outcome).toBe(ValidationOutcome.VALID);
+    const foreignResult = await api.validate(foreign.token, { tenantId: `${tenantId}-b` });
+    expect(foreignResult.outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("ends those of one client, or before an instant, and tells their number", async () => {
+  it("ends the sessions of one client or from before a time, and returns their number", async () => {
     const web = await create({ clientId: "web" });
     const tv = await create({ clientId: "tv" });
 
@@ -276,7 +274,7 @@ describe("RevokeTenantSessions", () => {
     expect(events).toEqual([]);
   });
 
-  it("repeated is handed its result, and spares who logged in since", async () => {
+  it("returns the original result to a retry, and leaves later logins active", async () => {
     await create({ clientId: "tv" });
     const request = { tenantId, clientId: "tv", requestId: randomUUID() };
     const first = await api.revokeTenant(request);
@@ -289,40 +287,40 @@ describe("RevokeTenantSessions", () => {
     });
   });
 
-  it("is OK only when every partition confirmed; a repeat does the rest", async () => {
+  it("succeeds only if every partition confirms, and completes on a retry", async () => {
     let calls = 0;
-    const half = await openWith({
+    const failing = await startWithIntercept({
       before: (method) => {
         if (method === "revokeScope" && ++calls === 16) throw new StoreUnavailableError("x", "no");
       },
     });
     const request = { tenantId, requestId: randomUUID() };
 
-    const told = await failure(half.api.revokeTenant(request));
-    const { revisions } = await half.api.revokeTenant(request);
+    const error = await failure(failing.api.revokeTenant(request));
+    const { revisions } = await failing.api.revokeTenant(request);
 
-    expect(told).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
+    expect(error).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
     expect(revisions).toHaveLength(16);
   });
 
-  it("refused in some partitions and made in others says that it is not known", async () => {
+  it("reports an unknown outcome if some partitions refuse it and others apply it", async () => {
     let calls = 0;
-    const half = await openWith({
+    const failing = await startWithIntercept({
       before: (method) => {
         if (method === "revokeScope" && ++calls === 16) throw new StoreUnavailableError("x", "no");
       },
     });
     const request = { tenantId, clientId: "tv", requestId: randomUUID() };
-    await failure(half.api.revokeTenant(request));
+    await failure(failing.api.revokeTenant(request));
 
     // Its request id is known in 15 partitions.
-    const told = await failure(half.api.revokeTenant({ ...request, clientId: "web" }));
+    const error = await failure(failing.api.revokeTenant({ ...request, clientId: "web" }));
 
-    expect(told).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
+    expect(error).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
   });
 
-  it("does not wait for a number that the store cannot tell", async () => {
-    const without = await openWith({
+  it("does not wait for a count that the store cannot provide", async () => {
+    const without = await startWithIntercept({
       before: (method) => {
         if (method === "find") throw new StoreUnavailableError("away", "no");
       },
@@ -340,7 +338,7 @@ describe("RevokeTenantSessions", () => {
   it.each([
     ["tenant_id", { tenantId: "" }],
     ["created_before", { createdBefore: { seconds: 253_402_300_799n, nanos: 0 } }],
-  ])("refuses a wrong %s", async (field, request) => {
+  ])("rejects an invalid %s", async (field, request) => {
     expect(await failure(api.revokeTenant({ tenantId, ...request }))).toMatchObject({
       code: "INVALID_ARGUMENT",
       metadata: { field },
@@ -348,11 +346,10 @@ describe("RevokeTenantSessions", () => {
   });
 });
 
-function forge(place: string): string {
-  return Buffer.from(place).toString("base64url");
+function forgePageToken(cursor: string): string {
+  return Buffer.from(cursor).toString("base64url");
 }
 
-/** An authority of its own, whose store fails where a test says. */
-async function openWith(intercept: Intercept): Promise<Instance> {
+async function startWithIntercept(intercept: Intercept): Promise<Instance> {
   return await deployment.startAuthority({ createStore: wrappedStore(intercept) });
 }

@@ -1,4 +1,4 @@
-// Attacks as somebody can who speaks HTTP/2 and no more, S-40, S-41.
+// Attacks that need only an HTTP/2 client (S-40, S-41).
 
 import { connect, type ClientHttp2Session, constants, type IncomingHttpHeaders } from "node:http2";
 import { gzipSync } from "node:zlib";
@@ -27,15 +27,14 @@ let authority: Authority;
 let api: SessionApi;
 let connection: ClientHttp2Session;
 let token: string;
-/** Calls that reached the store. */
-let asked: number;
+let storeCalls: number;
 
 beforeEach(async () => {
-  asked = 0;
+  storeCalls = 0;
   authority = await deployment.startAuthority({
     createStore: wrappedStore({
       before: () => {
-        asked += 1;
+        storeCalls += 1;
       },
     }),
   });
@@ -49,8 +48,7 @@ afterEach(() => {
   connection.destroy();
 });
 
-/** A message as gRPC frames it. */
-function framed(message: Uint8Array, isCompressed = false): Buffer {
+function grpcFrame(message: Uint8Array, isCompressed = false): Buffer {
   const head = Buffer.alloc(5);
   head.writeUInt8(isCompressed ? 1 : 0, 0);
   head.writeUInt32BE(message.length, 1);
@@ -67,7 +65,7 @@ function headersOf(path: string, extra: Readonly<Record<string, string>> = {}) {
   };
 }
 
-/** Sends one message and returns the gRPC status it is answered with. */
+/** Sends one message and returns the gRPC status. */
 async function call(path: string, body: Buffer, extra: Readonly<Record<string, string>> = {}) {
   return await new Promise<string>((resolve, reject) => {
     const stream = connection.request(headersOf(path, extra));
@@ -91,8 +89,8 @@ async function expectAlive(): Promise<void> {
 }
 
 describe("a compressed request", () => {
-  it("that unpacks to 64 MiB is refused at the limit, and no 64 MiB are held", async () => {
-    const bomb = framed(gzipSync(Buffer.alloc(64 * 1024 * 1024)), true);
+  it("that expands to 64 MiB is refused at the limit, without allocating 64 MiB", async () => {
+    const bomb = grpcFrame(gzipSync(Buffer.alloc(64 * 1024 * 1024)), true);
     const before = process.memoryUsage().arrayBuffers;
 
     const statuses = await Promise.all(
@@ -105,28 +103,30 @@ describe("a compressed request", () => {
   });
 
   it.each(["gzip", "deflate", "identity", "br", "nosuch"])(
-    "that is none of %s fails alone (CVE-2026-48069)",
+    "that is not valid %s fails without affecting other calls (CVE-2026-48069)",
     async (encoding) => {
-      const garbage = framed(Buffer.from("no such thing"), true);
+      const garbage = grpcFrame(Buffer.from("no such thing"), true);
 
       expect(await call(VALIDATE, garbage, { "grpc-encoding": encoding })).toMatch(/^[1-9]/);
       await expectAlive();
     },
   );
 
-  it("is answered like any other where it is one", async () => {
+  it("is served normally if it is valid", async () => {
     const request = ValidateSessionRequest.create({ tenantId: "acme", token });
-    const packed = gzipSync(ValidateSessionRequest.encode(request).finish());
+    const compressed = gzipSync(ValidateSessionRequest.encode(request).finish());
 
-    expect(await call(VALIDATE, framed(packed, true), { "grpc-encoding": "gzip" })).toBe("0");
+    expect(await call(VALIDATE, grpcFrame(compressed, true), { "grpc-encoding": "gzip" })).toBe(
+      "0",
+    );
   });
 });
 
 describe("a flood of calls that are reset at once (CVE-2023-44487)", () => {
-  it("ends with its connection, leaves nothing in flight, and hurts nobody else", async () => {
+  it("gets its connection closed, leaves nothing in flight, and affects no other client", async () => {
     const request = ValidateSessionRequest.create({ tenantId: "acme", token });
-    const body = framed(ValidateSessionRequest.encode(request).finish());
-    const before = asked;
+    const body = grpcFrame(ValidateSessionRequest.encode(request).finish());
+    const before = storeCalls;
     let sent = 0;
     while (!connection.destroyed && sent < 10_000) {
       const stream = connection.request(headersOf(VALIDATE));
@@ -137,9 +137,9 @@ describe("a flood of calls that are reset at once (CVE-2023-44487)", () => {
       if (sent % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
 
-    // nghttp2 takes a thousand resets at once, and 33 a second after that.
+    // nghttp2 allows a burst of 1,000 resets, and then 33 per second.
     expect(connection.destroyed).toBe(true);
-    expect(asked - before).toBeLessThan(2_000);
+    expect(storeCalls - before).toBeLessThan(2_000);
     await expectAlive();
     // It waits for every call in flight.
     await authority.drain();
@@ -147,12 +147,12 @@ describe("a flood of calls that are reset at once (CVE-2023-44487)", () => {
 });
 
 describe("a flood of streams that are opened and cancelled", () => {
-  it("leaves no watcher behind, and the memory as it was (S-40)", async () => {
-    const body = framed(
+  it("leaks neither watchers nor memory (S-40)", async () => {
+    const body = grpcFrame(
       WatchRevocationsRequest.encode(WatchRevocationsRequest.create({ clientName: "x" })).finish(),
     );
-    async function open(own: ClientHttp2Session): Promise<void> {
-      const stream = own.request(headersOf(WATCH));
+    async function open(floodConnection: ClientHttp2Session): Promise<void> {
+      const stream = floodConnection.request(headersOf(WATCH));
       stream.on("error", () => undefined);
       stream.end(body);
       await new Promise((resolve) => stream.once("data", resolve));
@@ -160,43 +160,43 @@ describe("a flood of streams that are opened and cancelled", () => {
     }
     /** 300 streams: nghttp2 ends a connection with many more resets than that. */
     async function flood(): Promise<void> {
-      const own = connect(`http://${authority.address}`);
+      const floodConnection = connect(`http://${authority.address}`);
       for (let batch = 0; batch < 3; batch += 1) {
-        await Promise.all(Array.from({ length: 100 }, () => open(own)));
+        await Promise.all(Array.from({ length: 100 }, () => open(floodConnection)));
       }
       await eventually(() => authority.stats().watchers === 0);
-      own.close();
+      floodConnection.close();
     }
     await flood();
     const before = await heapBytes();
 
     for (let round = 0; round < 8; round += 1) await flood();
 
-    // Each of 2,400 that stayed would hold 2 kB at least.
+    // Each of the 2,400 streams would retain at least 2 kB if it leaked.
     expect((await heapBytes()) - before).toBeLessThan(2_400_000);
     await expectAlive();
   });
 });
 
-describe("a stranger where clients have no certificates", () => {
+describe("an unauthenticated peer without mutual TLS", () => {
   const key = newServiceKey();
-  let keyed: Authority;
-  let line: ClientHttp2Session;
+  let keyedAuthority: Authority;
+  let keylessConnection: ClientHttp2Session;
 
   beforeEach(async () => {
     const edge = { name: "edge", roles: ["validator", "auditor"], tenants: "*" as const, key };
-    keyed = await deployment.startAuthority({ configuration: callersSection([edge]) });
-    line = connect(`http://${keyed.address}`);
-    line.on("error", () => undefined);
+    keyedAuthority = await deployment.startAuthority({ configuration: callersSection([edge]) });
+    keylessConnection = connect(`http://${keyedAuthority.address}`);
+    keylessConnection.on("error", () => undefined);
   });
 
   afterEach(() => {
-    line.destroy();
+    keylessConnection.destroy();
   });
 
-  /** Begins a call, sends no message, and returns the status that comes all the same. */
+  /** Starts a call without sending a message, and returns its status. */
   async function begin(path: string, authorization: string): Promise<string> {
-    const stream = line.request(headersOf(path, { authorization }));
+    const stream = keylessConnection.request(headersOf(path, { authorization }));
     return await new Promise<string>((resolve) => {
       stream.on("response", (headers) => {
         resolve(String(headers["grpc-status"]));
@@ -216,7 +216,7 @@ describe("a stranger where clients have no certificates", () => {
 
   it("is in the audit trail, without a name", async () => {
     await begin(VALIDATE, "Bearer guessed");
-    const admin = deployment.api(keyed, { serviceKey: key });
+    const admin = deployment.api(keyedAuthority, { serviceKey: key });
     const list = admin.admin.listAuditEvents.bind(admin.admin);
 
     const events = await eventually(async () => {
@@ -234,8 +234,8 @@ describe("a stranger where clients have no certificates", () => {
     ]);
   });
 
-  it("does not keep a stream open that it never ends", async () => {
-    const stream = line.request(headersOf(VALIDATE));
+  it("cannot hold a stream open by never ending it", async () => {
+    const stream = keylessConnection.request(headersOf(VALIDATE));
     stream.on("error", () => undefined);
 
     const code = await new Promise((resolve) => {
@@ -247,13 +247,13 @@ describe("a stranger where clients have no certificates", () => {
     expect(code).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
   });
 
-  it("is asked nothing by health, and a caller with its key is served", async () => {
-    const stream = line.request(headersOf("/grpc.health.v1.Health/Check"));
+  it("can check health, and a caller with a key is still served", async () => {
+    const stream = keylessConnection.request(headersOf("/grpc.health.v1.Health/Check"));
     const headers = await new Promise<IncomingHttpHeaders>((resolve) => {
       stream.on("response", resolve);
-      stream.end(framed(new Uint8Array()));
+      stream.end(grpcFrame(new Uint8Array()));
     });
-    const caller = deployment.api(keyed, { serviceKey: key });
+    const caller = deployment.api(keyedAuthority, { serviceKey: key });
 
     expect(headers["grpc-status"]).toBeUndefined();
     expect((await caller.validate(token)).outcome).toBe(ValidationOutcome.NOT_FOUND);

@@ -1,4 +1,4 @@
-// Frames of HTTP/2 that are cheap to send and of no use, S-41, B-09.
+// Floods of HTTP/2 frames that are cheap to send and do no useful work (S-41, B-09).
 
 import { once } from "node:events";
 import { connect, constants } from "node:http2";
@@ -51,8 +51,8 @@ afterEach(() => {
 });
 
 /** Sends frames until the connection has ended, and returns the number that were sent. */
-async function sendUntilEnd(one: Buffer, max: number): Promise<number> {
-  const many = Buffer.concat(Array.from({ length: 100 }, () => one));
+async function sendUntilEnd(frameBytes: Buffer, max: number): Promise<number> {
+  const many = Buffer.concat(Array.from({ length: 100 }, () => frameBytes));
   let sent = 0;
   while (!isEnded && sent < max) {
     socket.write(many);
@@ -98,16 +98,19 @@ describe("a flood of frames", () => {
   it.each([
     ["PING", frame("PING", { payload: Buffer.alloc(8) })],
     ["SETTINGS", settings([])],
-  ])("of %s whose answers nobody reads ends its connection", async (_type, one) => {
-    // Bytes that have come stay in the system: nothing reads them from here on.
-    socket.pause();
-    // More at once than the server lets wait for their answers.
-    const burst = Buffer.concat(Array.from({ length: 100 }, () => one));
-    await sendUntilEnd(burst, 100_000);
+  ])(
+    "of %s whose acknowledgements are never read ends its connection",
+    async (_type, frameBytes) => {
+      // From here on, received bytes stay unread in the kernel's buffer.
+      socket.pause();
+      // A burst exceeds the server's limit on pending acknowledgements.
+      const burst = Buffer.concat(Array.from({ length: 100 }, () => frameBytes));
+      await sendUntilEnd(burst, 100_000);
 
-    expect(isEnded).toBe(true);
-    await expectAlive();
-  });
+      expect(isEnded).toBe(true);
+      await expectAlive();
+    },
+  );
 
   it("of malformed calls ends its connection", async () => {
     const payload = headerBlock({ ":method": "POST" });
@@ -146,21 +149,25 @@ describe("a flood of frames", () => {
     await eventually(() => connection.destroyed);
   });
 
-  it("of empty DATA in a request that never ends is over with the request's time", async () => {
-    const own = await deployment.startAuthority({ limits: { transferWaitMaxMs: 1000 } });
-    const line = connectTcp({ port: own.port, host: "127.0.0.1" });
+  it("of empty DATA in an unfinished request ends at the transfer timeout", async () => {
+    const strictAuthority = await deployment.startAuthority({
+      limits: { transferWaitMaxMs: 1000 },
+    });
+    const rawSocket = connectTcp({ port: strictAuthority.port, host: "127.0.0.1" });
     const received: Buffer[] = [];
-    line.on("data", (bytes: Buffer) => received.push(bytes)).on("error", () => undefined);
-    line.write(Buffer.concat([PREFACE, settings([])]));
-    line.write(frame("HEADERS", { stream: 1, flags: END_HEADERS, payload: callHeaders(VALIDATE) }));
+    rawSocket.on("data", (bytes: Buffer) => received.push(bytes)).on("error", () => undefined);
+    rawSocket.write(Buffer.concat([PREFACE, settings([])]));
+    rawSocket.write(
+      frame("HEADERS", { stream: 1, flags: END_HEADERS, payload: callHeaders(VALIDATE) }),
+    );
     const empty = frame("DATA", { stream: 1 });
     // RST_STREAM of stream 1 with ENHANCE_YOUR_CALM.
     const reset = frame("RST_STREAM", { stream: 1, payload: Buffer.from([0, 0, 0, 11]) });
 
     await eventually(() => {
-      line.write(empty);
+      rawSocket.write(empty);
       return Buffer.concat(received).includes(reset);
     });
-    line.destroy();
+    rawSocket.destroy();
   });
 });

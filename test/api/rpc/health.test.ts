@@ -1,4 +1,4 @@
-// Asks as a stranger can: health is the one service that asks for no identity.
+// These calls are unauthenticated, because health is the only service that needs no identity.
 
 import type { Authority } from "#server/authority/create-authority.js";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
@@ -20,18 +20,24 @@ beforeEach(async () => {
   client = deployment.use(new Client(authority.address, credentials.createInsecure()));
 });
 
-function same(bytes: Buffer): Buffer {
+function identity(bytes: Buffer): Buffer {
   return bytes;
 }
 
-function named(service: string): Buffer {
+function healthRequest(service: string): Buffer {
   return Buffer.from(new BinaryWriter().uint32(10).string(service).finish());
 }
 
-/** The first message of a watch in hexadecimal, or its error; then it is cancelled. */
+/** Returns a watch's first message in hexadecimal, or its error, and cancels the watch. */
 async function watch(service: string, metadata = new Metadata()): Promise<string | ServiceError> {
   const path = "/grpc.health.v1.Health/Watch";
-  const call = client.makeServerStreamRequest(path, same, same, named(service), metadata);
+  const call = client.makeServerStreamRequest(
+    path,
+    identity,
+    identity,
+    healthRequest(service),
+    metadata,
+  );
   return await new Promise((resolve) => {
     call.on("data", (message: Buffer) => {
       resolve(message.toString("hex"));
@@ -44,36 +50,43 @@ async function watch(service: string, metadata = new Metadata()): Promise<string
 async function check(service: string, metadata = new Metadata()): Promise<string | ServiceError> {
   const path = "/grpc.health.v1.Health/Check";
   return await new Promise((resolve) => {
-    client.makeUnaryRequest(path, same, same, named(service), metadata, (error, message) => {
-      resolve(error ?? message?.toString("hex") ?? "");
-    });
+    client.makeUnaryRequest(
+      path,
+      identity,
+      identity,
+      healthRequest(service),
+      metadata,
+      (error, message) => {
+        resolve(error ?? message?.toString("hex") ?? "");
+      },
+    );
   });
 }
 
 describe("health", () => {
-  it("is told to whoever watches, at once and when it changes", async () => {
-    const told: string[] = [];
+  it("is sent to a watcher immediately and on every change", async () => {
+    const statuses: string[] = [];
     const path = "/grpc.health.v1.Health/Watch";
-    const call = client.makeServerStreamRequest(path, same, same, named(""));
-    call.on("data", (message: Buffer) => told.push(message.toString("hex")));
+    const call = client.makeServerStreamRequest(path, identity, identity, healthRequest(""));
+    call.on("data", (message: Buffer) => statuses.push(message.toString("hex")));
     call.on("error", () => undefined);
-    await eventually(() => told.length === 1);
+    await eventually(() => statuses.length === 1);
 
     const drained = authority.drain();
-    await eventually(() => told.length === 2);
+    await eventually(() => statuses.length === 2);
     call.cancel();
     await drained;
 
-    expect(told).toEqual([SERVING, "0802"]);
+    expect(statuses).toEqual([SERVING, "0802"]);
   });
 
-  it("of a service that is none of ours is unknown, and a check of it not found", async () => {
+  it("of an unknown service is SERVICE_UNKNOWN in a watch and NOT_FOUND in a check", async () => {
     expect(await watch("nosuch")).toBe(SERVICE_UNKNOWN);
     expect(await watch("liveness")).toBe(SERVING);
     expect(await check("nosuch")).toMatchObject({ code: status.NOT_FOUND });
   });
 
-  it("keeps nothing of the names that strangers watch, S-40", async () => {
+  it("does not retain the service names that peers watch (S-40)", async () => {
     async function flood(round: number): Promise<void> {
       for (let batch = 0; batch < 20; batch += 1) {
         const names = Array.from({ length: 50 }, (_, at) => `${round}-${batch}-${at}`);
@@ -85,11 +98,11 @@ describe("health", () => {
 
     for (let round = 1; round <= 12; round += 1) await flood(round);
 
-    // A set and a name for each of 12,000 would be 4.5 MB.
+    // Retaining a set and a name for each of 12,000 watches would take 4.5 MB.
     expect((await heapBytes()) - before).toBeLessThan(2_500_000);
   });
 
-  it("refuses names no service has, and 8 kB of metadata, S-40", async () => {
+  it("rejects impossible service names, and 8 kB of metadata (S-40)", async () => {
     const metadata = new Metadata();
     metadata.set("x-large", "x".repeat(9000));
 

@@ -34,23 +34,23 @@ describe("the HTTP health endpoints", () => {
   it("are live but not ready while the store starts and while the instance stops", async () => {
     const port = await freePort();
     const address = `127.0.0.1:${port}`;
-    const seen: string[][] = [];
-    async function look(): Promise<void> {
-      seen.push([await get(address, "/livez"), await get(address, "/readyz")]);
+    const responses: string[][] = [];
+    async function probe(): Promise<void> {
+      responses.push([await get(address, "/livez"), await get(address, "/readyz")]);
     }
     const authority = await deployment.startAuthority({
       healthListen: { host: "127.0.0.1", port },
       createStore: (options) => ({
         ...boundStore(createMemoryStore(options)),
-        start: look,
-        close: look,
+        start: probe,
+        close: probe,
       }),
     });
     await eventually(() => authority.isReady);
-    await look();
+    await probe();
     await authority.drain();
 
-    expect(seen).toEqual([
+    expect(responses).toEqual([
       ["200 ok", "503 starting"],
       ["200 ok", "200 ok"],
       ["200 ok", "503 draining"],
@@ -130,7 +130,7 @@ describe("the container's health check", () => {
   it.each([
     ["plaintext", {}],
     ["mutual TLS", mutualTls],
-  ])("tells a live process from a frozen or ended one, by %s handshake", async (_, tls) => {
+  ])("distinguishes a live process from a frozen or ended one, by %s handshake", async (_, tls) => {
     const env = { ...tls, COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` };
     const child = await startServer(env);
 

@@ -19,47 +19,49 @@ beforeEach(({ task }) => {
   retrySecret = randomBytes(32);
 });
 
-/** A tenant of its own for each test: request ids are remembered by tenant. */
-function once() {
+/** Each test has its own tenant, because request ids are scoped to a tenant. */
+function idempotentRequest() {
   return { tenantId: subject, subject, requestId, retrySecret };
 }
 
-describe("a repeated CreateSession", () => {
-  it("is handed the same session and the same tokens, and evicts nothing", async () => {
-    const first = await api.create(once());
+describe("a retried CreateSession", () => {
+  it("returns the same session and tokens, and evicts nothing", async () => {
+    const first = await api.create(idempotentRequest());
     await api.create({ tenantId: subject, subject });
     await api.create({ tenantId: subject, subject });
 
-    const repeat = await api.create(once());
+    const retry = await api.create(idempotentRequest());
 
-    expect(repeat.token).toBe(first.token);
-    expect(repeat.recoveryToken).toBe(first.recoveryToken);
-    expect(repeat.session?.sessionId).toBe(first.session?.sessionId);
+    expect(retry.token).toBe(first.token);
+    expect(retry.recoveryToken).toBe(first.recoveryToken);
+    expect(retry.session?.sessionId).toBe(first.session?.sessionId);
     expect((await api.list({ tenantId: subject, subject })).sessions).toHaveLength(3);
   });
 
-  it("makes one session of many attempts in any order, the first one arriving last", async () => {
-    const attempts = await Promise.all(Array.from({ length: 16 }, () => api.create(once())));
+  it("creates one session from many concurrent attempts", async () => {
+    const attempts = await Promise.all(
+      Array.from({ length: 16 }, () => api.create(idempotentRequest())),
+    );
 
     expect(new Set(attempts.map(({ token }) => token)).size).toBe(1);
     expect((await api.list({ tenantId: subject, subject })).sessions).toHaveLength(1);
   });
 
   it("finds an anonymous session too", async () => {
-    const anonymous = { ...once(), subject: "" };
+    const anonymous = { ...idempotentRequest(), subject: "" };
 
     const first = await api.create(anonymous);
-    const repeat = await api.create(anonymous);
+    const retry = await api.create(anonymous);
 
-    expect(repeat.token).toBe(first.token);
+    expect(retry.token).toBe(first.token);
   });
 
-  it("is refused with another retry secret or none, and told which session it was", async () => {
-    const { session } = await api.create(once());
+  it("is refused with a different or missing retry secret, and the error names the session", async () => {
+    const { session } = await api.create(idempotentRequest());
 
     const refusals = await Promise.all([
-      failure(api.create({ ...once(), retrySecret: randomBytes(32) })),
-      failure(api.create({ ...once(), retrySecret: Buffer.alloc(0) })),
+      failure(api.create({ ...idempotentRequest(), retrySecret: randomBytes(32) })),
+      failure(api.create({ ...idempotentRequest(), retrySecret: Buffer.alloc(0) })),
     ]);
 
     for (const refusal of refusals) {
@@ -72,34 +74,36 @@ describe("a repeated CreateSession", () => {
   });
 
   it("is refused once the session has ended", async () => {
-    const { token } = await api.create(once());
+    const { token } = await api.create(idempotentRequest());
     await api.revoke({ target: { $case: "token", value: token } });
 
-    expect(await failure(api.create(once()))).toMatchObject({ reason: "REQUEST_SUPERSEDED" });
+    expect(await failure(api.create(idempotentRequest()))).toMatchObject({
+      reason: "REQUEST_SUPERSEDED",
+    });
   });
 
   it("is refused with other arguments", async () => {
-    await api.create({ ...once(), attributes: new Map([["a", "1"]]) });
+    await api.create({ ...idempotentRequest(), attributes: new Map([["a", "1"]]) });
 
     for (const other of [{ aal: 1 }, { clientId: "x" }, { attributes: new Map([["a", "2"]]) }]) {
-      expect(await failure(api.create({ ...once(), ...other }))).toMatchObject({
+      expect(await failure(api.create({ ...idempotentRequest(), ...other }))).toMatchObject({
         code: "INVALID_ARGUMENT",
         reason: "REQUEST_ID_REUSED",
       });
     }
   });
 
-  it("takes the order of attributes for no difference, nor a policy's default name", async () => {
+  it("ignores the order of attributes, and whether the default policy is named", async () => {
     const first = await api.create({
-      ...once(),
+      ...idempotentRequest(),
       attributes: new Map([
         ["a", "1"],
         ["b", "2"],
       ]),
     });
 
-    const repeat = await api.create({
-      ...once(),
+    const retry = await api.create({
+      ...idempotentRequest(),
       policy: "default",
       attributes: new Map([
         ["b", "2"],
@@ -107,39 +111,39 @@ describe("a repeated CreateSession", () => {
       ]),
     });
 
-    expect(repeat.token).toBe(first.token);
+    expect(retry.token).toBe(first.token);
   });
 
-  it("is another call in another tenant", async () => {
-    const first = await api.create(once());
+  it("is a new request in another tenant", async () => {
+    const first = await api.create(idempotentRequest());
 
-    const other = await api.create({ ...once(), tenantId: `${subject}-2` });
+    const other = await api.create({ ...idempotentRequest(), tenantId: `${subject}-2` });
 
     expect(other.session?.sessionId).not.toBe(first.session?.sessionId);
   });
 
-  it("is no repeat without a request id", async () => {
-    const first = await api.create({ ...once(), requestId: "" });
-    const second = await api.create({ ...once(), requestId: "" });
+  it("is a new request without a request id", async () => {
+    const first = await api.create({ ...idempotentRequest(), requestId: "" });
+    const second = await api.create({ ...idempotentRequest(), requestId: "" });
 
     expect(second.token).not.toBe(first.token);
   });
 });
 
-describe("a repeated RotateSession", () => {
-  it("is handed the same successor, though the token it presents is dead", async () => {
-    const { token } = await api.create(once());
+describe("a retried RotateSession", () => {
+  it("returns the same successor, although the presented token is no longer valid", async () => {
+    const { token } = await api.create(idempotentRequest());
     const login = { token, trigger: RotationTrigger.LOGIN, requestId };
 
     const first = await api.rotate(login);
-    const repeat = await api.rotate(login);
+    const retry = await api.rotate(login);
 
-    expect(repeat).toMatchObject({ outcome: ValidationOutcome.VALID, token: first.token });
-    expect(repeat.recoveryToken).toBe(first.recoveryToken);
+    expect(retry).toMatchObject({ outcome: ValidationOutcome.VALID, token: first.token });
+    expect(retry.recoveryToken).toBe(first.recoveryToken);
   });
 
-  it("is another rotation with another trigger or another token", async () => {
-    const { token } = await api.create(once());
+  it("is a new rotation if the trigger or the token differs", async () => {
+    const { token } = await api.create(idempotentRequest());
     const first = await api.rotate({ token, trigger: RotationTrigger.LOGIN, requestId });
 
     const other = await api.rotate({ token, trigger: RotationTrigger.PERIODIC, requestId });
@@ -156,8 +160,8 @@ describe("a repeated RotateSession", () => {
     expect(validated.outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("is refused with other facts to raise", async () => {
-    const { token } = await api.create(once());
+  it("is refused with different authentication data", async () => {
+    const { token } = await api.create(idempotentRequest());
     const login = { token, trigger: RotationTrigger.LOGIN, requestId };
     await api.rotate({ ...login, aal: 1 });
 
@@ -167,7 +171,7 @@ describe("a repeated RotateSession", () => {
   });
 
   it("is refused once its successor has been retired", async () => {
-    const { token } = await api.create(once());
+    const { token } = await api.create(idempotentRequest());
     const login = { token, trigger: RotationTrigger.LOGIN, requestId };
     const first = await api.rotate(login);
     await api.rotate({ token: first.token, trigger: RotationTrigger.LOGIN });
@@ -176,9 +180,9 @@ describe("a repeated RotateSession", () => {
   });
 });
 
-describe("a repeated UpdateSession, RevokeSession and RevokeSubjectSessions", () => {
-  it("changes nothing and is told the same", async () => {
-    const { session, token } = await api.create(once());
+describe("a retried UpdateSession, RevokeSession and RevokeSubjectSessions", () => {
+  it("changes nothing and returns the original result", async () => {
+    const { session, token } = await api.create(idempotentRequest());
     const sessionId = session?.sessionId ?? "";
     const update = { sessionId, set: new Map([["a", "1"]]), invalidateCaches: true, requestId };
     const revoke = { target: { $case: "token", value: token }, requestId } as const;
@@ -193,7 +197,7 @@ describe("a repeated UpdateSession, RevokeSession and RevokeSubjectSessions", ()
     expect(sweeps[1]).toEqual(sweeps[0]);
   });
 
-  it("spares a login that came after the first", async () => {
+  it("does not revoke a login that followed the first attempt", async () => {
     const all = { tenantId: subject, subject, requestId };
     await api.create({ tenantId: subject, subject });
     await api.revokeSubject(all);
@@ -207,7 +211,7 @@ describe("a repeated UpdateSession, RevokeSession and RevokeSubjectSessions", ()
   });
 
   it("is refused with other arguments", async () => {
-    const { session } = await api.create(once());
+    const { session } = await api.create(idempotentRequest());
     const sessionId = session?.sessionId ?? "";
     await api.update({ sessionId, set: new Map([["a", "1"]]), requestId });
     await api.revokeSubject({ tenantId: subject, subject, requestId });

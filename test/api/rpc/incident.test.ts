@@ -1,5 +1,3 @@
-// The incident mode, as replicas, callers and SDKs meet it.
-
 import type { AuthorityOptions } from "#server/authority/create-authority.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import type { Store } from "#server/store/store.js";
@@ -26,21 +24,21 @@ const MINUTE = { seconds: 60n, nanos: 0 };
 const SECOND = { seconds: 1n, nanos: 0 };
 const NOTHING = { seconds: 0n, nanos: 0 };
 
-let isDeaf = false;
+let arePullsBlocked = false;
 let shared: Store | undefined;
 let sets = 0;
 let leaders: number[] = [];
 let holdBack: Promise<void> | undefined;
 
 beforeEach(() => {
-  isDeaf = false;
+  arePullsBlocked = false;
   shared = undefined;
   sets = 0;
   leaders = [];
   holdBack = undefined;
 });
 
-/** Every replica of a test works with the same data; `isDeaf` cuts the second one's pulls alone. */
+/** All instances of a test share one store. `arePullsBlocked` affects only the second instance. */
 const createStore: CreateStore = (options) => {
   const first = shared;
   if (first === undefined) {
@@ -59,11 +57,11 @@ const createStore: CreateStore = (options) => {
     ...boundStore(first),
     log: {
       onNotification: () => () => undefined,
-      pull: async (...question) => {
-        if (isDeaf) throw new StoreUnavailableError("Cannot pull: the test cut it", "no");
-        return await first.log.pull(...question);
+      pull: async (...request) => {
+        if (arePullsBlocked) throw new StoreUnavailableError("Cannot pull: the test cut it", "no");
+        return await first.log.pull(...request);
       },
-      pullHistory: (...question) => first.log.pullHistory(...question),
+      pullHistory: (...request) => first.log.pullHistory(...request),
     },
     setIncident: async (command) => {
       if (command.partition === 12) await holdBack;
@@ -85,7 +83,7 @@ async function setIncident(
   return await invoke(admin.setIncidentMode.bind(admin), { ...defaults, ...request });
 }
 
-/** The modes that the partitions have: one where all have the same. */
+/** Returns the distinct incident modes of the partitions. */
 async function modes(): Promise<ReadonlySet<string>> {
   const found = await Promise.all(
     Array.from({ length: 16 }, async (_, partition) => {
@@ -106,22 +104,22 @@ async function opened(api: SessionApi): Promise<WatchRevocationsResponse["body"]
   return first.body;
 }
 
-describe("a lower bound", () => {
-  it("comes with every Validate, Sync and Opened, at every replica", async () => {
+describe("a lowered staleness bound", () => {
+  it("is sent with every Validate, Sync and Opened, by every instance", async () => {
     const first = await startInstance();
     const second = await startInstance();
     const { token } = await first.api.create();
     await setIncident(first.api, { maxStaleness: SECOND });
 
     for (const { api } of [first, second]) {
-      // A Sync pulls before it answers, and so the replica has heard.
+      // A Sync pulls before it responds, so the instance now knows the mode.
       expect((await api.sync()).maxStaleness).toEqual(SECOND);
       expect((await api.validate(token)).maxStaleness).toEqual(SECOND);
       expect(await opened(api)).toMatchObject({ $case: "opened", value: { maxStaleness: SECOND } });
     }
   });
 
-  it("is known to an SDK with its next Sync, and so is its end", async () => {
+  it("reaches an SDK with its next Sync, and so does its end", async () => {
     const { api, address } = await startInstance();
     const service = deployment.sdk(address);
     await service.ready({ signal: AbortSignal.timeout(60_000) });
@@ -133,28 +131,28 @@ describe("a lower bound", () => {
   });
 });
 
-describe("what a replica that hears nothing grants", () => {
-  it("is nothing: what it answers may not be kept until it hears again", async () => {
+describe("an instance that missed the start of an incident", () => {
+  it("allows no caching until it can pull again", async () => {
     const { api } = await startInstance();
-    const deaf = await startInstance();
+    const isolated = await startInstance();
     const { token } = await api.create();
-    await eventually(async () => (await deaf.api.validate(token)).cacheable);
+    await eventually(async () => (await isolated.api.validate(token)).cacheable);
 
-    isDeaf = true;
+    arePullsBlocked = true;
     await setIncident(api, { stopCaching: true });
-    await eventually(async () => !(await deaf.api.validate(token)).cacheable);
+    await eventually(async () => !(await isolated.api.validate(token)).cacheable);
     await setIncident(api, { lasts: NOTHING });
-    expect((await deaf.api.validate(token)).cacheable).toBe(false);
+    expect((await isolated.api.validate(token)).cacheable).toBe(false);
 
-    isDeaf = false;
+    arePullsBlocked = false;
     const { outcome } = await eventually(async () => {
-      const answer = await deaf.api.validate(token);
-      return answer.cacheable && answer;
+      const response = await isolated.api.validate(token);
+      return response.cacheable && response;
     });
     expect(outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("is the mode's from its first answer on, where it starts during the incident", async () => {
+  it("applies the mode from its first response if it starts during the incident", async () => {
     const { api } = await startInstance();
     const { token } = await api.create();
     await setIncident(api, { stopCaching: true, stopCreating: true });
@@ -170,21 +168,21 @@ describe("what a replica that hears nothing grants", () => {
 });
 
 describe("stopped caching", () => {
-  it("lets a service start: ready means as fresh as the authority lets it be", async () => {
+  it("still lets a new service become ready", async () => {
     const { api, address } = await startInstance();
     const { token } = await api.create();
     await setIncident(api, { stopCaching: true });
     const service = deployment.sdk(address);
 
     await service.ready({ signal: AbortSignal.timeout(60_000) });
-    const answers = [await service.validate(token), await service.validate(token)];
+    const responses = [await service.validate(token), await service.validate(token)];
 
-    expect(answers).toMatchObject([{ source: "authority" }, { source: "authority" }]);
+    expect(responses).toMatchObject([{ source: "authority" }, { source: "authority" }]);
     await setIncident(api, { lasts: NOTHING });
     await warmCache(service, token);
   });
 
-  it("ends by itself, and caches answer again", async () => {
+  it("ends automatically, and cache hits resume", async () => {
     const { api, address } = await startInstance();
     const { token } = await api.create();
     const service = deployment.sdk(address);
@@ -218,8 +216,8 @@ describe("stopped creation", () => {
   });
 });
 
-describe("two calls at a time", () => {
-  it("are settled where one is overtaken half-way: the one that goes last holds everywhere", async () => {
+describe("two concurrent SetIncidentMode calls", () => {
+  it("leave the last one's mode in every partition if one is overtaken halfway", async () => {
     const { api } = await startInstance();
     const slow = await startInstance();
     let release: (() => void) | undefined;
@@ -235,7 +233,7 @@ describe("two calls at a time", () => {
     expect(await modes()).toEqual(new Set(["true undefined"]));
   });
 
-  it("cost a second round; a call alone is ranked by one partition and sets each once", async () => {
+  it("need a second round, whereas a single call gets its rank from one partition and writes each once", async () => {
     const { api } = await startInstance();
 
     await setIncident(api, { stopCaching: true });

@@ -31,7 +31,7 @@ import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { TestWatch } from "./watch-client.js";
 
-// So long that no test sees its end.
+// Longer than any test.
 const rateWindowMs = 3_600_000;
 
 /** A service key and its hash. */
@@ -40,7 +40,7 @@ function makeKey(): { readonly key: string; readonly hash: string } {
   return { key, hash: `sha256:${createHash("sha256").update(key).digest("hex")}` };
 }
 
-/** Brings a service key with every call, on a connection of its own. */
+/** Sends a service key with every call, on a separate connection. */
 function withKey(key: string): Partial<ClientOptions> {
   return {
     "grpc.use_local_subchannel_pool": 1,
@@ -60,10 +60,10 @@ function client(address: string, options: Partial<ClientOptions> = {}): SessionS
   return deployment.use(new SessionServiceClient(address, credentials.createInsecure(), options));
 }
 
-function expectRetryInfo(told: Failure, maxMs: number): void {
-  expect(told.code).toBe("RESOURCE_EXHAUSTED");
-  expect(told.retryAfterMs).toBeGreaterThan(0);
-  expect(told.retryAfterMs).toBeLessThanOrEqual(maxMs);
+function expectRetryInfo(error: Failure, maxMs: number): void {
+  expect(error.code).toBe("RESOURCE_EXHAUSTED");
+  expect(error.retryAfterMs).toBeGreaterThan(0);
+  expect(error.retryAfterMs).toBeLessThanOrEqual(maxMs);
 }
 
 describe("a flood from one caller at ten times its limit (S-39)", () => {
@@ -83,7 +83,7 @@ limits:
 `,
     });
     const flood = client(address, withKey(greedy.key));
-    const calm = client(address, withKey(modest.key));
+    const modestApi = client(address, withKey(modest.key));
     async function create(from: SessionServiceClient, subject: string) {
       const request = CreateSessionRequest.create({ tenantId: "acme", subject });
       return await invoke(from.createSession.bind(from), request);
@@ -92,17 +92,17 @@ limits:
       const request = ValidateSessionRequest.create({ tenantId: "acme", token });
       return await invoke(from.validateSession.bind(from), request);
     }
-    const kept = await create(flood, "greedy");
+    const greedySession = await create(flood, "greedy");
 
     const floods = Array.from({ length: 500 }, (_, number) => create(flood, `subject-${number}`));
     const others: Promise<ValidationOutcome>[] = Array.from({ length: 40 }, async (_, number) => {
-      const { token } = await create(calm, `modest-${number}`);
-      return (await validate(calm, token)).outcome;
+      const { token } = await create(modestApi, `modest-${number}`);
+      return (await validate(modestApi, token)).outcome;
     });
     const revoked = invoke(
       flood.revokeSession.bind(flood),
       RevokeSessionRequest.create({
-        target: { $case: "sessionId", value: kept.session?.sessionId ?? "" },
+        target: { $case: "sessionId", value: greedySession.session?.sessionId ?? "" },
         reason: RevocationReason.USER_LOGOUT,
       }),
     );
@@ -111,22 +111,22 @@ limits:
     const refused = results.filter(({ status }) => status === "rejected");
     expect(await Promise.all(others)).toEqual(others.map(() => ValidationOutcome.VALID));
     expect((await revoked).found).toBe(true);
-    // Some are refused for what was in flight, the rest at the limit.
+    // Some calls exceed the concurrency limit, and the rest exceed the rate limit.
     expect(results.length - refused.length).toBeLessThanOrEqual(49);
-    await fillUp(() => create(flood, "last"));
+    await callUntilRefused(() => create(flood, "last"));
     expectRetryInfo(await failure(create(flood, "late")), rateWindowMs);
     expect(await failure(create(flood, "late"))).toMatchObject({
       reason: "RATE_LIMITED",
       metadata: { limit: "creates_per_caller_max", bound: "50" },
     });
-    expect((await create(calm, "after")).token).not.toBe("");
+    expect((await create(modestApi, "after")).token).not.toBe("");
   });
 
   it("is refused before its messages are read", async () => {
     const greedy = makeKey();
-    let answer: (() => void) | undefined;
-    const answered = new Promise<void>((resolve) => (answer = resolve));
-    let asked = 0;
+    let release: (() => void) | undefined;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    let storeCalls = 0;
     const { address } = await deployment.startAuthority({
       configuration: `
 callers:
@@ -136,8 +136,8 @@ limits:
 `,
       createStore: wrappedStore({
         before: async () => {
-          asked += 1;
-          await answered;
+          storeCalls += 1;
+          await released;
         },
       }),
     });
@@ -145,7 +145,7 @@ limits:
     const token = formatToken(mintSessionId(0), randomSecret());
     const request = ValidateSessionRequest.create({ tenantId: "acme", token });
     const first = invoke(from.validateSession.bind(from), request);
-    await eventually(() => asked === 1);
+    await eventually(() => storeCalls === 1);
 
     const connection = connectHttp2(`http://${address}`);
     const second = connection.request({
@@ -155,7 +155,7 @@ limits:
       te: "trailers",
       authorization: `Bearer ${greedy.key}`,
     });
-    // The head of a message, of which no more comes.
+    // Only the start of a message is sent.
     second.write(Buffer.from([0, 0, 0, 1, 0]));
     const status = await new Promise((resolve) => {
       second.once("response", (headers) => {
@@ -163,14 +163,14 @@ limits:
       });
     });
     connection.destroy();
-    answer?.();
+    release?.();
 
     expect(Number(status)).toBe(Status.RESOURCE_EXHAUSTED);
     expect((await first).outcome).toBe(ValidationOutcome.NOT_FOUND);
   });
 
-  // The slots of subjects and sessions fill first, to their number: rate-limits.test.ts floods them.
-  it("leaves the memory as it was (S-39)", async () => {
+  // The fixed number of subject and session counters fills first. rate-limits.test.ts floods those.
+  it("does not increase memory use (S-39)", async () => {
     const greedy = makeKey();
     const { address } = await deployment.startAuthority({
       configuration: `
@@ -215,12 +215,11 @@ limits:
     for (let round = 0; round < 8; round += 1) await flood();
 
     expect(refused).toBe(8_000);
-    // A subject and a session id for each of 4,000 would be 3 MB.
+    // Retaining a subject and a session id for each of 4,000 calls would take 3 MB.
     expect((await heapBytes()) - before).toBeLessThan(1_500_000);
   });
 
-  /** Calls until it is refused. */
-  async function fillUp(call: () => Promise<unknown>): Promise<void> {
+  async function callUntilRefused(call: () => Promise<unknown>): Promise<void> {
     for (let count = 0; count < 100; count += 1) {
       const isRefused = await call().then(
         () => false,
@@ -233,7 +232,7 @@ limits:
 });
 
 describe("creations", () => {
-  it("of one subject are refused above the limit, logins included, others' are not", async () => {
+  it("and logins of one subject are refused above the limit, without affecting other subjects", async () => {
     const { api } = await deployment.startAuthority({
       limits: { createsPerSubjectMax: 3, rateWindowMs },
     });
@@ -245,12 +244,12 @@ describe("creations", () => {
       trigger: RotationTrigger.LOGIN,
       bindSubject: "alice",
     };
-    const told = [
+    const error = [
       await failure(api.create({ subject: "alice" })),
       await failure(api.rotate(login)),
     ];
 
-    for (const refused of told) {
+    for (const refused of error) {
       expectRetryInfo(refused, rateWindowMs);
       expect(refused).toMatchObject({
         reason: "RATE_LIMITED",
@@ -261,7 +260,7 @@ describe("creations", () => {
     expect((await api.create({ tenantId: "globex", subject: "alice" })).token).not.toBe("");
   });
 
-  it("are not limited for local callers where nothing is configured", async () => {
+  it("are not limited for local callers by default", async () => {
     const { api } = await deployment.startAuthority();
 
     const created = await Promise.all(
@@ -273,25 +272,25 @@ describe("creations", () => {
 });
 
 describe("updates and rotations", () => {
-  async function start3(): Promise<SessionApi> {
+  async function startWithMutationLimits(): Promise<SessionApi> {
     const limits = { changesPerCallerMax: 5, changesPerTenantMax: 3, rateWindowMs };
     return (await deployment.startAuthority({ limits })).api;
   }
 
-  /** Updates a session, each time to something else. */
+  /** Updates a session with a new value each time. */
   async function update(api: SessionApi, sessionId: string, tenantId: string): Promise<void> {
     await api.update({ sessionId, tenantId, set: new Map([["n", randomUUID()]]) });
   }
 
-  it("above the limits are refused and change nothing, and revoking goes on", async () => {
-    const api = await start3();
+  it("above the limits are refused and change nothing, while revocations still succeed", async () => {
+    const api = await startWithMutationLimits();
     const { token, session } = await api.create({ tenantId: "acme" });
     const other = await api.create({ tenantId: "globex" });
     const sessionId = session?.sessionId ?? "";
     for (let count = 0; count < 3; count += 1) await update(api, sessionId, "acme");
 
     const rotation = { token, tenantId: "acme", trigger: RotationTrigger.PERIODIC };
-    const told = [
+    const error = [
       await failure(update(api, sessionId, "acme")),
       await failure(api.rotate(rotation)),
     ];
@@ -300,8 +299,8 @@ describe("updates and rotations", () => {
     }
     const ofCaller = await failure(update(api, other.session?.sessionId ?? "", "globex"));
 
-    for (const refused of [...told, ofCaller]) expectRetryInfo(refused, rateWindowMs);
-    expect([...told, ofCaller].map(({ metadata }) => metadata["limit"])).toEqual([
+    for (const refused of [...error, ofCaller]) expectRetryInfo(refused, rateWindowMs);
+    expect([...error, ofCaller].map(({ metadata }) => metadata["limit"])).toEqual([
       "changes_per_tenant_max",
       "changes_per_tenant_max",
       "changes_per_caller_max",
@@ -310,8 +309,8 @@ describe("updates and rotations", () => {
     expect((await api.revoke({ target: { $case: "token", value: token } })).found).toBe(true);
   });
 
-  it("that change nothing use nothing up, so that garbage locks nobody out", async () => {
-    const api = await start3();
+  it("that change nothing do not count, so that invalid requests cannot lock a user out", async () => {
+    const api = await startWithMutationLimits();
     const { token } = await api.create({ tenantId: "acme" });
     for (let count = 0; count < 9; count += 1) {
       const garbage = formatToken(mintSessionId(0), randomSecret());
@@ -328,23 +327,23 @@ describe("updates and rotations", () => {
   });
 });
 
-describe("misses", () => {
-  it("above the limit are refused in place of the answer; the right token is answered", async () => {
+describe("validations that find no session", () => {
+  it("are refused above the limit, while a valid token is still accepted", async () => {
     const { api } = await deployment.startAuthority({
       limits: { missesPerSessionMax: 2, rateWindowMs },
     });
     const { token } = await api.create();
-    const stranger = await api.create({ tenantId: "globex" });
-    // The right session id with a secret that is not its own has to be asked for.
+    const foreign = await api.create({ tenantId: "globex" });
+    // Another tenant's token is well-formed, so only the store can reject it.
     for (let count = 0; count < 2; count += 1) {
-      expect((await api.validate(stranger.token)).outcome).toBe(ValidationOutcome.NOT_FOUND);
+      expect((await api.validate(foreign.token)).outcome).toBe(ValidationOutcome.NOT_FOUND);
     }
 
-    const told = await failure(api.validate(stranger.token));
-    const batch = await api.batch([{ token }, { token: stranger.token }]);
+    const error = await failure(api.validate(foreign.token));
+    const batch = await api.batch([{ token }, { token: foreign.token }]);
 
-    expectRetryInfo(told, rateWindowMs);
-    expect(told).toMatchObject({
+    expectRetryInfo(error, rateWindowMs);
+    expect(error).toMatchObject({
       reason: "RATE_LIMITED",
       metadata: { limit: "misses_per_session_max" },
     });
@@ -354,7 +353,7 @@ describe("misses", () => {
       ),
     ).toEqual(["response", "RATE_LIMITED"]);
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
-    expect((await api.validate(stranger.token, { tenantId: "globex" })).outcome).toBe(
+    expect((await api.validate(foreign.token, { tenantId: "globex" })).outcome).toBe(
       ValidationOutcome.VALID,
     );
     expect((await api.validate("garbage")).outcome).toBe(ValidationOutcome.MALFORMED);
@@ -362,7 +361,7 @@ describe("misses", () => {
 });
 
 describe("revocations of subjects without sessions", () => {
-  it("have a limit, above which only those that end something are let through", async () => {
+  it("have a limit, above which only revocations that end a session are accepted", async () => {
     const limits = { emptyRevocationsPerCallerMax: 2, rateWindowMs };
     const { api } = await deployment.startAuthority({ limits });
     for (const subject of ["a", "b"]) await api.revokeSubject({ subject });
@@ -418,7 +417,7 @@ describe("watches", () => {
 });
 
 describe("connections", () => {
-  it("above the limit are closed at once, and the others go on (S-40)", async () => {
+  it("above the limit are closed immediately, and the others stay open (S-40)", async () => {
     const { address } = await deployment.startAuthority({ limits: { connectionsMax: 2 } });
     const [first, second] = [deployment.api(address), deployment.api(address)];
     const { token } = await first.create();
@@ -434,7 +433,7 @@ describe("connections", () => {
 });
 
 describe("a request", () => {
-  it("is taken up to the limit in bytes and refused above it (S-40)", async () => {
+  it("is accepted up to the size limit and refused above it (S-40)", async () => {
     const limit = 131_072;
     const { api } = await deployment.startAuthority({ limits: { receiveBytesMax: limit } });
     const empty = ListSessionsRequest.encode(
@@ -444,17 +443,19 @@ describe("a request", () => {
       return "x".repeat(20_000 + bytes - empty);
     }
 
-    const taken = await failure(api.list({ tenantId: "a", subject: "", pageToken: token(limit) }));
+    const atLimit = await failure(
+      api.list({ tenantId: "a", subject: "", pageToken: token(limit) }),
+    );
     const refused = await failure(
       api.list({ tenantId: "a", subject: "", pageToken: token(limit + 1) }),
     );
 
-    expect(taken.code).toBe("INVALID_ARGUMENT");
+    expect(atLimit.code).toBe("INVALID_ARGUMENT");
     expect(refused.code).toBe("RESOURCE_EXHAUSTED");
   });
 });
 
-describe("a replica whose store is slow", () => {
+describe("an instance whose store is slow", () => {
   let open: () => void;
   let opened: Promise<void>;
   let waiting: number;
@@ -465,7 +466,7 @@ describe("a replica whose store is slow", () => {
     opened = new Promise((resolve) => (open = resolve));
   });
 
-  /** A replica for 16 calls at once, whose store answers when the test says so. */
+  /** Starts an instance that admits 16 concurrent calls, and whose store blocks until released. */
   async function startSlow(): Promise<{ readonly api: SessionApi; readonly address: string }> {
     const { address } = await deployment.startAuthority({
       limits: { callsInFlightMax: 16 },
@@ -481,7 +482,7 @@ describe("a replica whose store is slow", () => {
 
   let held: Promise<unknown>[];
 
-  /** Brings the calls that wait for the store to a number, with calls that are shed last. */
+  /** Raises the number of calls that wait for the store, using calls that are shed last. */
   async function fill(api: SessionApi, count: number): Promise<void> {
     while (held.length < count) held.push(api.revokeSubject());
     await eventually(() => waiting === count);
@@ -501,9 +502,9 @@ describe("a replica whose store is slow", () => {
     const order: string[] = [];
     for (const [count, name, call] of probes) {
       await fill(api, count);
-      const told = await failure(call());
-      expectRetryInfo(told, 750);
-      expect(told).toMatchObject({ reason: "OVERLOADED", metadata: { shed: name } });
+      const error = await failure(call());
+      expectRetryInfo(error, 750);
+      expect(error).toMatchObject({ reason: "OVERLOADED", metadata: { shed: name } });
       order.push(name);
     }
 
@@ -514,7 +515,7 @@ describe("a replica whose store is slow", () => {
     expect((await api.create()).token).not.toBe("");
   });
 
-  it("weighs a batch by its items, and lets Syncs and revocations by however heavy it is", async () => {
+  it("weighs a batch by its items, and admits Syncs and revocations regardless of that weight", async () => {
     const { api } = await startSlow();
     const token = formatToken(`00${"A".repeat(22)}`, "B".repeat(43));
     const items = Array.from({ length: 14 }, () => ({ token }));
@@ -532,7 +533,7 @@ describe("a replica whose store is slow", () => {
     expect((await api.batch([...items, ...items, ...items])).items).toHaveLength(42);
   });
 
-  it("admits each of them one call earlier", async () => {
+  it("admits each method just below its shedding threshold", async () => {
     const { api } = await startSlow();
     const calls: readonly (readonly [number, () => Promise<unknown>])[] = [
       [8, () => api.list({ pageSize: 1 })],
@@ -551,15 +552,15 @@ describe("a replica whose store is slow", () => {
     await expect(Promise.all(held)).resolves.toHaveLength(16);
   });
 
-  it("tells an SDK when to come back, and the SDK its caller", async () => {
+  it("returns a retry delay, which the SDK passes to its caller", async () => {
     const { api, address } = await startSlow();
     const service = deployment.sdk(address);
     await fill(api, 14);
 
-    const answer = await service.validate(formatToken(`00${"A".repeat(22)}`, "B".repeat(43)));
+    const release = await service.validate(formatToken(`00${"A".repeat(22)}`, "B".repeat(43)));
 
-    expect(answer).toMatchObject({ kind: "unavailable", reason: "overloaded" });
-    expect(answer.kind === "unavailable" ? answer.retryAfterMs : 0).toBeGreaterThanOrEqual(250);
+    expect(release).toMatchObject({ kind: "unavailable", reason: "overloaded" });
+    expect(release.kind === "unavailable" ? release.retryAfterMs : 0).toBeGreaterThanOrEqual(250);
     open();
     await Promise.all(held);
   });
@@ -600,7 +601,7 @@ tenants:
     });
     expect((await api.create({ tenantId: "globex" })).token).not.toBe("");
 
-    // Of another partition than alice, for good: its request id decides.
+    // The request id determines the partition, so it always differs from alice's.
     const { token } = await api.create({ subject: "", policy: "kiosk", requestId: "visitor" });
     const login = { token, trigger: RotationTrigger.LOGIN, bindSubject: "alice" };
     expect((await failure(api.rotate(login))).reason).toBe("TENANT_LIMIT_REACHED");

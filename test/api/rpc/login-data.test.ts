@@ -27,7 +27,7 @@ function map(entries: Record<string, string>): Map<string, string> {
 }
 
 /** Creates an anonymous session and returns a request that logs it in. */
-async function visit(attributes: Record<string, string> = {}) {
+async function prepareLogin(attributes: Record<string, string> = {}) {
   const { token } = await api.create({ subject: "", attributes: map(attributes) });
   return { token, trigger: RotationTrigger.LOGIN, bindSubject: subject, requestId: subject };
 }
@@ -35,7 +35,7 @@ async function visit(attributes: Record<string, string> = {}) {
 describe("the provider login of a session", () => {
   it("is stored by a creation and by a login, and survives an update", async () => {
     const created = await api.create({ subject, provider });
-    const bound = await api.rotate({ ...(await visit()), provider });
+    const bound = await api.rotate({ ...(await prepareLogin()), provider });
     await api.update({ sessionId: created.session?.sessionId ?? "", set: map({ a: "1" }) });
 
     for (const { token } of [created, bound]) {
@@ -58,7 +58,7 @@ describe("the provider login of a session", () => {
 describe("attributes at login", () => {
   it("are merged into those of the anonymous session, also on a retry", async () => {
     const login = {
-      ...(await visit({ cart: "7", state: "xyz", theme: "light" })),
+      ...(await prepareLogin({ cart: "7", state: "xyz", theme: "light" })),
       attributes: map({ theme: "dark", role: "buyer" }),
       removeAttributes: ["state"],
     };
@@ -73,7 +73,7 @@ describe("attributes at login", () => {
     ["too large in total", { more: "x".repeat(5000) }],
     ["a denied name", { password: "hunter2" }],
   ])("leave the anonymous session untouched if they are %s", async (_, attributes) => {
-    const login = await visit({ cart: "x".repeat(5000) });
+    const login = await prepareLogin({ cart: "x".repeat(5000) });
 
     const refused = await failure(api.rotate({ ...login, attributes: map(attributes) }));
 
@@ -89,7 +89,9 @@ describe.each([
   ["provider", { provider }],
 ])("%s in a rotation", (field, data) => {
   it("requires bind_subject", async () => {
-    const refused = await failure(api.rotate({ ...(await visit()), ...data, bindSubject: "" }));
+    const refused = await failure(
+      api.rotate({ ...(await prepareLogin()), ...data, bindSubject: "" }),
+    );
 
     expect(refused.metadata["field"]).toBe(field);
   });
@@ -102,7 +104,7 @@ describe.each([
   });
 
   it("distinguishes two requests with one request id", async () => {
-    const login = await visit();
+    const login = await prepareLogin();
     await api.rotate(login);
 
     expect((await failure(api.rotate({ ...login, ...data }))).reason).toBe("REQUEST_ID_REUSED");

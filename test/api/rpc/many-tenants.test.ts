@@ -9,14 +9,13 @@ import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
 
-// Shows one service of many tenants at a real authority (P-103, P-108, P-109).
+// Tests a multi-tenant service against a real authority (P-103, P-108, P-109).
 
 const L_MS = 3_000;
-const FIFTY = Array.from({ length: 50 }, (_, index) => `tenant-${index}`);
+const TENANT_IDS = Array.from({ length: 50 }, (_, index) => `tenant-${index}`);
 const READER = { name: "reader", roles: ["validator"], key: newServiceKey() };
 const WRITER = { name: "writer", roles: ["issuer", "revoker", "validator"], key: newServiceKey() };
-/** An address at which no stream opens. */
-const CUT = { watchTarget: "127.0.0.1:1" };
+const NO_STREAM = { watchTarget: "127.0.0.1:1" };
 
 /** Starts an authority at which the reader may see these tenants, and the writer all. */
 async function start(tenants: Tenants) {
@@ -51,25 +50,27 @@ async function logIn(writer: SessionClient, tenantId: string): Promise<string> {
 
 describe("one service with 50 tenants", () => {
   it.each([
-    ["named", FIFTY, {}, 1],
+    ["named", TENANT_IDS, {}, 1],
     ["all that it may see", "*", {}, 1],
-    ["by Sync alone", "*", CUT, 0],
+    ["by Sync alone", "*", NO_STREAM, 0],
   ] as const)(
-    "has one stream, one Sync a period, and each revocation within the bound: %s",
+    "uses one stream and one Sync per period, and gets each revocation within the bound: %s",
     async (...[, tenantIds, more, streams]) => {
       const { authority, writer } = await start("*");
       const startedMs = performance.now();
       const service = connect(authority, tenantIds, more);
-      const told: string[] = [];
+      const notifications: string[] = [];
       const tokens = new Map<string, string>();
-      for (const id of FIFTY) {
+      for (const id of TENANT_IDS) {
         const token = await logIn(writer, id);
-        const stranger = service.tenant(id === "tenant-0" ? "tenant-1" : "tenant-0");
+        const otherTenant = service.tenant(id === "tenant-0" ? "tenant-1" : "tenant-0");
         tokens.set(id, token);
-        service.tenant(id).onEnded(({ session }) => told.push(`${id} ${session.tenantId}`));
-        expect(await validationOutcome(stranger, token)).toBe("not-found");
+        service
+          .tenant(id)
+          .onEnded(({ session }) => notifications.push(`${id} ${session.tenantId}`));
+        expect(await validationOutcome(otherTenant, token)).toBe("not-found");
         await warmCache(service.tenant(id), token);
-        expect(await validationOutcome(stranger, token)).toBe("not-found");
+        expect(await validationOutcome(otherTenant, token)).toBe("not-found");
       }
 
       const lateMs = await Promise.all(
@@ -81,7 +82,8 @@ describe("one service with 50 tenants", () => {
         }),
       );
       await eventually(
-        () => told.length >= FIFTY.length && service.status().isStreaming === streams > 0,
+        () =>
+          notifications.length >= TENANT_IDS.length && service.status().isStreaming === streams > 0,
       );
 
       const { syncs, syncFailures, streamsOpened, streamsEnded } = service.status().counters;
@@ -90,15 +92,15 @@ describe("one service with 50 tenants", () => {
       expect(Math.max(...lateMs)).toBeLessThan(L_MS);
       expect(syncs - syncFailures).toBeLessThanOrEqual(Math.ceil(periods) + 1);
       expect(streamsOpened).toBeLessThanOrEqual(streams * (1 + streamsEnded));
-      expect(told.sort()).toEqual(FIFTY.map((id) => `${id} ${id}`).sort());
+      expect(notifications.sort()).toEqual(TENANT_IDS.map((id) => `${id} ${id}`).sort());
     },
   );
 });
 
-describe("a service of all that it may see", () => {
+describe("a service for all of its caller's tenants", () => {
   it("follows a reload of its rights by Sync alone", async () => {
     const { authority, writer, grant } = await start(["acme"]);
-    const service = connect(authority, "*", CUT);
+    const service = connect(authority, "*", NO_STREAM);
     const [lost, gained] = [await logIn(writer, "acme"), await logIn(writer, "globex")];
     await warmCache(service.tenant("acme"), lost);
     expect(service.status().coveredTenants).toBe(1);
@@ -113,30 +115,30 @@ describe("a service of all that it may see", () => {
     expect(await validationOutcome(service.tenant("acme"), lost)).toBe("unavailable");
   });
 
-  it("tells a tenant nothing of what it has revoked for another", async () => {
+  it("does not notify one tenant of a revocation that it made for another", async () => {
     const { writer } = await start("*");
     const token = await logIn(writer, "acme");
-    const heard: string[] = [];
+    const eventTenants: string[] = [];
     await writer.tenant("acme").revoke({ token });
-    for (const id of ["acme", "globex"]) writer.tenant(id).onRevoked(() => heard.push(id));
+    for (const id of ["acme", "globex"]) writer.tenant(id).onRevoked(() => eventTenants.push(id));
     await writer.tenant("acme").revokeSubject("ada");
 
     expect(await validationOutcome(writer.tenant("globex"), token)).toBe("not-found");
     expect(await validationOutcome(writer.tenant("acme"), token)).toBe("revoked");
-    expect(heard).toEqual(["acme"]);
+    expect(eventTenants).toEqual(["acme"]);
   });
 });
 
 describe("a validation for any tenant", () => {
-  it("says whose token it is, among the tenants of the client and of its caller", async () => {
+  it("returns the token's tenant, if both the client and its caller have that tenant", async () => {
     const { authority, writer } = await start(["acme", "globex", "initech"]);
     const tokens = await Promise.all(["globex", "initech", "hooli"].map((id) => logIn(writer, id)));
     async function ownersAt(tenantIds: Tenants): Promise<string[]> {
       const service = connect(authority, tenantIds);
-      const answers = await Promise.all(tokens.map((token) => service.validateAnyTenant(token)));
-      return answers.map((answer) => {
-        if (answer.kind === "unavailable") return answer.reason;
-        return answer.kind === "invalid" ? answer.outcome : answer.session.tenantId;
+      const results = await Promise.all(tokens.map((token) => service.validateAnyTenant(token)));
+      return results.map((result) => {
+        if (result.kind === "unavailable") return result.reason;
+        return result.kind === "invalid" ? result.outcome : result.session.tenantId;
       });
     }
 
@@ -145,16 +147,19 @@ describe("a validation for any tenant", () => {
     expect(await ownersAt(["acme", "hooli"])).toEqual(tokens.map(() => "caller-not-allowed"));
   });
 
-  it("is refused beside a tenant, and in a batch", async () => {
+  it("is refused together with a tenant id, and in a batch", async () => {
     const { authority, writer } = await start(["acme"]);
     const api = deployment.api(authority, { serviceKey: READER.key });
     const token = await logIn(writer, "acme");
     const any = { tenantId: "", anyTenant: { tenantIds: [] } };
 
     expect((await api.validate(token, any)).outcome).toBe(ValidationOutcome.VALID);
-    // Its own tenant must not get a list past the check of its rights.
-    const beside = api.validate(token, { tenantId: "acme", anyTenant: { tenantIds: ["hooli"] } });
-    expect(await failure(beside)).toMatchObject({ reason: "INVALID_FIELD" });
+    // Naming the caller's own tenant must not exempt the list from authorization.
+    const withTenantId = api.validate(token, {
+      tenantId: "acme",
+      anyTenant: { tenantIds: ["hooli"] },
+    });
+    expect(await failure(withTenantId)).toMatchObject({ reason: "INVALID_FIELD" });
     const batch = await api.batch([{ ...any, token }]);
     expect(batch.items).toMatchObject([{ result: { $case: "status", value: { code: 3 } } }]);
   });

@@ -58,7 +58,7 @@ async function read(): Promise<string> {
 }
 
 /** Makes a variety of calls, because some metrics have no series until they count something. */
-async function liveALittle(): Promise<void> {
+async function generateTraffic(): Promise<void> {
   const { token, session } = await api.create();
   await api.validate(token);
   await api.revoke({
@@ -78,15 +78,15 @@ async function liveALittle(): Promise<void> {
 describe("the authority's metrics", () => {
   it("are exactly those declared in INSTRUMENTS", async () => {
     await start({ policies: { strict: { maxSessionsPerSubject: 1, limitAction: "deny" } } });
-    await liveALittle();
+    await generateTraffic();
 
     const text = await read();
 
     const table = INSTRUMENTS.map(({ name, kind }) => [prometheusName(name), kind] as const);
     expect([...declaredMetrics(text)]).toEqual(table);
     // After these calls, every metric has a value, except those that need Redis or TLS.
-    const shown = new Set(parseSeries(text).map(({ name }) => name.replace(/_count$/, "")));
-    const silent = table.map(([name]) => name).filter((name) => !shown.has(name));
+    const scrapedNames = new Set(parseSeries(text).map(({ name }) => name.replace(/_count$/, "")));
+    const silent = table.map(([name]) => name).filter((name) => !scrapedNames.has(name));
     expect(silent).toEqual([...REDIS_ONLY, CERTIFICATE_EXPIRY]);
   });
 
@@ -104,7 +104,7 @@ describe("the authority's metrics", () => {
 
   it("have exactly the labels declared in INSTRUMENTS", async () => {
     await start();
-    await liveALittle();
+    await generateTraffic();
 
     const text = await read();
 
@@ -113,8 +113,8 @@ describe("the authority's metrics", () => {
     );
     for (const { name, labels } of parseSeries(text)) {
       const allowed = labelsOf.get(name) ?? labelsOf.get(name.replace(/_(bucket|count|sum)$/, ""));
-      const own = Object.keys(labels).filter((label) => label !== "le");
-      expect([name, own]).toEqual([name, allowed]);
+      const labelNames = Object.keys(labels).filter((label) => label !== "le");
+      expect([name, labelNames]).toEqual([name, allowed]);
     }
   });
 
@@ -342,22 +342,22 @@ describe("the authority's metrics", () => {
   });
 
   it("report a store outage, and can still be scraped during it", async () => {
-    let isAway = false;
+    let isUnreachable = false;
     await start({
       createStore: (options) => {
         const store = wrappedStore({})(options);
         return {
           ...store,
-          health: () => ({ ...store.health(), isConnected: !isAway }),
+          health: () => ({ ...store.health(), isConnected: !isUnreachable }),
           measure: async () => {
-            if (isAway) throw new StoreUnavailableError("away", "no");
+            if (isUnreachable) throw new StoreUnavailableError("away", "no");
             return await store.measure();
           },
           log: {
             ...store.log,
-            pull: async (...where) => {
-              if (isAway) throw new StoreUnavailableError("away", "no");
-              return await store.log.pull(...where);
+            pull: async (...args) => {
+              if (isUnreachable) throw new StoreUnavailableError("away", "no");
+              return await store.log.pull(...args);
             },
           },
         };
@@ -365,7 +365,7 @@ describe("the authority's metrics", () => {
     });
     expect(metricValue(await read(), "coatcheck_ready")).toBe(1);
 
-    isAway = true;
+    isUnreachable = true;
     await eventually(async () => metricValue(await read(), "coatcheck_ready") === 0);
 
     const text = await read();
@@ -413,9 +413,9 @@ describe("the metrics listener", () => {
       },
     });
 
-    const answer = await scrape(authority.metricsAddress ?? "");
+    const response = await scrape(authority.metricsAddress ?? "");
 
-    expect(answer).toEqual({ status: 500, contentType: "", text: "" });
+    expect(response).toEqual({ status: 500, contentType: "", text: "" });
     expect(lines).toEqual([
       expect.stringMatching(
         /^\{"at":"Error \| at .*collecting the metrics failed, so the scrape gets HTTP status 500$/,
@@ -425,14 +425,14 @@ describe("the metrics listener", () => {
   });
 
   it("queries the store once for concurrent scrapes", async () => {
-    let asked = 0;
+    let storeCalls = 0;
     await start({
       createStore: (options) => {
         const store = wrappedStore({})(options);
         return {
           ...store,
           measure: async () => {
-            asked += 1;
+            storeCalls += 1;
             return await store.measure();
           },
         };
@@ -441,10 +441,10 @@ describe("the metrics listener", () => {
     const address = authority.metricsAddress ?? "";
 
     // The requests are sent in one write, so that all of them arrive before the first response.
-    const answers = await pipelined(address, 8);
+    const responses = await pipelined(address, 8);
 
-    expect(answers).toBe(8);
-    expect(asked).toBe(1);
+    expect(responses).toBe(8);
+    expect(storeCalls).toBe(1);
   });
 
   it("keeps at most 16 connections open", async () => {
@@ -483,7 +483,7 @@ describe("the metrics listener", () => {
 describe("metrics on a non-loopback address with mutual TLS", () => {
   const suite = suiteDeployment();
   const ca = suite.certificateAuthority();
-  const stranger = suite.certificateAuthority("another authority");
+  const untrustedCa = suite.certificateAuthority("another authority");
   const server = ca.issue({ names: "IP:127.0.0.1" });
   const scraper = ca.issue({ names: "DNS:prometheus" });
   const everywhere = { host: "0.0.0.0", port: 0 };
@@ -496,36 +496,38 @@ describe("metrics on a non-loopback address with mutual TLS", () => {
   });
 
   it("are served to a client whose certificate is signed by the client CA", async () => {
-    expect(await ask({ ca: ca.cert, cert: scraper.cert, key: scraper.key })).toBe(200);
+    expect(await scrapeOverTls({ ca: ca.cert, cert: scraper.cert, key: scraper.key })).toBe(200);
   });
 
   it.each<[name: string, options: () => RequestOptions]>([
     ["missing", () => ({})],
-    ["from an untrusted CA", () => pair(stranger.issue({ names: "DNS:prometheus" }))],
+    ["from an untrusted CA", () => pair(untrustedCa.issue({ names: "DNS:prometheus" }))],
     ["expired", () => pair(ca.issue({ names: "DNS:prometheus", days: -1 }))],
     ["self-signed", () => pair(ca.selfSigned({ names: "DNS:prometheus" }))],
   ])("are refused to a client whose certificate is %s (S-25, S-26)", async (_name, options) => {
-    await expect(ask({ ca: ca.cert, ...options() })).rejects.toThrow();
+    await expect(scrapeOverTls({ ca: ca.cert, ...options() })).rejects.toThrow();
   });
 
   it("are refused over TLS 1.1 and in plaintext (S-25)", async () => {
     const client = { ca: ca.cert, cert: scraper.cert, key: scraper.key };
     const old = { minVersion: "TLSv1", maxVersion: "TLSv1.1", ciphers: "ALL@SECLEVEL=0" } as const;
 
-    await expect(ask({ ...client, ...old })).rejects.toThrow();
+    await expect(scrapeOverTls({ ...client, ...old })).rejects.toThrow();
     await expect(scrape(`127.0.0.1:${metricsPort()}`)).rejects.toThrow();
   });
 
   it("are served with the new server certificate after its files are replaced and reloaded (S-29)", async () => {
-    const renewed = stranger.issue({ names: "IP:127.0.0.1" });
+    const renewed = untrustedCa.issue({ names: "IP:127.0.0.1" });
     writeFileSync(server.keyPath, renewed.key);
     writeFileSync(server.certPath, renewed.cert);
     const client = { cert: scraper.cert, key: scraper.key };
 
     authority.reload();
 
-    await eventually(async () => (await ask({ ...client, ca: stranger.cert })) === 200);
-    await expect(ask({ ...client, ca: ca.cert })).rejects.toThrow();
+    await eventually(
+      async () => (await scrapeOverTls({ ...client, ca: untrustedCa.cert })) === 200,
+    );
+    await expect(scrapeOverTls({ ...client, ca: ca.cert })).rejects.toThrow();
   });
 
   function pair({ cert, key }: Certificate): RequestOptions {
@@ -536,7 +538,7 @@ describe("metrics on a non-loopback address with mutual TLS", () => {
     return (authority.metricsAddress ?? "").split(":").at(-1) ?? "";
   }
 
-  async function ask(options: RequestOptions): Promise<number> {
+  async function scrapeOverTls(options: RequestOptions): Promise<number> {
     const url = `https://127.0.0.1:${metricsPort()}/metrics`;
     return await new Promise<number>((resolve, reject) => {
       get(url, { ...options, agent: false }, (response) => {
@@ -554,11 +556,11 @@ describe("metrics on a non-loopback address without mutual TLS", () => {
     await expect(
       deployment.startAuthority({ metricsListen: { host: "0.0.0.0", port: 0 } }),
     ).rejects.toThrow("without client certificates, only loopback addresses are allowed");
-    const asked = await deployment.startAuthority({
+    const plaintext = await deployment.startAuthority({
       metricsListen: { host: "0.0.0.0", port: 0 },
       dangerousPlaintext: true,
     });
-    expect(asked.metricsAddress).toMatch(/^0\.0\.0\.0:\d+$/);
+    expect(plaintext.metricsAddress).toMatch(/^0\.0\.0\.0:\d+$/);
   });
 });
 

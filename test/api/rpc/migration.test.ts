@@ -55,11 +55,11 @@ describe("ExchangeSession", () => {
     const session = { subject: "alice", attributes: new Map([["cart", "7"]]) };
     await importOne(api, OLD, { session });
 
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 16 }, () => exchange(api, OLD, randomUUID())),
     );
 
-    const [token = "", ...others] = new Set(answers.map((answer) => answer.token));
+    const [token = "", ...others] = new Set(responses.map((response) => response.token));
     expect(others).toEqual([]);
     expect(await api.validate(token)).toMatchObject({ outcome: ValidationOutcome.VALID, session });
   });

@@ -93,13 +93,13 @@ describe("a tenant or subject precondition that is not met", () => {
     ],
   ])("gets the same response as a nonexistent session: %s", async (_name, condition) => {
     const partition = Number.parseInt(sessionId.slice(0, 2), 16);
-    const ghost = { sessionId: mintSessionId(partition), token: unknownToken(partition) };
+    const nonexistent = { sessionId: mintSessionId(partition), token: unknownToken(partition) };
     const before = await auditOf("acme");
 
-    const told = await callAll({ sessionId, token }, condition);
-    const unknown = await callAll(ghost, condition);
+    const results = await callAll({ sessionId, token }, condition);
+    const unknown = await callAll(nonexistent, condition);
 
-    expect(told).toEqual(unknown);
+    expect(results).toEqual(unknown);
     expect(await auditOf("acme")).toBe(before);
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
     expect((await api.get(sessionId)).session).toMatchObject({ version: 1n });

@@ -1,4 +1,4 @@
-// The stage that a revocation has reached when its caller is answered (I13).
+// Tests the propagation level that a revocation has reached when the call returns (I13).
 
 import type { Authority, AuthorityOptions } from "#server/authority/authority.js";
 import type { Store } from "#server/store/store.js";
@@ -15,7 +15,10 @@ async function start(
   options: AuthorityOptions = {},
 ): Promise<{ readonly authority: Authority; readonly api: SessionApi }> {
   const authority = await deployment.startAuthority({
-    createStore: (given) => ({ ...boundStore(storeUnderTest.create(given)), ...overrides }),
+    createStore: (storeOptions) => ({
+      ...boundStore(storeUnderTest.create(storeOptions)),
+      ...overrides,
+    }),
     ...options,
   });
   const { api } = authority;
@@ -40,7 +43,7 @@ const SLOW: Partial<Store> = {
 };
 
 describe("EVERYWHERE", () => {
-  it("is answered once no cache can hold a lease from before", async () => {
+  it("returns once no cache can hold an earlier lease", async () => {
     const { api } = await start({}, { maxStalenessMs: 1_000 });
     const { token } = await api.create();
     const startedAtMs = performance.now();
@@ -53,7 +56,7 @@ describe("EVERYWHERE", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
-  it("is reached by the SDK, also while a primary that was replaced may answer for seconds", async () => {
+  it("is reached through the SDK, even if a deposed primary may keep responding for seconds", async () => {
     const { authority } = await start(
       { stalePrimaryWindowMs: () => 2_500 },
       { maxStalenessMs: 1_000 },
@@ -68,7 +71,7 @@ describe("EVERYWHERE", () => {
     });
   });
 
-  it("is reached by every wait: a timer that runs a moment early ends none", async () => {
+  it("is reached even if a timer fires slightly early", async () => {
     const { api } = await start({}, { maxStalenessMs: 1_000 });
 
     const revoked = await Promise.all(
@@ -80,7 +83,7 @@ describe("EVERYWHERE", () => {
     );
   });
 
-  it("waits for all partitions where all sessions end", async () => {
+  it("waits for all partitions when all sessions are revoked", async () => {
     const { api } = await start({}, { maxStalenessMs: 1_000 });
     const revokeAll = api.admin.revokeAllSessions.bind(api.admin);
 
@@ -95,7 +98,7 @@ describe("EVERYWHERE", () => {
     expect(revoked.achieved).toBe(Propagation.EVERYWHERE);
   });
 
-  it("is never said while a primary that was replaced may answer without an end", async () => {
+  it("is never reported if a deposed primary may keep responding indefinitely", async () => {
     const { api } = await start(
       { stalePrimaryWindowMs: () => Infinity },
       { maxStalenessMs: 1_000 },
@@ -124,18 +127,18 @@ describe("EVERYWHERE", () => {
     });
   });
 
-  it("is never said where the store has changed hands while leases ran out", async () => {
-    const answers = ["replicated", "pending"] as const;
-    let asked = 0;
+  it("is never reported if the store failed over during the wait for leases", async () => {
+    const results = ["replicated", "pending"] as const;
+    let callCount = 0;
     const { api } = await start(
-      { replicate: () => Promise.resolve(answers[asked++] ?? "pending") },
+      { replicate: () => Promise.resolve(results[callCount++] ?? "pending") },
       { maxStalenessMs: 1_000 },
     );
 
     expect((await revoke(api, Propagation.EVERYWHERE)).achieved).toBe(Propagation.COMMITTED);
   });
 
-  it("is never said where replicas of the store lack it, and the rest is waited for", async () => {
+  it("is never reported if store replicas lack the revocation, but the call still waits for leases", async () => {
     const { api } = await start(
       { replicate: () => Promise.resolve("pending") },
       { maxStalenessMs: 1_000 },
@@ -153,15 +156,18 @@ describe("REPLICATED", () => {
     ["replicated", Propagation.REPLICATED],
     ["pending", Propagation.COMMITTED],
     ["alone", Propagation.COMMITTED],
-  ] as const)("is what a store that is %s has reached", async (replication, achieved) => {
-    const { api } = await start({ replicate: () => Promise.resolve(replication) });
+  ] as const)(
+    "is reported according to the store's replication result: %s",
+    async (replication, achieved) => {
+      const { api } = await start({ replicate: () => Promise.resolve(replication) });
 
-    const revoked = await revoke(api, Propagation.REPLICATED);
+      const revoked = await revoke(api, Propagation.REPLICATED);
 
-    expect(revoked.achieved).toBe(achieved);
-  });
+      expect(revoked.achieved).toBe(achieved);
+    },
+  );
 
-  it("is waited for again by a repeat", async () => {
+  it("is awaited again by a retry", async () => {
     let replication: "pending" | "replicated" = "pending";
     const { api } = await start({ replicate: () => Promise.resolve(replication) });
     const { token } = await api.create();
@@ -184,7 +190,7 @@ describe("REPLICATED", () => {
 });
 
 describe("a revocation that waits", () => {
-  it("is answered before its caller's deadline, with what is left", async () => {
+  it("returns before its caller's deadline, with the remaining wait", async () => {
     const { api } = await start(SLOW, { maxStalenessMs: 10_000 });
     const { token } = await api.create();
     const request = { target: { $case: "token", value: token } as const };
@@ -200,7 +206,7 @@ describe("a revocation that waits", () => {
     expect(leftMs).toBeLessThan(10_000);
   });
 
-  it("takes no place from other calls", async () => {
+  it("does not count towards the concurrency limit", async () => {
     const { authority, api } = await start(SLOW, { limits: { callsPerCallerMax: 1 } });
     const waiting: ReturnType<typeof revoke>[] = [];
 
@@ -218,7 +224,7 @@ describe("a revocation that waits", () => {
     }
   });
 
-  it("is answered when the server stops", async () => {
+  it("returns when the server stops", async () => {
     const { authority, api } = await start(SLOW);
     const { token } = await api.create();
     const waiting = revoke(api, Propagation.REPLICATED, token);

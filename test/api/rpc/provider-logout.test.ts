@@ -96,7 +96,7 @@ describe("RevokeProviderSessions", () => {
     expect(await outcomes(api, sessions)).toEqual(expected);
   });
 
-  it("ends no session of another tenant, issuer or client, and takes no sub for a sid", async () => {
+  it("ends no session of another tenant, issuer or client, and does not confuse sub with sid", async () => {
     const api = await start();
     const session = await api.create({ subject, provider });
 

@@ -35,7 +35,7 @@ describe("GetSession and ListSessions", () => {
     expect((await api.list({ subject })).sessions).toEqual([]);
   });
 
-  it("do not know a session id that names nothing, and refuse what is none", async () => {
+  it("do not find an unknown session id, and reject a malformed one", async () => {
     expect(await failure(api.get("00" + "a".repeat(22)))).toMatchObject({
       code: "NOT_FOUND",
       reason: "SESSION_NOT_FOUND",
@@ -64,11 +64,11 @@ describe("GetSession and ListSessions", () => {
     expect([...listed].sort()).toEqual([...ids].sort());
   });
 
-  it("list no more on a page than a client takes by default, which is 4 MB", async () => {
+  it("keep a page below gRPC's default message limit of 4 MB", async () => {
     const attributes = new Map([["a", "x".repeat(8_000)]]);
     const ids: string[] = [];
     for (let batch = 0; batch < 50; batch += 1) {
-      // A busy machine refuses more than it can take.
+      // Create in batches, because a busy machine sheds load.
       const created = Array.from({ length: 10 }, () =>
         api.create({ subject, policy: "endless", attributes }),
       );

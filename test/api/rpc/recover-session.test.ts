@@ -27,7 +27,7 @@ beforeEach(() => {
   subject = randomUUID();
 });
 
-/** An authority whose clock goes on by `aheadMs`: nobody waits for a session to idle out. */
+/** Starts an authority whose clock is offset by `aheadMs`, so that tests need not wait. */
 async function start(options: AuthorityOptions = {}): Promise<SessionApi> {
   const { api } = await deployment.startAuthority({
     createStore: createMemoryStore,
@@ -38,8 +38,7 @@ async function start(options: AuthorityOptions = {}): Promise<SessionApi> {
   return api;
 }
 
-/** A session that has idled out, with its tokens. */
-async function idledOut(api: SessionApi, request: Partial<CreateSessionRequest> = {}) {
+async function createIdleExpired(api: SessionApi, request: Partial<CreateSessionRequest> = {}) {
   const created = await api.create({ subject, ...request });
   aheadMs += POLICY.idleTimeoutMs;
   return { ...created, sessionId: created.session?.sessionId ?? "" };
@@ -49,7 +48,12 @@ describe("RecoverSession", () => {
   it("continues the session as a new one, with its state and new tokens", async () => {
     const api = await start();
     const attributes = new Map([["cart", "7"]]);
-    const former = await idledOut(api, { attributes, clientId: "web", aal: 2, amr: ["otp"] });
+    const former = await createIdleExpired(api, {
+      attributes,
+      clientId: "web",
+      aal: 2,
+      amr: ["otp"],
+    });
     expect((await api.validate(former.token)).outcome).toBe(ValidationOutcome.EXPIRED_IDLE);
 
     const recovered = await api.recover({ recoveryToken: former.recoveryToken });
@@ -72,7 +76,7 @@ describe("RecoverSession", () => {
       session: { attributes },
       issued: former.revision,
     });
-    // A request with the old token that was on its way must not log the user out.
+    // An in-flight request with the old token must not log the user out.
     expect(await api.validate(former.token)).toMatchObject({
       outcome: ValidationOutcome.ROTATED,
       ended: { reason: RevocationReason.REPLACED },
@@ -81,7 +85,7 @@ describe("RecoverSession", () => {
 
   it("can be done again with the new recovery token, and with no other", async () => {
     const api = await start();
-    const { recoveryToken } = await idledOut(api);
+    const { recoveryToken } = await createIdleExpired(api);
     const first = await api.recover({ recoveryToken });
 
     expect(await api.recover({ recoveryToken })).toMatchObject({
@@ -96,24 +100,24 @@ describe("RecoverSession", () => {
     });
   });
 
-  it("hands one of 16 calls the tokens, and every repeat of that one the same", async () => {
+  it("returns the tokens to one of 16 concurrent calls, and to every retry of that call", async () => {
     const api = await start();
-    const { recoveryToken } = await idledOut(api);
+    const { recoveryToken } = await createIdleExpired(api);
 
     const calls = Array.from({ length: 16 }, async (_, index) => {
       const requestId = `r-${index}`;
       return { requestId, ...(await api.recover({ recoveryToken, requestId })) };
     });
-    const answers = await Promise.all(calls);
+    const responses = await Promise.all(calls);
 
-    const winners = answers.filter(({ outcome }) => outcome === ValidationOutcome.VALID);
+    const winners = responses.filter(({ outcome }) => outcome === ValidationOutcome.VALID);
     const [winner] = winners;
     expect(winners).toHaveLength(1);
-    expect(new Set(answers.map(({ outcome }) => outcome))).toEqual(
+    expect(new Set(responses.map(({ outcome }) => outcome))).toEqual(
       new Set([ValidationOutcome.VALID, ValidationOutcome.ROTATED]),
     );
-    const repeat = await api.recover({ recoveryToken, requestId: winner?.requestId ?? "" });
-    expect(repeat).toMatchObject({
+    const retry = await api.recover({ recoveryToken, requestId: winner?.requestId ?? "" });
+    expect(retry).toMatchObject({
       outcome: ValidationOutcome.VALID,
       token: winner?.token,
       recoveryToken: winner?.recoveryToken,
@@ -122,9 +126,9 @@ describe("RecoverSession", () => {
     expect((await api.list({ subject })).sessions).toHaveLength(1);
   });
 
-  it("answers what is no recovery token, or of nobody, of another tenant, or too late", async () => {
+  it("reports a recovery token that is malformed, unknown, of another tenant or expired", async () => {
     const api = await start();
-    const { token, recoveryToken } = await idledOut(api);
+    const { token, recoveryToken } = await createIdleExpired(api);
     const other = await api.create({ subject });
     const forged = `ccr1_${other.token.slice(4, 28)}${recoveryToken.slice(29)}`;
 
@@ -147,9 +151,9 @@ describe("RecoverSession", () => {
     );
   });
 
-  it("never brings back what was revoked, and says why it ended", async () => {
+  it("never recovers a revoked session, and reports why it ended", async () => {
     const api = await start();
-    const { recoveryToken } = await idledOut(api);
+    const { recoveryToken } = await createIdleExpired(api);
     await api.revokeSubject({ subject, reason: RevocationReason.CREDENTIAL_CHANGE });
 
     expect(await api.recover({ recoveryToken })).toMatchObject({
@@ -160,9 +164,9 @@ describe("RecoverSession", () => {
     });
   });
 
-  it("ends the session of whoever was first, once the token comes back late (P-107)", async () => {
+  it("ends the recovered session if its recovery token is reused later (P-107)", async () => {
     const api = await start();
-    const { recoveryToken } = await idledOut(api);
+    const { recoveryToken } = await createIdleExpired(api);
     const { token } = await api.recover({ recoveryToken });
     aheadMs += 30_000;
 
@@ -174,7 +178,7 @@ describe("RecoverSession", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
-  it("leaves a session that lives alone", async () => {
+  it("leaves an active session unchanged", async () => {
     const api = await start();
     const { token, recoveryToken } = await api.create({ subject });
 
@@ -185,12 +189,12 @@ describe("RecoverSession", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("is refused once the policy allows it no more", async () => {
+  it("is refused once the policy no longer allows it", async () => {
     const shared: { store?: Store } = {};
     const api = await start({
       createStore: (options) => (shared.store = createMemoryStore(options)),
     });
-    const { recoveryToken } = await idledOut(api);
+    const { recoveryToken } = await createIdleExpired(api);
     const strict = await start({
       createStore: (options) => boundStore(shared.store ?? createMemoryStore(options)),
       policies: { default: { ...POLICY, recoveryWindowMs: 0 } },
@@ -202,7 +206,7 @@ describe("RecoverSession", () => {
     });
   });
 
-  it("bounds the guesses at one session, and answers its holder all the same", async () => {
+  it("rate limits guesses at one session, but still accepts the right token", async () => {
     const api = await start({ limits: { missesPerSessionMax: 2, rateWindowMs: 600_000 } });
     const former = await api.create({ subject });
     const { recoveryToken } = await api.rotate({
@@ -225,10 +229,10 @@ describe("RecoverSession", () => {
     expect((await api.recover({ recoveryToken })).outcome).toBe(ValidationOutcome.VALID);
   });
 
-  it("counts as a change of its caller, once it was made", async () => {
+  it("counts towards the caller's mutation limit only if it succeeds", async () => {
     const api = await start({ limits: { changesPerCallerMax: 1, rateWindowMs: 600_000 } });
     const first = await api.create({ subject });
-    const second = await idledOut(api);
+    const second = await createIdleExpired(api);
     await api.recover({ recoveryToken: "garbage" });
 
     const recovered = await api.recover({ recoveryToken: first.recoveryToken });
@@ -244,7 +248,7 @@ describe("RecoverSession", () => {
 describe("RevokeSession of an id from before a recovery", () => {
   it("ends the recovered session and names it", async () => {
     const api = await start();
-    const { sessionId, recoveryToken } = await idledOut(api);
+    const { sessionId, recoveryToken } = await createIdleExpired(api);
     const recovered = await api.recover({ recoveryToken });
 
     const revoked = await api.revoke({ target: { $case: "sessionId", value: sessionId } });

@@ -1,4 +1,5 @@
-// Refusals that an SDK finds in answers it has: audited and counted here, and never a use (S-31).
+// The authority audits and counts refusals that an SDK decides from its cache, and never treats
+// them as touches (S-31).
 
 import type { SessionClient } from "#client/session-client.js";
 import type { Authority } from "#server/authority/create-authority.js";
@@ -53,7 +54,7 @@ function refusal(sessionId: string, overrides: Partial<ReportRefusalsRequest_Ite
   return { ...ReportRefusalsRequest_Item.create({ sessionId, outcome, count: 1 }), ...overrides };
 }
 
-/** The entries about mismatches, once there are so many. */
+/** Waits for `count` audit entries about mismatches, and returns them. */
 async function entries(count: number): Promise<readonly AuditEvent[]> {
   return await eventually(async () => {
     const list = issuer.admin.listAuditEvents.bind(issuer.admin);
@@ -64,7 +65,7 @@ async function entries(count: number): Promise<readonly AuditEvent[]> {
 }
 
 /** The metric of refusals in caches, by outcome. */
-async function counted(): Promise<Readonly<Record<string, number>>> {
+async function refusalCounts(): Promise<Readonly<Record<string, number>>> {
   const { text } = await scrape(authority.metricsAddress ?? "");
   const series = parseSeries(text).filter(({ name }) => name === "coatcheck_cache_refusals_total");
   return Object.fromEntries(
@@ -73,7 +74,7 @@ async function counted(): Promise<Readonly<Record<string, number>>> {
 }
 
 describe("a refusal that the SDK finds", () => {
-  it("is counted by its outcome where it is routine", async () => {
+  it("is counted by its outcome if it is routine", async () => {
     const { token, session } = await issuer.create({ device: HOME, clientId: "web" });
     await sdk.ready();
     expect(await sdk.validate(token)).toMatchObject({ kind: "valid" });
@@ -84,22 +85,22 @@ describe("a refusal that the SDK finds", () => {
     await eventually(() => sdk.peek(token)?.kind === "invalid");
     await sdk.close();
 
-    const numbers = await counted();
+    const numbers = await refusalCounts();
     expect(numbers).toMatchObject({ "insufficient-aal": 1, "not-found": 1 });
     expect(numbers["revoked"]).toBeGreaterThanOrEqual(1);
   });
 });
 
 describe("a mismatch that the SDK finds", () => {
-  it("leaves one counted entry with the fields that differ, and no use", async () => {
+  it("creates one audit entry with a count and the differing fields, and does not touch the session", async () => {
     const { token, session } = await issuer.create({ device: HOME });
     const sessionId = session?.sessionId ?? "";
     await sdk.ready();
-    for (let seen = 0; seen < 5; seen += 1) {
-      const answer = await sdk.validate(token, {
+    for (let attempt = 0; attempt < 5; attempt += 1) {
+      const result = await sdk.validate(token, {
         binding: { ipAddress: "203.0.113.9", userAgent: "curl", deviceId: "" },
       });
-      expect(answer).toMatchObject({ kind: "invalid", outcome: "binding-mismatch" });
+      expect(result).toMatchObject({ kind: "invalid", outcome: "binding-mismatch" });
     }
     await sdk.close();
 
@@ -115,7 +116,7 @@ describe("a mismatch that the SDK finds", () => {
     ]);
     expect((await issuer.get(sessionId)).session?.lastSeenAt).toEqual(session?.lastSeenAt);
     expect(sdk.status().counters).toMatchObject({ refusalsReported: 5, refusalsDropped: 0 });
-    expect(await counted()).toEqual({ "binding-mismatch": 5 });
+    expect(await refusalCounts()).toEqual({ "binding-mismatch": 5 });
   });
 });
 
@@ -132,7 +133,7 @@ describe("a report of refusals", () => {
     ]);
   });
 
-  it("loses no session where it is full, nor where two instances report at once", async () => {
+  it("loses no session if it is full, or if two clients report concurrently", async () => {
     const omitted = 1;
     const reports = [0, 1].map(() => ({
       items: Array.from({ length: 64 }, () => refusal(mintSessionId(3))),
@@ -148,7 +149,7 @@ describe("a report of refusals", () => {
     );
   });
 
-  it("tells the routine refusals as numbers, which leave no entry", async () => {
+  it("carries routine refusals as counts, which create no audit entry", async () => {
     await report({
       counts: [
         { outcome: ValidationOutcome.REVOKED, count: 3 },
@@ -158,20 +159,20 @@ describe("a report of refusals", () => {
     });
 
     expect(await entries(1)).toHaveLength(1);
-    expect(await counted()).toEqual({
+    expect(await refusalCounts()).toEqual({
       "binding-mismatch": 1,
       revoked: 3,
       "insufficient-aal": 1,
     });
   });
 
-  it("is for the caller's own tenants alone (S-28)", async () => {
+  it("is accepted only for the caller's own tenants (S-28)", async () => {
     expect(await failure(report({ tenantId: "globex" }))).toMatchObject({
       reason: "CALLER_NOT_ALLOWED",
     });
   });
 
-  it("takes no other outcome, no number without bound and no word of its own", async () => {
+  it("is rejected with an unsupported outcome, an excessive count or free text", async () => {
     const { session } = await issuer.create();
     const sessionId = session?.sessionId ?? "";
 
@@ -198,8 +199,8 @@ describe("a report of refusals", () => {
       [[{ ...revoked, count: 0 }], "counts.count"],
       [Array.from({ length: 11 }, () => revoked), "counts"],
     ] as const) {
-      const told = failure(report({ counts: [...counts] }));
-      expect(await told).toMatchObject({ metadata: { field } });
+      const error = failure(report({ counts: [...counts] }));
+      expect(await error).toMatchObject({ metadata: { field } });
     }
   });
 });

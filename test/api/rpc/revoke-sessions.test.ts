@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 
 describe("RevokeSession", () => {
-  it("ends a session by its token, and says how far that has reached", async () => {
+  it("ends a session by its token, and reports the propagation level", async () => {
     const { token } = await api.create({ subject });
 
     const revoked = await api.revoke({
@@ -36,7 +36,7 @@ describe("RevokeSession", () => {
     });
   });
 
-  it("says so where the session was revoked before", async () => {
+  it("reports that the session was already revoked", async () => {
     const { token } = await api.create({ subject });
     const target = { $case: "token", value: token } as const;
     const first = await api.revoke({ target });
@@ -46,7 +46,7 @@ describe("RevokeSession", () => {
     expect(second).toMatchObject({ found: true, alreadyRevoked: true, revision: first.revision });
   });
 
-  it("finds nothing for a token that is none, or whose secret is unknown", async () => {
+  it("finds nothing for a malformed token or an unknown secret", async () => {
     const { token, session } = await api.create({ subject });
 
     const malformed = await api.revoke({ target: { $case: "token", value: "nonsense" } });
@@ -77,18 +77,18 @@ describe("RevokeSession", () => {
 });
 
 describe("RevokeSubjectSessions", () => {
-  it("logs out everywhere but here", async () => {
-    const here = await api.create({ subject });
-    const there = await api.create({ subject });
+  it("ends all of the subject's sessions except the current one", async () => {
+    const current = await api.create({ subject });
+    const other = await api.create({ subject });
 
     const revoked = await api.revokeSubject({
       subject,
-      scope: { $case: "exceptSessionId", value: here.session?.sessionId ?? "" },
+      scope: { $case: "exceptSessionId", value: current.session?.sessionId ?? "" },
     });
 
     expect(revoked.achieved).toBe(Propagation.COMMITTED);
-    expect((await api.validate(here.token)).outcome).toBe(ValidationOutcome.VALID);
-    expect((await api.validate(there.token)).outcome).toBe(ValidationOutcome.REVOKED);
+    expect((await api.validate(current.token)).outcome).toBe(ValidationOutcome.VALID);
+    expect((await api.validate(other.token)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
   it("ends the sessions of one device, over several batches", async () => {
@@ -97,7 +97,7 @@ describe("RevokeSubjectSessions", () => {
     for (let count = 0; count < 130; count += 1) {
       lost.push((await api.create({ subject, policy: "endless", device })).token);
     }
-    const kept = await api.create({ subject, policy: "endless" });
+    const unaffected = await api.create({ subject, policy: "endless" });
 
     const revoked = await api.revokeSubject({
       subject,
@@ -112,7 +112,7 @@ describe("RevokeSubjectSessions", () => {
           result?.$case === "response" && result.value.outcome === ValidationOutcome.REVOKED,
       ),
     ).toBe(true);
-    expect((await api.validate(kept.token)).outcome).toBe(ValidationOutcome.VALID);
+    expect((await api.validate(unaffected.token)).outcome).toBe(ValidationOutcome.VALID);
   });
 
   it("refuses an empty device id, which would mean every session without a device", async () => {
@@ -123,7 +123,7 @@ describe("RevokeSubjectSessions", () => {
     expect((await refused).metadata).toMatchObject({ field: "device_id" });
   });
 
-  it("refuses to spare a session of somebody else", async () => {
+  it("refuses to exempt another subject's session", async () => {
     const mallory = await api.create({ subject: `${subject}-2` });
     await api.create({ subject });
 

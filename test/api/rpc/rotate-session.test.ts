@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 
 describe("RotateSession", () => {
-  it("replaces the token and leaves the previous one its grace", async () => {
+  it("replaces the token, and accepts the previous one during the grace period", async () => {
     const { token } = await api.create({ subject });
 
     const rotated = await api.rotate({ token, trigger: RotationTrigger.PERIODIC });
@@ -29,7 +29,7 @@ describe("RotateSession", () => {
     expect(await api.validate(rotated.token)).toMatchObject({ superseded: false });
   });
 
-  it("hands concurrent tabs the same successor", async () => {
+  it("returns the same successor to concurrent tabs", async () => {
     const { token } = await api.create({ subject });
 
     const tabs = await Promise.all(
@@ -39,7 +39,7 @@ describe("RotateSession", () => {
     expect(new Set(tabs.map((tab) => tab.token)).size).toBe(1);
   });
 
-  it("kills the old token at login and raises the facts (S-06)", async () => {
+  it("invalidates the old token at login, and upgrades the authentication data (S-06)", async () => {
     const { token, session } = await api.create({ subject, aal: 1, amr: ["pwd"] });
     const seconds = BigInt(Math.floor(Date.now() / 1000));
 
@@ -65,7 +65,7 @@ describe("RotateSession", () => {
     );
   });
 
-  it("replaces the recovery token where the policy allows recovery", async () => {
+  it("replaces the recovery token if the policy allows recovery", async () => {
     const { token, recoveryToken } = await api.create({ subject, policy: "recoverable" });
 
     const rotated = await api.rotate({ token, trigger: RotationTrigger.LOGIN });
@@ -74,7 +74,7 @@ describe("RotateSession", () => {
     expect(rotated.recoveryToken).not.toBe(recoveryToken);
   });
 
-  it("needs a trigger, and raises nothing with PERIODIC", async () => {
+  it("requires a trigger, and rejects a step-up with PERIODIC", async () => {
     const { token } = await api.create({ subject });
     const periodic = { token, trigger: RotationTrigger.PERIODIC };
 
@@ -98,13 +98,13 @@ describe("RotateSession", () => {
     expect(await api.validate(token)).toMatchObject({ superseded: false });
   });
 
-  it("answers MALFORMED and NOT_FOUND in band", async () => {
+  it("returns MALFORMED and NOT_FOUND as outcomes, not as errors", async () => {
     const { token } = await api.create({ subject });
-    const stranger = await api.create({ subject: `${subject}-2` });
-    await api.revoke({ target: { $case: "token", value: stranger.token } });
+    const other = await api.create({ subject: `${subject}-2` });
+    await api.revoke({ target: { $case: "token", value: other.token } });
 
     const malformed = await api.rotate({ token: `${token}x`, trigger: RotationTrigger.LOGIN });
-    const revoked = await api.rotate({ token: stranger.token, trigger: RotationTrigger.LOGIN });
+    const revoked = await api.rotate({ token: other.token, trigger: RotationTrigger.LOGIN });
 
     expect(malformed).toMatchObject({ outcome: ValidationOutcome.MALFORMED, token: "" });
     expect(revoked).toMatchObject({ outcome: ValidationOutcome.REVOKED, token: "" });

@@ -29,18 +29,18 @@ const otherCa = suite.certificateAuthority("another authority");
 const certificate = ca.issue({ names: NAMES });
 const authority = await suite.startAuthority();
 
-interface Front {
+interface TlsTerminator {
   readonly target: string;
   /** The server names of all handshakes; false for a handshake without one. */
   readonly names: ReadonlySet<unknown>;
 }
 
 /** Starts a TLS terminator in front of a plaintext server. */
-async function startFront(
+async function startTlsTerminator(
   host: string,
   { cert, key } = certificate,
   backend = authority.address,
-): Promise<Front> {
+): Promise<TlsTerminator> {
   const names = new Set<unknown>();
   const server = createServer({ cert, key, ALPNProtocols: ["h2"] }, (socket) => {
     names.add(socket.servername);
@@ -90,7 +90,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
   it.each(["", "dns:///", host.startsWith("[") ? "ipv6:" : "ipv4:"])(
     "has no server name from the SDK, with the prefix '%s'",
     async (prefix) => {
-      const { target, names } = await startFront(host);
+      const { target, names } = await startTlsTerminator(host);
 
       await createSessionAt(prefix + target);
 
@@ -99,7 +99,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
   );
 
   it("has no server name from the CLI", async () => {
-    const { target, names } = await startFront(host);
+    const { target, names } = await startTlsTerminator(host);
     const args = ["--target", target, "--ca", ca.path, "sessions", "list", "acme", "ada"];
 
     const child = deployment.startCli(args);
@@ -109,7 +109,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
   });
 
   it("has no server name from the health check", async () => {
-    const { target, names } = await startFront(host);
+    const { target, names } = await startTlsTerminator(host);
     const { certPath, keyPath } = certificate;
     const env = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
 
@@ -122,7 +122,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
   it("has no server name from the OTLP exporters of traces and metrics", async () => {
     await using receiver = await startOtlpReceiver("grpc");
     const collector = receiver.env["OTEL_EXPORTER_OTLP_ENDPOINT"];
-    const { target, names } = await startFront(host, certificate, collector);
+    const { target, names } = await startTlsTerminator(host, certificate, collector);
     const child = deployment.startChild("server/src/main.ts", {
       env: {
         ...receiver.env,
@@ -147,21 +147,21 @@ describe.each(HOSTS)("TLS to %s", (host) => {
   it.each(["DNS:localhost", "IP:127.0.0.2,IP:::2", "DNS:127.0.0.1"])(
     "refuses a certificate for %s",
     async (names) => {
-      const { target } = await startFront(host, ca.issue({ names }));
+      const { target } = await startTlsTerminator(host, ca.issue({ names }));
 
       expect(await callWith(target)).toContain("ERR_TLS_CERT_ALTNAME_INVALID");
     },
   );
 
   it("refuses a certificate from another CA", async () => {
-    const { target } = await startFront(host, otherCa.issue({ names: NAMES }));
+    const { target } = await startTlsTerminator(host, otherCa.issue({ names: NAMES }));
 
     expect(await callWith(target)).toContain("unable to verify the first certificate");
   });
 
   it("sends and verifies an overridden server name", async () => {
-    const named = await startFront(host, ca.issue({ names: "DNS:sessions.example" }));
-    const unnamed = await startFront(host);
+    const named = await startTlsTerminator(host, ca.issue({ names: "DNS:sessions.example" }));
+    const unnamed = await startTlsTerminator(host);
     const override = { "grpc.ssl_target_name_override": "sessions.example" };
 
     expect(await callWith(named.target, override)).toContain("does not implement");
@@ -172,7 +172,7 @@ describe.each(HOSTS)("TLS to %s", (host) => {
 
 describe("TLS to a host name", () => {
   it("has that name as the server name", async () => {
-    const { target, names } = await startFront("localhost");
+    const { target, names } = await startTlsTerminator("localhost");
 
     await createSessionAt(target);
 

@@ -28,7 +28,7 @@ describe("the gRPC health service", () => {
   });
 
   it("reports NOT_SERVING only while the store is unreachable, and keeps liveness SERVING (S-47)", async () => {
-    let isAway = false;
+    let isUnreachable = false;
     const { address } = await deployment.startAuthority({
       createStore: (options) => {
         const store = createMemoryStore(options);
@@ -37,20 +37,22 @@ describe("the gRPC health service", () => {
           ...boundStore(store),
           log: {
             onNotification: (listener) => log.onNotification(listener),
-            pull: (...where) =>
-              isAway ? Promise.reject(new StoreUnavailableError("away", "no")) : log.pull(...where),
-            pullHistory: (...where) => log.pullHistory(...where),
+            pull: (...args) =>
+              isUnreachable
+                ? Promise.reject(new StoreUnavailableError("away", "no"))
+                : log.pull(...args),
+            pullHistory: (...args) => log.pullHistory(...args),
           },
         };
       },
     });
 
-    isAway = true;
+    isUnreachable = true;
     await eventually(async () => (await health(address, "")) === "NOT_SERVING");
     expect(await health(address, "coatcheck.v1.SessionService")).toBe("NOT_SERVING");
     expect(await health(address, "liveness")).toBe("SERVING");
 
-    isAway = false;
+    isUnreachable = false;
     await eventually(async () => (await health(address, "")) === "SERVING");
   });
 
@@ -132,7 +134,7 @@ describe("draining an authority", () => {
     const client = new Client(authority.address, credentials.createInsecure());
     const ended = new Promise((resolve) => {
       const path = "/grpc.health.v1.Health/Watch";
-      const stream = client.makeServerStreamRequest(path, same, same, Buffer.alloc(0));
+      const stream = client.makeServerStreamRequest(path, identity, identity, Buffer.alloc(0));
       stream.on("data", () => undefined);
       stream.on("error", resolve);
     });
@@ -182,7 +184,7 @@ describe("gRPC server reflection", () => {
   });
 });
 
-function same(bytes: Buffer): Buffer {
+function identity(bytes: Buffer): Buffer {
   return bytes;
 }
 
@@ -193,7 +195,7 @@ async function health(address: string, service: string): Promise<string> {
   try {
     const reply = await new Promise<Buffer>((resolve, reject) => {
       const path = "/grpc.health.v1.Health/Check";
-      client.makeUnaryRequest(path, same, same, request, (error, value) => {
+      client.makeUnaryRequest(path, identity, identity, request, (error, value) => {
         if (error !== null) reject(error);
         else resolve(value ?? Buffer.alloc(0));
       });
@@ -214,7 +216,7 @@ async function reflect(
   try {
     return await new Promise<Buffer>((resolve, reject) => {
       const path = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
-      const stream = client.makeBidiStreamRequest(path, same, same);
+      const stream = client.makeBidiStreamRequest(path, identity, identity);
       stream.on("data", resolve);
       stream.on("error", reject);
       stream.end(Buffer.from(request.finish()));

@@ -44,21 +44,21 @@ describe("the policy of an anonymous session after login", () => {
     const { session } = await logIn(before, { policy: "remember-me" });
 
     expect(session).toMatchObject({ policy: "remember-me", idleExpiresAt: undefined });
-    expect(lifeOf(session)).toBe(30 * DAY_MS);
+    expect(lifetimeOf(session)).toBe(30 * DAY_MS);
   });
 
   it("is the login policy that the anonymous session's policy specifies, if the request names none", async () => {
     const { session } = await logIn(await anonymous("anonymous"));
 
     expect(session?.policy).toBe("default");
-    expect(lifeOf(session)).toBe(12 * HOUR_MS);
+    expect(lifetimeOf(session)).toBe(12 * HOUR_MS);
   });
 
   it("stays the same if neither the request nor the current policy names a login policy", async () => {
     const { session } = await logIn(await anonymous("guest"));
 
     expect(session?.policy).toBe("guest");
-    expect(lifeOf(session)).toBe(5 * MINUTE_MS);
+    expect(lifetimeOf(session)).toBe(5 * MINUTE_MS);
   });
 
   it("must be configured, or the login fails with UNKNOWN_POLICY and changes nothing", async () => {
@@ -140,7 +140,7 @@ describe.each([
       lifetime: lifetime({ idleTimeout: seconds(60), absoluteTimeout: seconds(600) }),
     });
 
-    expect(lifeOf(session)).toBe(10 * MINUTE_MS);
+    expect(lifetimeOf(session)).toBe(10 * MINUTE_MS);
     expect(idleTimeOf(session)).toBe(MINUTE_MS);
   });
 
@@ -152,7 +152,7 @@ describe.each([
       }),
     });
 
-    expect(lifeOf(session)).toBe(12 * HOUR_MS);
+    expect(lifetimeOf(session)).toBe(12 * HOUR_MS);
     expect(idleTimeOf(session)).toBe(30 * MINUTE_MS);
   });
 
@@ -163,8 +163,8 @@ describe.each([
 
     // The lifetime is one hour, minus the duration of the calls and the authority's 1 s allowance
     // for creating the session.
-    expect(lifeOf(session)).toBeLessThanOrEqual(HOUR_MS - 1000);
-    expect(lifeOf(session)).toBeGreaterThan(HOUR_MS / 2);
+    expect(lifetimeOf(session)).toBeLessThanOrEqual(HOUR_MS - 1000);
+    expect(lifetimeOf(session)).toBeGreaterThan(HOUR_MS / 2);
   });
 
   it("gives an idle timeout to a session whose policy has none", async () => {
@@ -174,7 +174,7 @@ describe.each([
     });
 
     expect(idleTimeOf(session)).toBe(HOUR_MS);
-    expect(lifeOf(session)).toBe(30 * DAY_MS);
+    expect(lifetimeOf(session)).toBe(30 * DAY_MS);
   });
 
   it("is rejected if not_after is in the past or a timeout is below one second", async () => {
@@ -311,8 +311,8 @@ function device(id: string, ipAddress = ""): NonNullable<CreateSessionRequest["d
   return { id, ipAddress, name: "", userAgent: "" };
 }
 
-function lifetime(given: Partial<SessionLifetime>): SessionLifetime {
-  return { ...SessionLifetime.create(), ...given };
+function lifetime(overrides: Partial<SessionLifetime>): SessionLifetime {
+  return { ...SessionLifetime.create(), ...overrides };
 }
 
 function seconds(count: number): Duration {
@@ -331,6 +331,6 @@ function idleTimeOf(session: Session | undefined): number {
   return millisOf(session?.idleExpiresAt) - millisOf(session?.lastSeenAt);
 }
 
-function lifeOf(session: Session | undefined): number {
+function lifetimeOf(session: Session | undefined): number {
   return millisOf(session?.absoluteExpiresAt) - millisOf(session?.createdAt);
 }

@@ -1,4 +1,5 @@
-// The idle timeout from end to end (S-17). The default policy has 30 minutes, and writes a use once a minute.
+// Tests the idle timeout end to end (S-17). The default policy has a timeout of 30 minutes, and
+// stores a touch once a minute.
 
 import { systemClock } from "#client/base/clock.js";
 import type { Authority } from "#server/authority/create-authority.js";
@@ -34,7 +35,7 @@ async function peekAfter(minutes: number, token: string): Promise<ValidationOutc
   return (await api.validate(token, { touch: TouchMode.PEEK })).outcome;
 }
 
-it("is no fixed window: logged in at 10:00 and active at 10:29 is logged in at 10:30", async () => {
+it("slides the idle timeout: a session created at 10:00 and used at 10:29 is valid at 10:30", async () => {
   const { token } = await api.create();
   clock.advance(29 * MINUTE_MS);
   await api.validate(token);
@@ -42,8 +43,8 @@ it("is no fixed window: logged in at 10:00 and active at 10:29 is logged in at 1
   expect([await peekAfter(1, token), await peekAfter(29, token)]).toEqual([VALID, EXPIRED_IDLE]);
 });
 
-it("lives for four idle timeouts by answers from a cache, and ends in time once they stop", async () => {
-  // The service's own time goes on, and jumps whenever the store's does.
+it("keeps a session alive for four idle timeouts by cache hits, and expires it once they stop", async () => {
+  // The service's clock runs normally, and also jumps whenever the store's clock does.
   const service = deployment.sdk(authority, {
     touchFlushMs: 100,
     clock: {
@@ -54,7 +55,7 @@ it("lives for four idle timeouts by answers from a cache, and ends in time once 
   const { token, session } = await api.create();
 
   for (let round = 0; round < 3; round += 1) {
-    // The authority is asked every 40 minutes, which alone would be too seldom.
+    // A validation reaches the authority only every 40 minutes, which exceeds the idle timeout.
     await warmCache(service, token);
     clock.advance(20 * MINUTE_MS);
     await eventually(() => service.peek(token)?.kind === "valid");

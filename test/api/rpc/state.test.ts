@@ -1,4 +1,4 @@
-// The state of a session, from the SDK to the store: parts of it, its history, its encryption.
+// Tests partial reads, history and encryption of session state, from the SDK to the store.
 
 import { systemClock } from "#server/base/clock.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
@@ -68,7 +68,7 @@ describe("a part of the state", () => {
     ]);
   });
 
-  it("is set by one of those who compare with the same version", async () => {
+  it("is set by only one of several updates that expect the same version", async () => {
     const { client, sessionId } = await start();
 
     const results = await Promise.allSettled(
@@ -83,7 +83,7 @@ describe("a part of the state", () => {
 });
 
 describe("the history", () => {
-  it("has the state before the last updates, for the owner alone", async () => {
+  it("returns the state before recent updates, and only to the owner", async () => {
     const { client, sessionId } = await start();
     for (const cart of ["8", "9", "9", "10"]) await client.update(sessionId, { set: { cart } });
 
@@ -98,7 +98,7 @@ describe("the history", () => {
     });
   });
 
-  it("is not kept unless the policy says so", async () => {
+  it("is not stored unless the policy enables it", async () => {
     const { client } = await start();
     const { session } = await client.create({ subject: "bob", policy: "web" });
     await client.update(session.sessionId, { set: STATE });
@@ -106,7 +106,7 @@ describe("the history", () => {
     expect(await client.history(session.sessionId)).toEqual([]);
   });
 
-  it("gives a recovery the attributes of a version that is kept, and nothing else of it", async () => {
+  it("lets a recovery restore only the attributes of a retained version", async () => {
     const { client, api, sessionId, token, idleOut } = await start();
     await client.update(sessionId, { remove: ["cart"] });
     const { recoveryToken } = await api.rotate({ token, trigger: RotationTrigger.LOGIN, aal: 2 });
@@ -132,25 +132,28 @@ describe("the history", () => {
 });
 
 describe("encrypted attributes, S-58", () => {
-  it("follow a session through login, step-up and recovery, and are never stored in plain", async () => {
+  it("follow a session through login, step-up and recovery, and are never stored in plaintext", async () => {
     const { api, stored, idleOut } = await start();
     const trigger = RotationTrigger.LOGIN;
 
     const anonymous = await api.create({ subject: "", attributes });
     const bound = await api.rotate({ token: anonymous.token, trigger, bindSubject: "bob" });
-    const same = await api.update({ sessionId: bound.session?.sessionId ?? "", set: attributes });
-    const raised = await api.rotate({ token: bound.token, trigger, aal: 2 });
+    const noOpUpdate = await api.update({
+      sessionId: bound.session?.sessionId ?? "",
+      set: attributes,
+    });
+    const steppedUp = await api.rotate({ token: bound.token, trigger, aal: 2 });
     idleOut();
-    const recovered = await api.recover({ recoveryToken: raised.recoveryToken });
+    const recovered = await api.recover({ recoveryToken: steppedUp.recoveryToken });
     const listed = { session: (await api.list({ subject: "bob" })).sessions[0] };
     const found = { session: (await api.find({ clientId: "web" })).sessions[0] };
 
-    expect(same.session?.version).toBe(1n);
+    expect(noOpUpdate.session?.version).toBe(1n);
     for (const { session } of [
       anonymous,
       bound,
-      same,
-      raised,
+      noOpUpdate,
+      steppedUp,
       recovered,
       listed,
       found,
@@ -161,7 +164,7 @@ describe("encrypted attributes, S-58", () => {
     }
   });
 
-  it("are unavailable without their key, and nobody is logged out", async () => {
+  it("are unavailable without their key, and no user is logged out", async () => {
     const { api, client, useKeys, token, sessionId } = await start();
     useKeys(OTHER_KEY);
     const other = await api.create({ attributes });
@@ -210,7 +213,7 @@ describe("encrypted attributes, S-58", () => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
-  it("need no key to be refused where the tenant is not known", async () => {
+  it("need no key for a refusal by a validation for any tenant", async () => {
     const { api, client, useKeys, token, sessionId } = await start();
     const anyTenant = { tenantId: "", anyTenant: { tenantIds: [] } };
     useKeys(OTHER_KEY);
@@ -221,7 +224,7 @@ describe("encrypted attributes, S-58", () => {
     expect((await api.validate(token, anyTenant)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
-  it("need no key to be met again by an import, or ended by it", async () => {
+  it("need no key for a repeated import to find or end their session", async () => {
     const { api, useKeys } = await start();
     const old = { tenantId: "acme", foreignId: "an-id-of-the-old-store" };
     await importOne(api, old, { session: { attributes } });
@@ -232,7 +235,7 @@ describe("encrypted attributes, S-58", () => {
     expect((await exchange(api, old)).outcome).toBe(ValidationOutcome.REVOKED);
   });
 
-  it("leave a rotation to its repeat where a replica has no keys at all", async () => {
+  it("let a retry complete a rotation that reached an instance without keys", async () => {
     const { api, useKeys, token } = await start();
     const request = { token, trigger: RotationTrigger.LOGIN, requestId: "r" };
     useKeys({ ids: [] });
@@ -243,7 +246,7 @@ describe("encrypted attributes, S-58", () => {
     expect((await api.rotate(request)).session?.attributes).toEqual(attributes);
   });
 
-  it("are rewritten only to the key that is named, and counted where none opens them", async () => {
+  it("are re-encrypted only with the named key, and counted if no key decrypts them", async () => {
     const { api, useKeys, stored, sessionId } = await start();
     async function reencrypt(keyId: string) {
       const total = { rewritten: 0, unreadable: 0 };

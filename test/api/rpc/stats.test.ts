@@ -13,14 +13,14 @@ beforeEach(() => {
 });
 
 describe("GetStats", () => {
-  it("names the deployment before anybody watches", async () => {
+  it("returns the deployment id before any client watches", async () => {
     const { deploymentId, watchers, syncs } = await api.stats();
 
     expect({ watchers, syncs }).toEqual({ watchers: 0, syncs: 0n });
     expect(deploymentId).toMatch(/^[0-9A-Za-z]{22}$/);
   });
 
-  it("counts every answer, each item of a batch included", async () => {
+  it("counts every validation, including each item of a batch", async () => {
     const before = await api.stats();
     const { token } = await api.create({ subject });
     await api.validate(token);

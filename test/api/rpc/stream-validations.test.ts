@@ -74,9 +74,9 @@ async function start(options: InstanceOptions = {}, serviceKey?: string) {
   return { authority, api, token, intercept, hold };
 }
 
-/** Serves the handlers alone, with parts that the test has built. */
-async function serve(parts: AuthorityContext): Promise<SessionApi> {
-  const server = createGrpcServer(parts, {});
+/** Serves only the handlers, with a context that the test has built. */
+async function serve(context: AuthorityContext): Promise<SessionApi> {
+  const server = createGrpcServer(context, {});
   const listen = { host: "127.0.0.1", port: 0 };
   const { address } = await bind(server, listen, ServerCredentials.createInsecure());
   onTestFinished(() => {
@@ -198,10 +198,10 @@ describe("the items of a validation stream", () => {
   });
 
   it("are not sent to the store after their deadline", async () => {
-    const parts = createAuthorityContext({});
+    const context = createAuthorityContext({});
     let nowMs = 0;
-    const clock = { ...parts.calls.clock, monotonicMs: () => (nowMs += 5) };
-    const api = await serve({ ...parts, calls: { ...parts.calls, clock } });
+    const clock = { ...context.calls.clock, monotonicMs: () => (nowMs += 5) };
+    const api = await serve({ ...context, calls: { ...context.calls, clock } });
     const { token } = await api.create();
     const stream = new TestValidationStream(api);
 
@@ -247,10 +247,10 @@ describe("the items of a validation stream", () => {
 
 describe("a validation stream", () => {
   it("sends the current credit at once and with every result", async () => {
-    const parts = createAuthorityContext({});
+    const context = createAuthorityContext({});
     let credit = 7;
-    const validationStreams = new ValidationStreamRegistry({ ...parts, credit: () => credit });
-    const api = await serve({ ...parts, validationStreams });
+    const validationStreams = new ValidationStreamRegistry({ ...context, credit: () => credit });
+    const api = await serve({ ...context, validationStreams });
     const stream = await new TestValidationStream(api).untilGreeted();
 
     credit = 256;
@@ -306,10 +306,10 @@ describe("a validation stream", () => {
   });
 
   it("retires after 30 s without an item, and ends a second later", async () => {
-    const parts = createAuthorityContext({});
+    const context = createAuthorityContext({});
     const clock = new ManualClock();
-    const validationStreams = new ValidationStreamRegistry({ ...parts, clock, credit: () => 1 });
-    const stream = new TestValidationStream(await serve({ ...parts, validationStreams }));
+    const validationStreams = new ValidationStreamRegistry({ ...context, clock, credit: () => 1 });
+    const stream = new TestValidationStream(await serve({ ...context, validationStreams }));
     for (let round = 0; round < 3; round += 1) {
       await stream.validate({ token: "x" });
       clock.advance(29_000);
@@ -335,22 +335,28 @@ describe("a validation stream", () => {
 
   it("gets its outstanding results during a drain, whether or not it half-closes", async () => {
     const { authority, api, token, hold } = await start();
-    const [polite, deaf] = [new TestValidationStream(api), new TestValidationStream(api)];
+    const [halfClosing, stayingOpen] = [
+      new TestValidationStream(api),
+      new TestValidationStream(api),
+    ];
     const held = hold();
-    for (const stream of [polite, deaf]) stream.send([{ token }]);
+    for (const stream of [halfClosing, stayingOpen]) stream.send([{ token }]);
     await eventually(() => held.count === 2);
-    polite.call.on("data", ({ retiring }: StreamValidationsResponse) => {
-      if (retiring) polite.call.end();
+    halfClosing.call.on("data", ({ retiring }: StreamValidationsResponse) => {
+      if (retiring) halfClosing.call.end();
     });
 
     const drained = authority.drain();
-    await deaf.untilRetiring();
+    await stayingOpen.untilRetiring();
     held.release();
     await drained;
 
-    expect([await polite.outcomeOf(1), await deaf.outcomeOf(1)]).toEqual(["VALID", "VALID"]);
-    expect(await polite.ended).toBe("OK");
-    expect(await deaf.ended).toMatchObject({ reason: "DRAINING" });
+    expect([await halfClosing.outcomeOf(1), await stayingOpen.outcomeOf(1)]).toEqual([
+      "VALID",
+      "VALID",
+    ]);
+    expect(await halfClosing.ended).toBe("OK");
+    expect(await stayingOpen.ended).toMatchObject({ reason: "DRAINING" });
   });
 });
 

@@ -19,11 +19,11 @@ beforeEach(() => {
 });
 
 /** Summarizes a call's result or error as a short string, such as "found" or "not-found". */
-async function told(call: Promise<object>): Promise<string> {
+async function summarize(call: Promise<object>): Promise<string> {
   try {
-    const answer = await call;
-    if ("found" in answer) return answer.found === true ? "found" : "not-found";
-    return "outcome" in answer ? String(answer.outcome) : "done";
+    const result = await call;
+    if ("found" in result) return result.found === true ? "found" : "not-found";
+    return "outcome" in result ? String(result.outcome) : "done";
   } catch (thrown) {
     return thrown instanceof Error && "reason" in thrown ? String(thrown.reason) : "thrown";
   }
@@ -34,16 +34,16 @@ describe("an SDK client of another tenant", () => {
     const { session, token } = await acme.create({ subject: "alice" });
     const { sessionId } = session;
 
-    expect(await told(globex.get(sessionId))).toBe("session-not-found");
-    expect(await told(globex.update(sessionId, { set: { role: "admin" } }))).toBe(
+    expect(await summarize(globex.get(sessionId))).toBe("session-not-found");
+    expect(await summarize(globex.update(sessionId, { set: { role: "admin" } }))).toBe(
       "session-not-found",
     );
     for (const trigger of ["periodic", "login", "reauthentication"] as const) {
       const raised = trigger === "reauthentication" ? { aal: 2 } : {};
-      expect(await told(globex.rotate(token, { trigger, ...raised }))).toBe("not-found");
+      expect(await summarize(globex.rotate(token, { trigger, ...raised }))).toBe("not-found");
     }
-    expect(await told(globex.revoke({ sessionId }))).toBe("not-found");
-    expect(await told(globex.revoke({ token }))).toBe("not-found");
+    expect(await summarize(globex.revoke({ sessionId }))).toBe("not-found");
+    expect(await summarize(globex.revoke({ token }))).toBe("not-found");
 
     expect(await acme.get(sessionId)).toMatchObject({ state: "active", version: 1 });
     expect((await acme.validate(token)).kind).toBe("valid");
@@ -54,7 +54,7 @@ describe("an SDK client of another tenant", () => {
 
     const stolen = globex.rotate(token, { trigger: "login", bindSubject: "mallory" });
 
-    expect(await told(stolen)).toBe("not-found");
+    expect(await summarize(stolen)).toBe("not-found");
     expect((await acme.validate(token)).kind).toBe("valid");
   });
 
@@ -67,12 +67,14 @@ describe("an SDK client of another tenant", () => {
     const rotated = await acme.rotate(token, rotate);
     await acme.revoke({ sessionId }, { requestId: "revoke" });
 
-    expect(await told(globex.update(sessionId, update))).toBe("session-not-found");
-    expect(await told(globex.rotate(token, rotate))).toBe("not-found");
-    expect(await told(globex.revoke({ sessionId }, { requestId: "revoke" }))).toBe("not-found");
+    expect(await summarize(globex.update(sessionId, update))).toBe("session-not-found");
+    expect(await summarize(globex.rotate(token, rotate))).toBe("not-found");
+    expect(await summarize(globex.revoke({ sessionId }, { requestId: "revoke" }))).toBe(
+      "not-found",
+    );
 
     expect(rotated.kind).toBe("rotated");
-    expect(await told(acme.revoke({ sessionId }, { requestId: "revoke" }))).toBe("found");
+    expect(await summarize(acme.revoke({ sessionId }, { requestId: "revoke" }))).toBe("found");
   });
 });
 
@@ -82,16 +84,16 @@ describe("the SDK's subject check, for pages on which users manage their own ses
     const { sessionId } = session;
     const mallory = { subject: "mallory" };
 
-    expect(await told(acme.get(sessionId, mallory))).toBe("session-not-found");
-    expect(await told(acme.update(sessionId, { set: { a: "b" }, ...mallory }))).toBe(
+    expect(await summarize(acme.get(sessionId, mallory))).toBe("session-not-found");
+    expect(await summarize(acme.update(sessionId, { set: { a: "b" }, ...mallory }))).toBe(
       "session-not-found",
     );
-    expect(await told(acme.revoke({ sessionId }, mallory))).toBe("not-found");
-    expect(await told(acme.revoke({ token }, mallory))).toBe("not-found");
+    expect(await summarize(acme.revoke({ sessionId }, mallory))).toBe("not-found");
+    expect(await summarize(acme.revoke({ token }, mallory))).toBe("not-found");
     expect((await acme.validate(token)).kind).toBe("valid");
 
-    expect(await told(acme.get(sessionId, { subject: "carol" }))).toBe("done");
-    expect(await told(acme.revoke({ sessionId }, { subject: "carol" }))).toBe("found");
+    expect(await summarize(acme.get(sessionId, { subject: "carol" }))).toBe("done");
+    expect(await summarize(acme.revoke({ sessionId }, { subject: "carol" }))).toBe("found");
     expect(await acme.validate(token)).toMatchObject({ kind: "invalid", outcome: "revoked" });
   });
 
@@ -100,10 +102,12 @@ describe("the SDK's subject check, for pages on which users manage their own ses
     const { sessionId } = session;
     const missing = [{ subject: undefined }, { subject: null }, { subject: "" }] as never[];
 
-    for (const nobody of missing) {
-      await expect(acme.get(sessionId, nobody)).rejects.toThrow(/^Invalid subject: /);
-      await expect(acme.update(sessionId, nobody)).rejects.toThrow(/^Invalid subject: /);
-      await expect(acme.revoke({ sessionId }, nobody)).rejects.toThrow(/^Invalid subject: /);
+    for (const missingSubject of missing) {
+      await expect(acme.get(sessionId, missingSubject)).rejects.toThrow(/^Invalid subject: /);
+      await expect(acme.update(sessionId, missingSubject)).rejects.toThrow(/^Invalid subject: /);
+      await expect(acme.revoke({ sessionId }, missingSubject)).rejects.toThrow(
+        /^Invalid subject: /,
+      );
     }
     expect((await acme.validate(token)).kind).toBe("valid");
   });
@@ -112,9 +116,11 @@ describe("the SDK's subject check, for pages on which users manage their own ses
     const bound = (await acme.create({ subject: "erin" })).session.sessionId;
     const visitor = (await acme.create({ anonymous: true })).session.sessionId;
 
-    expect(await told(acme.revoke({ sessionId: bound }, { anonymous: true }))).toBe("not-found");
-    expect(await told(acme.get(visitor, { subject: "erin" }))).toBe("session-not-found");
-    expect(await told(acme.revoke({ sessionId: visitor }, { anonymous: true }))).toBe("found");
+    expect(await summarize(acme.revoke({ sessionId: bound }, { anonymous: true }))).toBe(
+      "not-found",
+    );
+    expect(await summarize(acme.get(visitor, { subject: "erin" }))).toBe("session-not-found");
+    expect(await summarize(acme.revoke({ sessionId: visitor }, { anonymous: true }))).toBe("found");
   });
 });
 

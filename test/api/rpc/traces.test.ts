@@ -18,10 +18,10 @@ import { tokenInPartition } from "../../unit/client/support/batching-transport.j
 const UNSAMPLED = { traceId: "ab".repeat(16), spanId: "cd".repeat(8), traceFlags: 0 };
 
 describe("the traces of a client", () => {
-  it("have no hit, and nothing of the background work that a request started", async () => {
+  it("include neither cache hits nor background work that a request started", async () => {
     const authority = await deployment.startAuthority({ maxStalenessMs: 30_000 });
     using traces = traceService();
-    // The key is asked for inside each call, where an instrumentation of gRPC would look too.
+    // The key callback runs inside each call, in the context that a gRPC instrumentation would see.
     const callsInTrace: unknown[] = [];
     const key = newServiceKey();
     function serviceKey(): string {
@@ -103,7 +103,7 @@ describe("the span of a streamed validation", () => {
 });
 
 describe("the traces of an authority", () => {
-  it("have no call of a stranger, none that was forbidden, and none that its caller left out (S-60)", async () => {
+  it("omit unauthenticated, forbidden and unsampled calls (S-60)", async () => {
     using traces = traceService();
     const { tracerProvider } = traces;
     trace.setGlobalTracerProvider(tracerProvider);
@@ -112,14 +112,15 @@ describe("the traces of an authority", () => {
       callersSection([{ name: "web", roles: ["issuer"], tenants: ["acme"], key }]),
     );
     const otlp = { hasTraces: true, metrics: undefined, hasOwnDetectors: false };
-    // The server alone: a start would set up the SDK for this whole process.
+    // Only the gRPC server is built, because a full start would set up OpenTelemetry for this whole
+    // process.
     const server = createGrpcServer(
       createAuthorityContext({ otlp, configurationPath: file.path }),
       {},
     );
     const listen = { host: "127.0.0.1", port: 0 };
     const { address } = await bind(server, listen, ServerCredentials.createInsecure());
-    const [stranger, known] = [
+    const [unauthenticated, known] = [
       deployment.api(address),
       deployment.api(address, { serviceKey: key }),
     ];
@@ -133,7 +134,7 @@ describe("the traces of an authority", () => {
       deadlineMs: 30_000,
     });
 
-    await failure(stranger.create());
+    await failure(unauthenticated.create());
     await failure(known.create({ tenantId: "globex" }));
     await context.with(trace.setSpanContext(context.active(), UNSAMPLED), () =>
       service.create({ subject: "alice" }),

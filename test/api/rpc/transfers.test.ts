@@ -40,7 +40,7 @@ const MIB = 1024 * 1024;
 const VALIDATE = "/coatcheck.v1.SessionService/ValidateSession";
 const BATCH = "/coatcheck.v1.SessionService/BatchValidateSessions";
 const WATCH = "/coatcheck.v1.RevocationService/WatchRevocations";
-const CALM = constants.NGHTTP2_ENHANCE_YOUR_CALM;
+const ENHANCE_YOUR_CALM = constants.NGHTTP2_ENHANCE_YOUR_CALM;
 
 // No test waits for this.
 
@@ -68,7 +68,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     ({ token } = await api.create({ attributes }));
   }
 
-  /** A connection of its own, that speaks HTTP/2 and nothing else. */
+  /** Opens a separate, plain HTTP/2 connection. */
   function connect(initialWindowSize = 65_535): ClientHttp2Session {
     const url = `${transport === "TLS" ? "https" : "http"}://${authority.address}`;
     const connection = connectHttp2(url, { ca: ca.cert, settings: { initialWindowSize } });
@@ -93,7 +93,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     return socket;
   }
 
-  /** The answer to a full batch: 2 MB of sessions. */
+  /** Builds a full batch, whose response has 2 MB of sessions. */
   function batch(): Buffer {
     const item = ValidateSessionRequest.create({ tenantId: "acme", token });
     const items = Array.from({ length: 256 }, () => item);
@@ -102,13 +102,12 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     );
   }
 
-  /** A value of the metrics, as they are now. */
   async function metric(name: string, limit?: string): Promise<number> {
     const { text } = await scrape(authority.metricsAddress ?? "");
-    const one = parseSeries(text).find(
+    const match = parseSeries(text).find(
       (series) => series.name === name && series.labels["limit"] === limit,
     );
-    return one?.value ?? NaN;
+    return match?.value ?? NaN;
   }
 
   async function refusals(limit: string): Promise<number> {
@@ -119,24 +118,24 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     expect((await api.validate(token)).outcome).toBe(ValidationOutcome.VALID);
   }
 
-  describe("replies that nobody reads", () => {
-    it("are reset when they are more than a caller may have, the oldest first", async () => {
+  describe("unread replies", () => {
+    it("are reset, oldest first, when they exceed the caller's byte limit", async () => {
       await start({ transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB });
       const streams = Array.from({ length: 12 }, () => request(connect(), BATCH));
       for (const stream of streams) stream.end(batch());
 
-      // Each is 2 MiB and a little, so less than five fit.
+      // Each reply is slightly over 2 MiB, so fewer than five fit.
       await eventually(() => streams.filter(({ closed }) => closed).length >= 7);
       await expectAlive();
 
       const reset = streams.filter(({ closed }) => closed);
       expect(reset.length).toBeLessThan(12);
-      expect(new Set(reset.map(({ rstCode }) => rstCode))).toEqual(new Set([CALM]));
+      expect(new Set(reset.map(({ rstCode }) => rstCode))).toEqual(new Set([ENHANCE_YOUR_CALM]));
       expect(await refusals("held_bytes_per_caller_max")).toBeGreaterThanOrEqual(7);
       expect(await metric("coatcheck_held_bytes")).toBeLessThanOrEqual(10 * MIB);
     });
 
-    it("are reset when their time is over, and who reads is served meanwhile", async () => {
+    it("are reset at the transfer timeout, while a client that reads is still served", async () => {
       await start({ transferWaitMaxMs: 1000 });
       const connection = connect();
       const streams = Array.from({ length: 4 }, () => request(connection, BATCH));
@@ -144,13 +143,18 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       const codes = Promise.all(streams.map(codeOf));
       await expectAlive();
 
-      expect(await codes).toEqual([CALM, CALM, CALM, CALM]);
+      expect(await codes).toEqual([
+        ENHANCE_YOUR_CALM,
+        ENHANCE_YOUR_CALM,
+        ENHANCE_YOUR_CALM,
+        ENHANCE_YOUR_CALM,
+      ]);
       expect(await refusals("transfer_wait_max")).toBe(4);
       expect(connection.closed).toBe(false);
       await expectAlive();
     });
 
-    it("are not reset where they are a watch's, which has a rule of its own", async () => {
+    it("are not reset on a watch, which has its own timeout", async () => {
       await start({ transferWaitMaxMs: 1000 });
       // Less than the first message of a watch.
       const connection = connect(16);
@@ -163,12 +167,12 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       const later = request(connection, BATCH);
       later.end(batch());
 
-      expect(await codeOf(later)).toBe(CALM);
+      expect(await codeOf(later)).toBe(ENHANCE_YOUR_CALM);
       expect(watch.closed).toBe(false);
       expect(await refusals("transfer_wait_max")).toBe(1);
     });
 
-    it("end with their connection where nobody reads that either", async () => {
+    it("get their connection closed if the client does not read the socket either", async () => {
       await start({ transferWaitMaxMs: 1000 });
       const socket = connectUnread();
       socket.write(Buffer.concat([PREFACE, settings([[4, WINDOW_MAX]]), windowUpdate(0, 2 ** 30)]));
@@ -182,11 +186,12 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
           const isLast = from + payload.length === message.length;
           socket.write(frame("DATA", { stream, flags: isLast ? END_STREAM : 0, payload }));
         }
-        // Its window takes 64 kB, so the server has to have this one before the next is sent.
+        // The flow-control window is 64 kB, so the server must receive this request before the next
+        // is sent.
         await expectAlive();
       }
 
-      // The other one left is that of `api`.
+      // The only other connection belongs to `api`.
       await eventually(async () => (await metric("coatcheck_connections")) === 1);
       expect(await refusals("transfer_wait_max")).toBeGreaterThan(0);
       expect(await metric("coatcheck_held_bytes")).toBe(0);
@@ -194,8 +199,8 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     });
   });
 
-  describe("requests that are worked on", () => {
-    /** A validation of 200 kB: the rest is a field that nobody knows, which is read all the same. */
+  describe("requests in progress", () => {
+    /** Pads a validation to 200 kB with an unknown field, which the server must still read. */
     function padded(): Buffer {
       const known = ValidateSessionRequest.encode(
         ValidateSessionRequest.create({ tenantId: "acme", token }),
@@ -205,17 +210,17 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       return grpcMessage(Buffer.concat([known, padding, Buffer.alloc(200_000)]));
     }
 
-    it("are within the bound of their caller, also those that it has cancelled", async () => {
+    it("count towards the caller's byte limit, even after a cancellation", async () => {
       let release: () => void = () => undefined;
-      const worked = new Promise<void>((resolve) => (release = resolve));
-      let asked = 0;
+      const released = new Promise<void>((resolve) => (release = resolve));
+      let storeCalls = 0;
       await start(
         { transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB },
         wrappedStore({
           before: async (method) => {
             if (method !== "validate") return;
-            asked += 1;
-            await worked;
+            storeCalls += 1;
+            await released;
           },
         }),
       );
@@ -228,12 +233,12 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       function reset(): number {
         return streams.filter(({ closed }) => closed).length;
       }
-      // 52 of 200 kB are 10 MiB.
-      await eventually(() => asked + reset() === 100);
-      expect(asked).toBeGreaterThan(40);
-      expect(asked).toBeLessThanOrEqual(52);
+      // 52 requests of 200 kB fill 10 MiB.
+      await eventually(() => storeCalls + reset() === 100);
+      expect(storeCalls).toBeGreaterThan(40);
+      expect(storeCalls).toBeLessThanOrEqual(52);
       for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
-      // An answer on the same connection: what was sent before has arrived.
+      // A response on the same connection proves that the earlier frames have arrived.
       await Promise.all(
         connections.map((connection) => new Promise((resolve) => connection.ping(resolve))),
       );
@@ -246,20 +251,20 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
   });
 
   describe("requests that never end", () => {
-    it("are reset when they are more than a caller may have", async () => {
+    it("are reset when they exceed the caller's byte limit", async () => {
       await start({ transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB });
-      const half = grpcMessage(Buffer.alloc(250_000)).subarray(0, 200_000);
+      const partial = grpcMessage(Buffer.alloc(250_000)).subarray(0, 200_000);
       const streams: ClientHttp2Stream[] = [];
       for (let connections = 0; connections < 2; connections += 1) {
         const connection = connect();
         for (let call = 0; call < 50; call += 1) {
           const stream = request(connection, VALIDATE);
-          stream.write(half);
+          stream.write(partial);
           streams.push(stream);
         }
       }
 
-      // 100 of 216 kB are 21 MB, and 48 fit.
+      // 100 requests of 216 kB take 21 MB, and 48 fit.
       function reset(): number {
         return streams.filter(({ closed }) => closed).length;
       }
@@ -270,13 +275,16 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       expect(await refusals("held_bytes_per_caller_max")).toBeGreaterThanOrEqual(50);
     });
 
-    it("are reset when their time is over, whether or not any of it came", async () => {
+    it("are reset at the transfer timeout, whether or not any bytes have arrived", async () => {
       await start({ transferWaitMaxMs: 1000 });
       const connection = connect();
-      const [headOnly, half] = [request(connection, VALIDATE), request(connection, VALIDATE)];
-      half.write(batch().subarray(0, 1000));
+      const [headOnly, partial] = [request(connection, VALIDATE), request(connection, VALIDATE)];
+      partial.write(batch().subarray(0, 1000));
 
-      expect(await Promise.all([codeOf(headOnly), codeOf(half)])).toEqual([CALM, CALM]);
+      expect(await Promise.all([codeOf(headOnly), codeOf(partial)])).toEqual([
+        ENHANCE_YOUR_CALM,
+        ENHANCE_YOUR_CALM,
+      ]);
       expect(connection.closed).toBe(false);
       await expectAlive();
     });

@@ -82,25 +82,25 @@ describe("an error of the store", () => {
       throw error;
     };
 
-    const told = await failure(api.create());
+    const rejection = await failure(api.create());
 
-    expect(told).toMatchObject({ code, reason, retryAfterMs, domain: "coatcheck" });
-    expect(JSON.stringify(told)).not.toContain(CANARY);
+    expect(rejection).toMatchObject({ code, reason, retryAfterMs, domain: "coatcheck" });
+    expect(JSON.stringify(rejection)).not.toContain(CANARY);
     expect(logged).not.toContain(CANARY);
   });
 
-  it("is logged with an id that the caller is given, where nobody knows it", async () => {
+  it("that is unexpected is logged with an id that the caller receives", async () => {
     intercept.before = () => {
       throw new TypeError(CANARY);
     };
 
-    const told = await failure(api.create());
+    const rejection = await failure(api.create());
 
-    expect(told.metadata["log_id"]).toMatch(/^[0-9a-f-]{36}$/);
-    expect(logged).toContain(told.metadata["log_id"]);
+    expect(rejection.metadata["log_id"]).toMatch(/^[0-9a-f-]{36}$/);
+    expect(logged).toContain(rejection.metadata["log_id"]);
   });
 
-  it("fails only the items of a batch that it could not answer", async () => {
+  it("fails only the affected items of a batch", async () => {
     const tokens: string[] = [];
     for (const subject of ["a", "b", "c", "d", "e", "f"]) {
       tokens.push((await api.create({ subject })).token);
@@ -125,8 +125,8 @@ describe("an error of the store", () => {
   });
 });
 
-describe("a token that is none", () => {
-  it("is answered without asking the store (S-03)", async () => {
+describe("a malformed token", () => {
+  it("is rejected without a store call (S-03)", async () => {
     const { token } = await api.create();
     calls = [];
     const flipped = token.slice(0, 40) + (token[40] === "0" ? "1" : "0") + token.slice(41);
@@ -151,8 +151,8 @@ describe("a token that is none", () => {
 
     for (let round = 0; round < 40; round += 1) {
       const items = Array.from({ length: 250 }, () => ({ token: garbage(token) }));
-      const { items: answers } = await api.batch(items);
-      for (const { result } of answers) {
+      const { items: responses } = await api.batch(items);
+      for (const { result } of responses) {
         expect(result?.$case === "response" && result.value.outcome).toBe(
           ValidationOutcome.MALFORMED,
         );
@@ -164,8 +164,8 @@ describe("a token that is none", () => {
   });
 });
 
-describe("a request that is no message", () => {
-  it("is refused in 2,000 random shapes; the server goes on", async () => {
+describe("a malformed or oversized request", () => {
+  it("is refused in 2,000 random shapes, and the server keeps serving", async () => {
     const raw = new Client(authority.address, credentials.createInsecure());
     const codes = new Set<number>();
     for (let round = 0; round < 40; round += 1) {
@@ -176,7 +176,7 @@ describe("a request that is no message", () => {
     }
     raw.close();
 
-    // Random bytes are now and then a message: its fields are then refused or unknown.
+    // Random bytes sometimes decode as a message, whose fields are then invalid or unknown.
     for (const code of codes) {
       expect([status.OK, status.INVALID_ARGUMENT]).toContain(code);
     }
@@ -187,7 +187,7 @@ describe("a request that is no message", () => {
     [99, status.OK],
     [101, status.INVALID_ARGUMENT],
     [60_000, status.INVALID_ARGUMENT],
-  ])("is bounded in its nested groups (S-55): %d of them", async (depth, code) => {
+  ])("has a limit on nested groups (S-55): depth %d", async (depth, code) => {
     const raw = new Client(authority.address, credentials.createInsecure());
     // Field 100, which no message has: its groups are skipped, one inside the other.
     const [open, close] = [Buffer.from([0xa3, 0x06]), Buffer.from([0xa4, 0x06])];
@@ -225,14 +225,14 @@ describe("a request that is no message", () => {
     metadata.set("x-large", "x".repeat(9000));
     const watch = api.revocations.watchRevocations(WatchRevocationsRequest.create(), metadata);
 
-    const told = await new Promise<ServiceError | "served">((resolve) => {
+    const rejection = await new Promise<ServiceError | "served">((resolve) => {
       watch.on("error", resolve);
       watch.on("data", () => {
         resolve("served");
       });
     });
 
-    expect(told === "served" ? told : readFailure(told)).toMatchObject({
+    expect(rejection === "served" ? rejection : readFailure(rejection)).toMatchObject({
       code: "RESOURCE_EXHAUSTED",
       reason: "OVERLOADED",
     });
@@ -240,11 +240,11 @@ describe("a request that is no message", () => {
   });
 });
 
-describe("a call that nobody waits for", () => {
+describe("an abandoned call", () => {
   it("is not started once its deadline has passed", async () => {
-    const told = await failure(api.create({}, { deadline: Date.now() - 1 }));
+    const rejection = await failure(api.create({}, { deadline: Date.now() - 1 }));
 
-    expect(told.code).toBe("DEADLINE_EXCEEDED");
+    expect(rejection.code).toBe("DEADLINE_EXCEEDED");
     expect(calls).toEqual([]);
   });
 
@@ -273,7 +273,7 @@ describe("a call that nobody waits for", () => {
       }, resolve);
     });
     await pending;
-    // The server hears of the cancel a moment after the client.
+    // The cancellation takes a moment to reach the server.
     await eventually(async () => (await api.stats()).uptime !== undefined);
     release();
 
@@ -281,7 +281,7 @@ describe("a call that nobody waits for", () => {
     expect(calls).toEqual(["read"]);
   });
 
-  it("has a device revocation stop between batches, and a repeat go on", async () => {
+  it("stops a device revocation between batches, and a retry continues it", async () => {
     const device = { id: "lost", name: "", ipAddress: "", userAgent: "" };
     const policies = { default: { maxSessionsPerSubject: 0 } };
     let batches = 0;
@@ -299,18 +299,18 @@ describe("a call that nobody waits for", () => {
     const scope = { $case: "deviceId", value: "lost" } as const;
     const request = { scope, requestId: "r" };
 
-    const late = await failure(slowApi.revokeSubject(request, { deadline: Date.now() + 30 }));
+    const timedOut = await failure(slowApi.revokeSubject(request, { deadline: Date.now() + 30 }));
     await eventually(() => batches === 1);
-    const repeat = await slowApi.revokeSubject(request);
+    const retry = await slowApi.revokeSubject(request);
 
-    expect(late.code).toBe("DEADLINE_EXCEEDED");
-    expect(repeat.revokedCountEstimate).toBe(15n);
+    expect(timedOut.code).toBe("DEADLINE_EXCEEDED");
+    expect(retry.revokedCountEstimate).toBe(15n);
     expect(batches).toBeLessThanOrEqual(3);
   });
 });
 
-describe("a change that was decided on an expected version", () => {
-  it("loses no other change that makes that version after the facts were read", async () => {
+describe("an update with an expected version", () => {
+  it("does not overwrite a concurrent update that creates that version after the read", async () => {
     const { session } = await api.create();
     const sessionId = session?.sessionId ?? "";
     let isOvertaken = false;
@@ -319,11 +319,11 @@ describe("a change that was decided on an expected version", () => {
       if (method !== "read" || isOvertaken) return;
       isOvertaken = true;
       const record = await sessions.read(sessionId);
-      const facts = Session.decode(record?.data ?? Buffer.alloc(0));
-      facts.attributes.set("theirs", "1");
+      const sessionData = Session.decode(record?.data ?? Buffer.alloc(0));
+      sessionData.attributes.set("theirs", "1");
       await sessions.update({
         sessionId,
-        data: Buffer.from(Session.encode(facts).finish()),
+        data: Buffer.from(Session.encode(sessionData).finish()),
         expectedVersion: 1,
         invalidateCaches: false,
         request: undefined,
@@ -331,9 +331,9 @@ describe("a change that was decided on an expected version", () => {
       });
     };
 
-    const told = await failure(api.update({ sessionId, set, expectedVersion: 2n }));
+    const rejection = await failure(api.update({ sessionId, set, expectedVersion: 2n }));
 
-    expect(told).toMatchObject({ reason: "VERSION_CONFLICT", metadata: { version: "2" } });
+    expect(rejection).toMatchObject({ reason: "VERSION_CONFLICT", metadata: { version: "2" } });
     const after = await api.get(sessionId);
     expect([...(after.session?.attributes.keys() ?? [])]).toEqual(["theirs"]);
   });
@@ -351,16 +351,16 @@ describe("a failure after the first effect of a call", () => {
     };
     const request = { scope: { $case: "deviceId", value: "lost" }, requestId: "r" } as const;
 
-    const told = await failure(api.revokeSubject(request));
+    const rejection = await failure(api.revokeSubject(request));
 
-    expect(told).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
+    expect(rejection).toMatchObject({ code: "UNAVAILABLE", reason: "STORE_OUTCOME_UNKNOWN" });
     expect((await api.revokeSubject(request)).revokedCountEstimate).toBe(15n);
   });
 });
 
-describe("a request that is no message of its type", () => {
+describe("a request that cannot be decoded as its type", () => {
   it("is INVALID_ARGUMENT with a reason, for a call and for a stream", async () => {
-    const told = await Promise.all(
+    const rejection = await Promise.all(
       [SessionServiceService.validateSession, RevocationServiceService.watchRevocations].map(
         async ({ path }) => {
           const client = new Client(authority.address, credentials.createInsecure());
@@ -379,14 +379,14 @@ describe("a request that is no message of its type", () => {
       ),
     );
 
-    for (const refusal of told) {
+    for (const refusal of rejection) {
       expect(refusal).toMatchObject({ code: "INVALID_ARGUMENT", reason: "INVALID_FIELD" });
     }
   });
 });
 
 describe("the log", () => {
-  it("has no token, digest or secret after a whole life (S-46)", async () => {
+  it("has no token, digest or secret after a session's whole lifecycle (S-46)", async () => {
     const retrySecret = randomBytes(32);
     const { token } = await api.create({ retrySecret, requestId: "r" });
     await api.validate(token);
@@ -405,7 +405,7 @@ describe("the log", () => {
     }
   });
 
-  it("redacts what looks like a token, should one ever reach it", () => {
+  it("redacts strings that look like tokens", () => {
     let line = "";
     const log = createLog("info", { write: (text: string) => void (line += text) });
 

@@ -19,26 +19,26 @@ beforeEach(() => {
 });
 
 describe("ValidateSession", () => {
-  it("answers with the same session that GetSession reads (splicing loses nothing)", async () => {
+  it("returns the same session as GetSession, so splicing loses no field", async () => {
     const created = await api.create({
       subject,
       device: { id: "d1", name: "n".repeat(200), ipAddress: "192.0.2.1", userAgent: "UA" },
       attributes: new Map([["k", "v".repeat(4000)]]),
     });
 
-    const answer = await api.validate(created.token, { touch: TouchMode.PEEK });
+    const response = await api.validate(created.token, { touch: TouchMode.PEEK });
     const read = await api.get(created.session?.sessionId ?? "");
 
-    expect(answer.session).toEqual(read.session);
-    expect(answer.session).toEqual(created.session);
+    expect(response.session).toEqual(read.session);
+    expect(response.session).toEqual(created.session);
   });
 
-  it("says how long the answer holds and that it may be kept", async () => {
+  it("reports that the result is cacheable, and for how long", async () => {
     const { token, revision } = await api.create({ subject });
 
-    const answer = await api.validate(token);
+    const response = await api.validate(token);
 
-    expect(answer).toMatchObject({
+    expect(response).toMatchObject({
       superseded: false,
       cacheable: true,
       maxStaleness: { seconds: 3n, nanos: 0 },
@@ -48,49 +48,49 @@ describe("ValidateSession", () => {
       ended: undefined,
       bindingWarnings: [],
     });
-    const validForMs = Number(answer.validFor?.seconds) * 1000;
+    const validForMs = Number(response.validFor?.seconds) * 1000;
     expect(validForMs).toBeGreaterThan(29 * 60_000);
     expect(validForMs).toBeLessThanOrEqual(30 * 60_000);
   });
 
-  it("tells the age of the authentication where the issuer said when it was", async () => {
+  it("returns the authentication's age if the issuer supplied its time", async () => {
     const seconds = BigInt(Math.floor(Date.now() / 1000) - 100);
     const { token } = await api.create({ subject, authenticatedAt: { seconds, nanos: 0 } });
 
-    const answer = await api.validate(token);
+    const response = await api.validate(token);
 
-    expect(Number(answer.authenticationAge?.seconds)).toBeGreaterThanOrEqual(99);
-    expect(Number(answer.authenticationAge?.seconds)).toBeLessThan(130);
+    expect(Number(response.authenticationAge?.seconds)).toBeGreaterThanOrEqual(99);
+    expect(Number(response.authenticationAge?.seconds)).toBeLessThan(130);
   });
 
-  it("leaves idle_expires_at out where there is no idle timeout", async () => {
+  it("omits idle_expires_at if there is no idle timeout", async () => {
     const { token } = await api.create({ subject, policy: "endless" });
 
     expect((await api.validate(token)).session?.idleExpiresAt).toBeUndefined();
   });
 
-  it("does not know a token in another tenant (S-28)", async () => {
+  it("does not find a token in another tenant (S-28)", async () => {
     const { token } = await api.create({ subject });
 
-    const answer = await api.validate(token, { tenantId: "evil" });
+    const response = await api.validate(token, { tenantId: "evil" });
 
-    expect(answer.outcome).toBe(ValidationOutcome.NOT_FOUND);
-    expect(answer.session).toBeUndefined();
+    expect(response.outcome).toBe(ValidationOutcome.NOT_FOUND);
+    expect(response.session).toBeUndefined();
   });
 
-  it("does not let an answer to an audience, binding or requirement be kept (S-18)", async () => {
+  it("forbids caching if the request has an audience, binding or requirement (S-18)", async () => {
     const { token } = await api.create({ subject, clientId: "web", aal: 2 });
     const binding = { ipAddress: "", userAgent: "", deviceId: "" };
     const requirements = { minAal: 2, maxAuthAge: undefined, requiredAmr: [] };
 
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       api.validate(token, { audienceClientIds: ["web"] }),
       api.validate(token, { binding }),
       api.validate(token, { requirements }),
     ]);
 
-    expect(answers.map(({ outcome, cacheable }) => [outcome, cacheable])).toEqual(
-      answers.map(() => [ValidationOutcome.VALID, false]),
+    expect(responses.map(({ outcome, cacheable }) => [outcome, cacheable])).toEqual(
+      responses.map(() => [ValidationOutcome.VALID, false]),
     );
   });
 
@@ -102,20 +102,20 @@ describe("ValidateSession", () => {
       aal: 1,
       device: { id: "", name: "", ipAddress: "192.0.2.1", userAgent: "old" },
     });
-    const here = { ipAddress: "192.0.2.1", userAgent: "old", deviceId: "" };
+    const sameDevice = { ipAddress: "192.0.2.1", userAgent: "old", deviceId: "" };
 
     const outcomes = await Promise.all([
-      api.validate(token, { binding: here, audienceClientIds: ["other"] }),
-      api.validate(token, { binding: { ...here, ipAddress: "192.0.2.9" } }),
+      api.validate(token, { binding: sameDevice, audienceClientIds: ["other"] }),
+      api.validate(token, { binding: { ...sameDevice, ipAddress: "192.0.2.9" } }),
       api.validate(token, {
-        binding: here,
+        binding: sameDevice,
         requirements: { minAal: 2, maxAuthAge: undefined, requiredAmr: [] },
       }),
       api.validate(token, {
-        binding: here,
+        binding: sameDevice,
         requirements: { minAal: 0, maxAuthAge: { seconds: 60n, nanos: 0 }, requiredAmr: [] },
       }),
-      api.validate(token, { binding: { ...here, userAgent: "new" } }),
+      api.validate(token, { binding: { ...sameDevice, userAgent: "new" } }),
     ]);
 
     expect(outcomes.map(({ outcome }) => outcome)).toEqual([
@@ -129,7 +129,7 @@ describe("ValidateSession", () => {
     expect(outcomes.at(-1)?.session?.bindingPolicy?.ipAddress).toBe(BindingMode.ENFORCE);
   });
 
-  it("fails BEHIND for a revision that this replica has not seen", async () => {
+  it("fails with BEHIND for a revision that this instance has not seen", async () => {
     const { token, revision } = await api.create({ subject });
     if (revision === undefined) throw new Error("no revision");
 
@@ -144,7 +144,7 @@ describe("ValidateSession", () => {
     );
   });
 
-  it("refuses a revision of another partition, which would promise nothing", async () => {
+  it("rejects a revision of another partition, which would guarantee nothing", async () => {
     const { token, revision } = await api.create({ subject });
     if (revision === undefined) throw new Error("no revision");
 
@@ -157,7 +157,7 @@ describe("ValidateSession", () => {
 });
 
 describe("BatchValidateSessions", () => {
-  it("answers every item as if it were alone, in order", async () => {
+  it("validates every item independently, and keeps their order", async () => {
     const one = await api.create({ subject });
     const two = await api.create({ subject: `${subject}-2` });
 
@@ -181,7 +181,7 @@ describe("BatchValidateSessions", () => {
     expect(third?.$case === "status" && third.value.code).toBe(3);
   });
 
-  it("fails only the item that asks for a revision this replica has not seen", async () => {
+  it("fails only the item that requires a revision that this instance has not seen", async () => {
     const { token, revision } = await api.create({ subject });
     if (revision === undefined) throw new Error("no revision");
     const ahead = { ...revision, sequence: revision.sequence + 9n };
@@ -201,7 +201,7 @@ describe("BatchValidateSessions", () => {
 });
 
 describe("TouchSessions", () => {
-  it("records uses by token digest and tells each item's outcome", async () => {
+  it("records touches by token digest, and returns each item's outcome", async () => {
     const { token, session } = await api.create({ subject });
     const tokenSha256 = createHash("sha256").update(token).digest();
     const sessionId = session?.sessionId ?? "";

@@ -23,21 +23,21 @@ describe("a burst", () => {
     for (let index = 0; index < 100_000; index += 1) {
       const partition = index % 16;
       sent[partition]?.push(await server.revoke(partition));
-      // As a caller over the network would: the server gets turns of its event loop.
+      // Yield to the server's event loop, as a remote caller would.
       if (index % 200 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     await eventually(() => watch.eventIds().length === 100_000);
 
     const reader = new StrictReader().readAll(watch.messages);
     expect(reader.resets).toEqual([]);
-    const got: string[][] = Array.from({ length: 16 }, () => []);
+    const received: string[][] = Array.from({ length: 16 }, () => []);
     for (const { body } of watch.messages) {
       if (body?.$case !== "batch") continue;
       for (const { revision, eventId } of body.value.events) {
-        got[revision?.partition ?? 0]?.push(eventId);
+        received[revision?.partition ?? 0]?.push(eventId);
       }
     }
-    expect(got).toEqual(sent);
+    expect(received).toEqual(sent);
   });
 });
 
@@ -52,7 +52,7 @@ async function revokeUntil(check: () => boolean): Promise<string[]> {
 }
 
 describe("a client that never reads", () => {
-  it("is cut after L and frees its place, and the others get every event (F-11, S-40)", async () => {
+  it("is disconnected after L and frees its slot, while other clients get every event (F-11, S-40)", async () => {
     const reader = server.watch();
     await eventually(() => reader.messages.length > 0);
     server.stuckWatch();
@@ -65,7 +65,7 @@ describe("a client that never reads", () => {
     new StrictReader().readAll(reader.messages);
   });
 
-  it("is told RESOURCE_EXHAUSTED where it reads again in time", async () => {
+  it("gets RESOURCE_EXHAUSTED if it resumes reading in time", async () => {
     const stuck = server.stuckWatch();
     await eventually(() => server.authority.stats().watchers === 1);
     await revokeUntil(() => server.authority.stats().watchers === 0);
@@ -73,7 +73,7 @@ describe("a client that never reads", () => {
     expect(await stuck.status()).toBe(String(GrpcCode.RESOURCE_EXHAUSTED));
   });
 
-  it("has its stream reset where it does not, so that nothing of it stays", async () => {
+  it("has its stream reset and released if it does not resume reading", async () => {
     const stuck = server.stuckWatch();
     await eventually(() => server.authority.stats().watchers === 1);
     await revokeUntil(() => server.authority.stats().watchers === 0);
@@ -83,8 +83,8 @@ describe("a client that never reads", () => {
   });
 });
 
-describe("a client that never reads, where other replies wait for less than L", () => {
-  it("has L all the same, and is told that it was too slow", async () => {
+describe("a client that never reads, if the transfer timeout is shorter than L", () => {
+  it("still gets L to read, and then an error that it was too slow", async () => {
     await deployment.stop();
     server = await startWatchAuthority({
       maxStalenessMs: 2500,
@@ -121,7 +121,7 @@ describe("a storm", () => {
     await eventually(() => alive.eventIds().includes(eventId));
   });
 
-  it("of more watches than there is room for is refused beyond that, and room comes back", async () => {
+  it("of watches is refused above the limit, until capacity is free again", async () => {
     const watches = Array.from({ length: 301 }, (_, index) =>
       server.watch({}, { client: index < 200 ? server.client : other() }),
     );
@@ -168,7 +168,7 @@ describe("a drain", () => {
     const drained = slow.authority.drain();
     await eventually(() => watch.kinds().includes("goaway"));
 
-    // For longer than anything else in a drain takes.
+    // Longer than any other step of a drain.
     const sent: string[] = [];
     const sinceMs = performance.now();
     await eventually(async () => {
@@ -183,7 +183,7 @@ describe("a drain", () => {
     expect(watch.refusal).toMatchObject({ code: "UNAVAILABLE", reason: "DRAINING" });
   });
 
-  it("that is cut short ends streams from their handlers all the same", async () => {
+  it("that is cut short still ends streams from their handlers", async () => {
     const watch = server.watch();
     await eventually(() => watch.messages.length > 0);
 

@@ -62,7 +62,6 @@ export async function startWatchAuthority(options: AuthorityOptions = {}): Promi
   return new WatchAuthority(authority, store);
 }
 
-/** See `startWatchAuthority`. */
 export class WatchAuthority {
   readonly authority: Instance;
   readonly store: MemoryStore;

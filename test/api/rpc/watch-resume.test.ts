@@ -48,7 +48,7 @@ describe("WatchRevocations", () => {
     expect(first.body.value.maxStaleness).toEqual({ seconds: 1n, nanos: 0 });
   });
 
-  it("pushes an event with what it says", async () => {
+  it("pushes an event with its fields", async () => {
     const watch = await opened();
 
     const eventId = await server.revoke(5, { subject: "ann" });
@@ -76,7 +76,7 @@ describe("WatchRevocations", () => {
     new StrictReader().readAll(watch.messages);
   });
 
-  it("resets a position that was trimmed, and goes on (J-17)", async () => {
+  it("resets a trimmed position, and continues (J-17)", async () => {
     const start = await headOf(2);
     for (let index = 0; index < 10_001; index += 1) await server.revoke(2);
     const watch = await opened([start]);
@@ -89,7 +89,7 @@ describe("WatchRevocations", () => {
     expect(reader.resets).toEqual([{ partition: 2, reason: ResetReason.TOO_OLD }]);
   });
 
-  it("resets a position of a lost history and keeps one that survived", async () => {
+  it("resets a position in a lost generation, and keeps one that survived", async () => {
     for (let index = 0; index < 3; index += 1) await server.revoke(2);
     for (let index = 0; index < 3; index += 1) await server.revoke(3);
     const [lost, kept] = [await headOf(2), await headOf(3)];
@@ -104,7 +104,7 @@ describe("WatchRevocations", () => {
     expect(reader.resets).toEqual([{ partition: 2, reason: ResetReason.HISTORY_FORKED }]);
   });
 
-  it("leaves out a partition where the client is ahead, and ends BEHIND after L", async () => {
+  it("omits a partition in which the client is ahead, and ends with BEHIND after L", async () => {
     const head = await headOf(2);
     const watch = await opened([{ ...head, sequence: head.sequence + 1n }]);
     const [first] = watch.messages;
@@ -123,7 +123,7 @@ describe("WatchRevocations", () => {
     expect(watch.refusal).toMatchObject({ code: "INVALID_ARGUMENT", reason: "WRONG_DEPLOYMENT" });
   });
 
-  it("refuses what cannot be a position, and names field and bound", async () => {
+  it("rejects an invalid position, and names the field and its limit", async () => {
     const head = await headOf(2);
     const watch = server.watch({ position: [{ ...head, partition: 16 }], deploymentId });
 
@@ -148,7 +148,7 @@ describe("WatchRevocations", () => {
 });
 
 describe("SyncRevocations", () => {
-  it("returns what was committed before it was asked", async () => {
+  it("returns the events that were committed before the request", async () => {
     const start = await headOf(7);
     const eventId = await server.revoke(7);
 
@@ -161,7 +161,7 @@ describe("SyncRevocations", () => {
     expect(response.deploymentId).toBe(deploymentId);
   });
 
-  it("leaves out a partition where the caller is ahead", async () => {
+  it("omits a partition in which the caller is ahead", async () => {
     const head = await headOf(7);
 
     const { heads } = await server.sync({
@@ -173,7 +173,7 @@ describe("SyncRevocations", () => {
     expect(heads).toHaveLength(15);
   });
 
-  it("answers resets by the resume table", async () => {
+  it("returns resets according to the resume table", async () => {
     await server.revoke(7);
     const lost = await headOf(7);
     server.store.control.openGeneration(7, { lostEvents: 1 });
@@ -231,7 +231,7 @@ describe("any request", () => {
     };
     const start = await headOf(0);
     const { heads } = await server.sync();
-    let answered = 0;
+    let responseCount = 0;
 
     for (let round = 0; round < 100; round += 1) {
       await Promise.all(
@@ -244,7 +244,7 @@ describe("any request", () => {
               definition.responseDeserialize,
               bytes,
               () => {
-                answered += 1;
+                responseCount += 1;
                 resolve();
               },
             );
@@ -253,7 +253,7 @@ describe("any request", () => {
       );
     }
 
-    expect(answered).toBe(10_000);
+    expect(responseCount).toBe(10_000);
     expect((await server.sync()).heads).toEqual(heads);
     const eventId = await server.revoke(0);
     const { events } = await server.sync({ position: [start], deploymentId });
@@ -273,7 +273,7 @@ describe("any request", () => {
       opened += answers.filter(Boolean).length;
     }
 
-    // Both are among them: what a replica serves, and what it refuses.
+    // The random requests include both accepted and rejected ones.
     expect(opened).toBeGreaterThan(1000);
     expect(opened).toBeLessThan(9000);
     await eventually(() => server.authority.stats().watchers === 0);

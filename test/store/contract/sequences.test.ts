@@ -51,17 +51,17 @@ describe("the memory store and the Redis store", () => {
     async () => {
       const wanted = inject("storeSteps");
       const property = fc.asyncProperty(sequenceOf(STEPS_PER_SEQUENCE), async (steps) => {
-        taken += await runOnBoth(steps);
+        stepCount += await runOnBoth(steps);
       });
-      let taken = 0;
+      let stepCount = 0;
 
       // Sequences vary in length, so keep generating them until enough steps have run.
-      while (taken < wanted) {
-        const numRuns = Math.ceil((wanted - taken) / STEPS_PER_SEQUENCE);
-        await fc.assert(property, { seed: SEED + taken, numRuns, endOnFailure: true });
+      while (stepCount < wanted) {
+        const numRuns = Math.ceil((wanted - stepCount) / STEPS_PER_SEQUENCE);
+        await fc.assert(property, { seed: SEED + stepCount, numRuns, endOnFailure: true });
       }
 
-      process.stdout.write(`both stores returned identical results for ${taken} operations\n`);
+      process.stdout.write(`both stores returned identical results for ${stepCount} operations\n`);
     },
   );
 });

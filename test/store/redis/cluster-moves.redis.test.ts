@@ -67,12 +67,12 @@ describe("a slot that is being migrated, J-30", () => {
 
   it("validates a session that has not moved, even in a batch with sessions that have", async () => {
     const [stayed, moved] = [await world.create(), await world.create()];
-    const madeUp = { ...stayed, sessionId: mintSessionId(PARTITION) };
+    const nonexistent = { ...stayed, sessionId: mintSessionId(PARTITION) };
     await move.begin((name) => name.endsWith(moved.sessionId));
     expect(await eventually(async () => await world.outcome(stayed))).toBe("valid");
     using sent = vi.spyOn(Cluster.prototype, "sendCommand");
 
-    const others = Promise.allSettled([world.outcome(moved), world.outcome(madeUp)]);
+    const others = Promise.allSettled([world.outcome(moved), world.outcome(nonexistent)]);
 
     expect(await world.outcome(stayed)).toBe("valid");
     expect(await others).toMatchObject([{ status: "rejected" }, { status: "rejected" }]);
@@ -244,12 +244,12 @@ describe("a slot that is being migrated, J-30", () => {
   it("rejects a creation, and writes nothing on either node", async () => {
     await world.create();
     await move.begin((name) => name.includes(":s:") || name === HEAD);
-    const there = await move.targetKeys();
+    const targetKeys = await move.targetKeys();
 
     const failure = await world.tryCreate().catch((error: unknown) => error);
 
     expect(failure).toMatchObject({ name: "StoreUnavailableError", applied: "no" });
-    expect(await move.targetKeys()).toEqual(there);
+    expect(await move.targetKeys()).toEqual(targetKeys);
   });
 
   it("revokes once, in a new generation, if the migration ends while the call waits", async () => {

@@ -25,12 +25,12 @@ describe("rediss+cluster://", () => {
   const ca = suite.certificateAuthority();
   const redis = suite.use(new SampleRedis());
   /** Clusters whose certificates have only a host name, and only an IP address. */
-  let named: readonly [SampleNode, ...SampleNode[]];
-  let numbered: readonly [SampleNode, ...SampleNode[]];
+  let hostNameCluster: readonly [SampleNode, ...SampleNode[]];
+  let ipCluster: readonly [SampleNode, ...SampleNode[]];
 
   beforeAll(async () => {
     const common = { "tls-cluster": "yes", "tls-auth-clients": "no" };
-    [named, numbered] = await Promise.all([
+    [hostNameCluster, ipCluster] = await Promise.all([
       redis.startCluster(
         { primaries: 2 },
         {
@@ -51,9 +51,9 @@ describe("rediss+cluster://", () => {
   }
 
   it("serves the authority, the doctor and the importer with host-name certificates", async () => {
-    const setup = setupFor("localhost", named[0].port);
-    for (const { admin } of named) await allowImport(admin);
-    await Promise.any(named.map(({ admin }) => admin.set("sess:a", "{}")));
+    const setup = setupFor("localhost", hostNameCluster[0].port);
+    for (const { admin } of hostNameCluster) await allowImport(admin);
+    await Promise.any(hostNameCluster.map(({ admin }) => admin.set("sess:a", "{}")));
 
     await untilServing((await startStore(setup)).store);
 
@@ -62,16 +62,16 @@ describe("rediss+cluster://", () => {
   });
 
   it("accepts a certificate for the IP address of a host name in the URL", async () => {
-    const { store } = await startStore(setupFor("localhost", numbered[0].port));
+    const { store } = await startStore(setupFor("localhost", ipCluster[0].port));
 
     expect(await untilServing(store)).toHaveLength(16);
   });
 
   it.each([
-    ["the IP address in the URL", () => setupFor("127.0.0.1", named[0].port)],
+    ["the IP address in the URL", () => setupFor("127.0.0.1", hostNameCluster[0].port)],
     [
       "the configured server name",
-      () => ({ ...setupFor("localhost", numbered[0].port), serverName: "localhost" }),
+      () => ({ ...setupFor("localhost", ipCluster[0].port), serverName: "localhost" }),
     ],
   ])("rejects a certificate that lacks %s", async (_, setup) => {
     await expect(runDoctor(setup())).rejects.toThrow("ERR_TLS_CERT_ALTNAME_INVALID");
@@ -80,7 +80,7 @@ describe("rediss+cluster://", () => {
   it.each(["", "+cluster"])(
     "waits for a slow handshake as long as for a command, and reports its result (rediss%s)",
     async (mode) => {
-      const [{ server, port }] = named;
+      const [{ server, port }] = hostNameCluster;
       server.pause();
       const result = runImporter(setupFor("127.0.0.1", port, mode)).catch(String);
       await sleep(CONNECT_TIMEOUT_MS + 500);
@@ -91,8 +91,8 @@ describe("rediss+cluster://", () => {
   );
 
   it("waits for the slot map as long as for a command", async () => {
-    const [{ server, port }] = numbered;
-    for (const { admin } of numbered) await allowImport(admin);
+    const [{ server, port }] = ipCluster;
+    for (const { admin } of ipCluster) await allowImport(admin);
     server.pause();
     const result = runImporter(setupFor("127.0.0.1", port)).catch(String);
     await sleep(SLOT_MAP_TIMEOUT_MS + 500);
@@ -149,7 +149,7 @@ describe("rediss+cluster://", () => {
     "outlives TLS alerts after a rejected certificate (rediss%s)",
     async (mode) => {
       const sockets = collectSockets();
-      await startStore(setupFor("127.0.0.1", named[0].port, mode));
+      await startStore(setupFor("127.0.0.1", hostNameCluster[0].port, mode));
       const closed = await eventually(() => {
         const found = sockets().filter(({ destroyed }) => destroyed);
         return found.length >= 6 && found;
@@ -163,9 +163,9 @@ describe("rediss+cluster://", () => {
 
   it("outlives TLS alerts on the sockets for slot refreshes and Pub/Sub", async () => {
     const sockets = collectSockets();
-    const { store } = await startStore(setupFor("127.0.0.1", numbered[0].port));
+    const { store } = await startStore(setupFor("127.0.0.1", ipCluster[0].port));
     await eventually(async () => {
-      const lines = await Promise.all(numbered.map(({ admin }) => connectionsTo(admin)));
+      const lines = await Promise.all(ipCluster.map(({ admin }) => connectionsTo(admin)));
       return lines.flat().some((line) => line.includes(" sub=1 "));
     });
     await store.close();

@@ -128,7 +128,7 @@ describe("a primary that was cut off, and that Redis itself does not stop", () =
     "its disk is full",
     "it was frozen",
     ...(WallClock.canStep ? ["its wall clock is set back"] : []),
-  ])("is not used for longer than the promised window if %s", async (trouble) => {
+  ])("is not used for longer than the promised window if %s", async (fault) => {
     const clock = new WallClock(join(deployment.folder(), "clock"));
     const primary = await deployment.startRedis({ config: REQUIRES_REPLICA, env: clock.env });
     const link = await deployment.startProxy(primary);
@@ -136,12 +136,12 @@ describe("a primary that was cut off, and that Redis itself does not stop", () =
     const first = await startStore(primary.url, { commandTimeoutMs: 2_000 });
     const session = await first.world.create();
     await untilReplicated(first.harness);
-    if (trouble === "its disk is full") await primary.failSaving();
+    if (fault === "its disk is full") await primary.failSaving();
     expect(await first.world.outcome(session)).toBe("valid");
 
     link.blackhole();
-    if (trouble === "it was frozen") primary.pause();
-    if (trouble === "its wall clock is set back") clock.step(-3_600);
+    if (fault === "it was frozen") primary.pause();
+    if (fault === "its wall clock is set back") clock.step(-3_600);
     await successor.admin.replicaof("NO", "ONE");
     const second = await startStore(successor.url, { namespace: first.harness.namespace });
     await second.world.revoke(session);

@@ -31,14 +31,14 @@ async function inspect(target: string, prefix = "cc:"): Promise<readonly Finding
 }
 
 /** Lists the findings whose level is not "ok", each formatted as "<level> <check>". */
-async function complaints(target: string, prefix?: string): Promise<readonly string[]> {
+async function problems(target: string, prefix?: string): Promise<readonly string[]> {
   const findings = await inspect(target, prefix);
   return findings.filter(({ level }) => level !== "ok").map((one) => `${one.level} ${one.check}`);
 }
 
 /** Lists the warnings and refusals for a local redis-server that has the `GOOD` settings. */
 async function baseline(): Promise<readonly string[]> {
-  return await complaints((await start()).url);
+  return await problems((await start()).url);
 }
 
 describe("the doctor's checks (S-36 to S-38)", () => {
@@ -55,12 +55,12 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     ["warn maxmemory", { maxmemory: "0" }],
     ["warn listpack", { "hash-max-listpack-value": "64" }],
     ["warn debug-command", { "enable-debug-command": "local" }],
-  ])("add only the finding '%s' if the Redis configuration has %j", async (complaint, config) => {
-    const usual = await baseline();
+  ])("add only the finding '%s' if the Redis configuration has %j", async (problem, config) => {
+    const baselineProblems = await baseline();
 
-    const found = await complaints((await start(config)).url);
+    const found = await problems((await start(config)).url);
 
-    expect(found.filter((one) => !usual.includes(one))).toEqual([complaint]);
+    expect(found.filter((one) => !baselineProblems.includes(one))).toEqual([problem]);
   });
 
   it("explain the risk and the fix if maxmemory is not set", async () => {
@@ -79,18 +79,16 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     const server = await start();
     await server.admin.hset(createKeySpace("ahead:").head(3), "now", Date.now() + 3_600_000);
 
-    expect(await complaints(server.url, "ahead:")).toContain("warn time");
-    expect(await complaints(server.url)).not.toContain("warn time");
+    expect(await problems(server.url, "ahead:")).toContain("warn time");
+    expect(await problems(server.url)).not.toContain("warn time");
   });
 
   it("warn about the default Redis user, but not about a named user", async () => {
     const server = await start();
     await server.admin.call("ACL", "SETUSER", "rt", "on", ">secret", "~*", "&*", "+@all");
 
-    expect(await complaints(server.url)).toContain("warn user");
-    expect(await complaints(`redis://rt:secret@127.0.0.1:${server.port}`)).not.toContain(
-      "warn user",
-    );
+    expect(await problems(server.url)).toContain("warn user");
+    expect(await problems(`redis://rt:secret@127.0.0.1:${server.port}`)).not.toContain("warn user");
   });
 
   it("warn about the settings that they cannot read if the Redis user may not run CONFIG", async () => {
@@ -107,7 +105,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
       "-config",
     );
 
-    expect(await complaints(`redis://rt:secret@127.0.0.1:${server.port}`)).toEqual(
+    expect(await problems(`redis://rt:secret@127.0.0.1:${server.port}`)).toEqual(
       expect.arrayContaining(["warn persistence", "warn listpack", "warn debug-command"]),
     );
     await server.close();
@@ -123,7 +121,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
       "+@all",
       "-config",
     );
-    expect(await complaints(`redis://rt:secret@127.0.0.1:${durable.port}`)).toContain(
+    expect(await problems(`redis://rt:secret@127.0.0.1:${durable.port}`)).toContain(
       "warn persistence",
     );
   });
@@ -163,7 +161,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
     const primary = await start();
     const replica = await deployment.startRedis({ config: GOOD, replicaOf: primary });
 
-    expect(await complaints(replica.url)).toContain("refuse role");
+    expect(await problems(replica.url)).toContain("refuse role");
     expect(await inspect(primary.url)).toContainEqual({
       check: "replicas",
       level: "warn",
@@ -207,21 +205,21 @@ describe("the doctor's checks (S-36 to S-38)", () => {
       },
     });
 
-    expect(await complaints(server.url)).toContain("refuse replicas");
+    expect(await problems(server.url)).toContain("refuse replicas");
   });
 
   it("do not expect a Redis replica to have replicas of its own", async () => {
     const server = await deployment.startRedis({ replicaOf: await deployment.startRedis() });
     await server.admin.config("SET", "min-replicas-to-write", "1");
 
-    expect(await complaints(server.url)).not.toContain("refuse replicas");
+    expect(await problems(server.url)).not.toContain("refuse replicas");
   });
 
   it("refuse data that was written with a newer schema version", async () => {
     const server = await start();
     await server.admin.hset("cc:{3r}:head", "schema", "2");
 
-    expect(await complaints(server.url)).toContain("refuse schema");
+    expect(await problems(server.url)).toContain("refuse schema");
   });
 
   it("warn if the Redis clock is a second off, and refuse it if it is over an hour off", async () => {
@@ -244,7 +242,7 @@ describe("the doctor's checks (S-36 to S-38)", () => {
       level: "refuse",
       detail: expect.stringMatching(/is \d{7} ms behind .*limit: 3600000 ms/) as string,
     });
-    expect(await complaints(server.url)).not.toContainEqual(expect.stringContaining("clock"));
+    expect(await problems(server.url)).not.toContainEqual(expect.stringContaining("clock"));
   });
 
   it("fail without revealing the host or password if Redis is unreachable (INC-15)", async () => {
@@ -311,11 +309,11 @@ describe("the hash chain of the audit trail (S-45)", () => {
   });
 
   it("breaks if the whole trail was deleted together with its indexes", async () => {
-    const taken = await tamper(async (redis, trail) => {
+    const afterDeletion = await tamper(async (redis, trail) => {
       await redis.del(trail, ...(await redis.keys(`${trail}:*`)));
     });
 
-    expect(taken).toEqual(["refuse"]);
+    expect(afterDeletion).toEqual(["refuse"]);
   });
 
   it("breaks if an entry was edited in place", async () => {

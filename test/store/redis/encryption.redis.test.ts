@@ -56,10 +56,10 @@ async function start(keys: Keys, beforeRewrite?: (sessionId: string) => Promise<
 
 /** Creates the records of a seed, and returns a function that reads all their state. */
 async function fill(api: SessionApi, seed: number) {
-  const made: { sessionId: string; token: string }[] = [];
+  const sessions: { sessionId: string; token: string }[] = [];
   for (const { first, updates, isRevoked } of fc.sample(record, { seed, numRuns: RECORDS / 2 })) {
     const { session, token } = await api.create({
-      subject: `${seed}/${made.length}`,
+      subject: `${seed}/${sessions.length}`,
       attributes: first,
     });
     const sessionId = session?.sessionId ?? "";
@@ -71,11 +71,11 @@ async function fill(api: SessionApi, seed: number) {
       });
     }
     if (isRevoked) await api.revoke({ target: { $case: "token", value: token } });
-    made.push({ sessionId, token });
+    sessions.push({ sessionId, token });
   }
   return async () => {
     const states = [];
-    for (const { sessionId, token } of made) {
+    for (const { sessionId, token } of sessions) {
       const { session, history } = await api.get(sessionId, { includeHistory: true });
       const versions = [session, ...(history?.entries ?? []), (await api.validate(token)).session];
       expect(history?.entries).toHaveLength(Math.min(2, Number(session?.version) - 1));

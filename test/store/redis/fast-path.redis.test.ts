@@ -84,8 +84,8 @@ const FAST_PATH_ALONE = "local replies, options = {}, false\n-- @include lib/fas
 
 // A private Redis, because other tests flush the scripts of the shared one.
 const { admin: redis } = await suiteDeployment().startRedis();
-const whole = String(await redis.script("LOAD", loadScript("validate_session")));
-const alone = String(await redis.script("LOAD", spliceLibraries(FAST_PATH_ALONE)));
+const fullScript = String(await redis.script("LOAD", loadScript("validate_session")));
+const fastPathScript = String(await redis.script("LOAD", spliceLibraries(FAST_PATH_ALONE)));
 
 function recordOf({ owner, familyAt, familyOf, ...fields }: Case["sessions"][0]): object {
   const [tenant, client] = owner;
@@ -141,9 +141,9 @@ describe("the fast path of a validation", () => {
     let taken = 0;
     for (const drawn of fc.sample(cases, { numRuns: 3_000, unbiased: true })) {
       const [fast, slow, { reply }] = await Promise.all([
-        run(whole, drawn),
-        run(whole, drawn, '{"1":{}}'),
-        run(alone, drawn),
+        run(fullScript, drawn),
+        run(fullScript, drawn, '{"1":{}}'),
+        run(fastPathScript, drawn),
       ]);
 
       expect(JSON.stringify({ drawn, ...fast })).toBe(JSON.stringify({ drawn, ...slow }));
@@ -167,7 +167,7 @@ describe("the fast path of a validation", () => {
       const first = { ...drawn.sessions[0], subject: "alice" } as const;
       for (const subject of ["alice", "bob"] as const) {
         const both: Case["sessions"] = [first, { ...first, subject }];
-        const { reply } = await run(alone, {
+        const { reply } = await run(fastPathScript, {
           ...drawn,
           head: { ...drawn.head, ...head },
           sessions: both,
@@ -184,7 +184,9 @@ describe("the fast path of a validation", () => {
     const before = Number((await redis.time())[0]) * 1_000;
     const drawn = fc.sample(cases, { numRuns: 50 });
 
-    const runs = await Promise.all(drawn.map((each) => run(alone, { ...each, times: [0, 0] })));
+    const runs = await Promise.all(
+      drawn.map((each) => run(fastPathScript, { ...each, times: [0, 0] })),
+    );
 
     const after = (Number((await redis.time())[0]) + 1) * 1_000;
     const times = runs.flatMap(({ reply }) => (Array.isArray(reply) ? [Number(reply[0])] : []));

@@ -34,7 +34,7 @@ it("restarts after a failover that no instance has pulled from yet", async () =>
 });
 
 it("reads only a few sessions in one step, even if none matches", async () => {
-  for (let made = 0; made < 300; made += 1) await world.create({ subject: "" });
+  for (let index = 0; index < 300; index += 1) await world.create({ subject: "" });
   const filter = { tenantId: undefined, state: undefined, createdBeforeMs: 1, dataContains: [] };
 
   const step = await world.store.sessions.find({

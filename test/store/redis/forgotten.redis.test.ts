@@ -21,7 +21,7 @@ const EVERYWHERE = { propagation: Propagation.EVERYWHERE };
 
 let namespace: string;
 let api: SessionApi;
-let holder: SessionClient;
+let cachingClient: SessionClient;
 
 beforeEach(async () => {
   namespace = freshNamespace();
@@ -31,13 +31,13 @@ beforeEach(async () => {
   });
   api = authority.api;
   // A touch would find that the session is gone, and hide a missing event.
-  holder = deployment.sdk(authority, { touchFlushMs: 60_000 });
+  cachingClient = deployment.sdk(authority, { touchFlushMs: 60_000 });
 });
 
-async function forgotten(): Promise<{ sessionId: string; token: string }> {
+async function createAndDeleteRecord(): Promise<{ sessionId: string; token: string }> {
   const { session, token } = await api.create();
   const sessionId = session?.sessionId ?? "";
-  await warmCache(holder, token);
+  await warmCache(cachingClient, token);
   const redis = new Redis(url);
   await redis.del(createKeySpace(namespace).session(partitionOf(sessionId), sessionId));
   redis.disconnect();
@@ -46,26 +46,26 @@ async function forgotten(): Promise<{ sessionId: string; token: string }> {
 
 describe("a session that Redis has forgotten", () => {
   it("is accepted by no cache once its revocation is everywhere (R1)", async () => {
-    const { token } = await forgotten();
+    const { token } = await createAndDeleteRecord();
 
     const target = { $case: "token", value: token } as const;
     const answer = await api.revoke({ target, tenantId: "acme", ...EVERYWHERE });
 
     expect(answer).toMatchObject({ found: false, achieved: Propagation.EVERYWHERE });
-    expect(holder.peek(token)).toBeUndefined();
+    expect(cachingClient.peek(token)).toBeUndefined();
   });
 
   it("leaves the caches after a batch revocation without a tenant", async () => {
-    const { sessionId, token } = await forgotten();
+    const { sessionId, token } = await createAndDeleteRecord();
 
     const answer = await api.batchRevoke({ sessionIds: [sessionId], ...EVERYWHERE });
 
     expect(answer).toMatchObject({ notFound: 1, achieved: Propagation.EVERYWHERE });
-    expect(holder.peek(token)).toBeUndefined();
+    expect(cachingClient.peek(token)).toBeUndefined();
   });
 
   it("leaves the caches if it is revoked by its id from before a recovery", async () => {
-    const { sessionId, token } = await forgotten();
+    const { sessionId, token } = await createAndDeleteRecord();
     const former = (await api.create()).session?.sessionId ?? "";
     const target = { $case: "sessionId", value: former } as const;
     await api.revoke({ target });
@@ -80,12 +80,12 @@ describe("a session that Redis has forgotten", () => {
 
     await api.revoke({ target, ...EVERYWHERE });
 
-    expect(holder.peek(token)).toBeUndefined();
+    expect(cachingClient.peek(token)).toBeUndefined();
   });
 
   it("ends the connections that follow it", async () => {
-    const { sessionId, token } = await forgotten();
-    const { signal } = holder.follow(token);
+    const { sessionId, token } = await createAndDeleteRecord();
+    const { signal } = cachingClient.follow(token);
     const ended = new Promise((resolve) => {
       signal.addEventListener("abort", resolve);
     });
@@ -112,6 +112,6 @@ describe("revocations of sessions without a record", () => {
     expect(await api.revokeSubject({ subject: "nobody" })).toMatchObject({
       revokedCountEstimate: 0n,
     });
-    expect(await validationOutcome(holder, token)).toBe("revoked");
+    expect(await validationOutcome(cachingClient, token)).toBe("revoked");
   });
 });

@@ -33,9 +33,9 @@ describe("older data restored into the same Redis process, F-23", () => {
     expect(head.generation).toBeGreaterThan(last.generation);
     expect((await world.store.log.pull(PARTITION, tenth, 100)).verdict).toBe("history-forked");
     expect((await world.store.log.pull(PARTITION, last, 100)).verdict).toBe("history-forked");
-    const kept = await world.store.log.pull(PARTITION, third, 100);
-    expect(kept.verdict).toBe("continue");
-    expect(kept.events.map(({ revision }) => revision.sequence)).toEqual([
+    const surviving = await world.store.log.pull(PARTITION, third, 100);
+    expect(surviving.verdict).toBe("continue");
+    expect(surviving.events.map(({ revision }) => revision.sequence)).toEqual([
       4, 5, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10,
     ]);
   });

@@ -29,8 +29,8 @@ beforeEach(async () => {
 /** Returns a subject whose sessions are in the test partition. */
 function subjectNumber(number: number): string {
   const names = Array.from({ length: 400 }, (_, index) => `subject-${index}`);
-  const here = names.filter((name) => subjectPartition(TENANT, name) === PARTITION);
-  return here[number] ?? expect.fail("no subject");
+  const inPartition = names.filter((name) => subjectPartition(TENANT, name) === PARTITION);
+  return inPartition[number] ?? expect.fail("no subject");
 }
 
 /**

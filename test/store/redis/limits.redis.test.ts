@@ -50,7 +50,7 @@ describe("a Redis at its memory limit", () => {
 
 describe("a Redis that fills up", () => {
   /** Sets the memory limit so that this fraction of it is in use. */
-  async function use(share: number): Promise<void> {
+  async function setMemoryUsage(share: number): Promise<void> {
     // The ballast makes the varying size of connection buffers negligible.
     await harness.redis.setrange("ballast", 64 * 2 ** 20, "end");
     const used = /used_memory:(\d+)/.exec(await harness.redis.info("memory"))?.[1];
@@ -61,18 +61,18 @@ describe("a Redis that fills up", () => {
     await start();
     await world.create();
 
-    await use(0.8);
+    await setMemoryUsage(0.8);
     expect((await world.create()).kind).toBe("created");
-    await use(0.9);
+    await setMemoryUsage(0.9);
     await expect(world.create()).rejects.toBeInstanceOf(StoreFullError);
   });
 
   it("rotates until 95 %, then stores nothing for a rotation, and still revokes on token reuse, S-36", async () => {
     await start();
     const first = await world.create();
-    await use(0.9);
+    await setMemoryUsage(0.9);
     const second = await world.rotate(first, "login", { request: request("rotation") });
-    await use(0.98);
+    await setMemoryUsage(0.98);
     const before = await world.head();
 
     for (let count = 0; count < 10; count += 1) {
@@ -92,9 +92,9 @@ describe("a Redis that fills up", () => {
   it("stores no idempotency record for an empty revocation once logins are rejected, S-36", async () => {
     await start();
     await world.revokeSubject();
-    await use(0.8);
+    await setMemoryUsage(0.8);
     await world.revokeSubject({ subject: "nobody", request: request("with room") });
-    await use(0.9);
+    await setMemoryUsage(0.9);
 
     for (let count = 0; count < 10; count += 1) {
       const repeatable = { subject: `nobody-${count}`, request: request(`full ${count}`) };

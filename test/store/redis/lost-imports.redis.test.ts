@@ -40,7 +40,7 @@ interface Instance {
 }
 
 /** The imported session of ada, in a tenant of its own. */
-interface Moved {
+interface ImportedSession {
   readonly api: SessionApi;
   readonly sessions: SessionClient;
   readonly tenantId: string;
@@ -48,7 +48,7 @@ interface Moved {
   readonly token: string;
 }
 
-type Action = (moved: Moved) => Promise<unknown>;
+type Action = (moved: ImportedSession) => Promise<unknown>;
 
 const ENDING: Readonly<Record<string, Action>> = {
   id: ({ sessions, sessionId }) => sessions.revoke({ sessionId }),
@@ -130,7 +130,7 @@ async function apply(...journals: readonly string[]): Promise<number> {
 async function move(
   { tenant }: Instance,
   tenantId: string,
-): Promise<Omit<Moved, "api" | "sessions">> {
+): Promise<Omit<ImportedSession, "api" | "sessions">> {
   const sessions = tenant(tenantId);
   expect(await sessions.importSession(OLD_ID, ADA)).toBe("imported");
   const exchange = await sessions.exchange(OLD_ID);

@@ -14,7 +14,7 @@ import { traceService } from "../../kit/telemetry/service-traces.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const SERVICE = "coatcheck.v1.SessionService";
-const PATIENT = { deadlineMs: 30_000 };
+const LONG_DEADLINE = { deadlineMs: 30_000 };
 
 async function start(env: Readonly<Record<string, string>>): Promise<AuthorityProcess> {
   return await deployment.startAuthorityProcess({
@@ -35,8 +35,8 @@ describe("an authority with a collector", () => {
     });
     using traces = traceService();
     const { tracerProvider } = traces;
-    await using service = createTestClient(address, { ...PATIENT, tracerProvider });
-    await using issuer = createTestClient(address, PATIENT);
+    await using service = createTestClient(address, { ...LONG_DEADLINE, tracerProvider });
+    await using issuer = createTestClient(address, LONG_DEADLINE);
     await service.ready();
     const { token, session } = await issuer.create({ subject: "alice" });
 
@@ -127,7 +127,7 @@ describe("an authority with a collector", () => {
       OTEL_EXPORTER_OTLP_METRICS_TIMEOUT: "50",
       OTEL_METRIC_EXPORT_INTERVAL: "200",
     });
-    await using service = createTestClient(address, PATIENT);
+    await using service = createTestClient(address, LONG_DEADLINE);
     const { token } = await service.create({ subject: "alice" });
     await called;
     await eventually(() => child.stderr.includes("telemetry was dropped"));
@@ -150,7 +150,7 @@ describe("OTEL_ variables in upper case", () => {
       OTEL_METRIC_EXPORT_INTERVAL: "200",
       OTEL_EXPORTER_OTLP_COMPRESSION: "zip",
     });
-    await using service = createTestClient(address, PATIENT);
+    await using service = createTestClient(address, LONG_DEADLINE);
 
     await service.create({ subject: "alice" });
 

@@ -18,9 +18,11 @@ describe("a revocation", () => {
       for (const session of [await world.create(), await world.create()]) {
         const { head } = await log.pull(PARTITION, undefined, 1);
         const pulls: ReturnType<typeof log.pull>[] = [];
-        const leave = log.onNotification((partition) => pulls.push(log.pull(partition, head, 10)));
+        const unsubscribe = log.onNotification((partition) =>
+          pulls.push(log.pull(partition, head, 10)),
+        );
         const revocations = Array.from({ length }, () => world.revoke(session));
-        leave();
+        unsubscribe();
         await Promise.all(revocations);
 
         expect((await Promise.all(pulls)).map(({ events }) => events.length)).toEqual(found);

@@ -20,7 +20,7 @@ import { createStore } from "./fixtures.js";
 
 const SAFE = { appendonly: "yes", maxmemory: "64mb" };
 const UNSAFE = { "maxmemory-policy": "allkeys-lru", appendonly: "no", save: "" };
-const PATIENCE = { timeoutMs: 20_000, intervalMs: 50 };
+const WAIT_OPTIONS = { timeoutMs: 20_000, intervalMs: 50 };
 /** A time limit that ends before the periodic check of Redis, which runs every minute. */
 const SOON_MS = 50_000;
 
@@ -243,7 +243,7 @@ describe("a running store", () => {
       if (clock.monotonicMs() < endMs) clock.advance(1_000);
       expect(store.health().failedChecks).toEqual(checks);
       return true;
-    }, PATIENCE);
+    }, WAIT_OPTIONS);
   }
 
   it("detects an unsafe setting and its fix without reconnecting", async () => {
@@ -286,7 +286,7 @@ describe("a running store", () => {
           await store.log.pull(partition, undefined, 1);
         }
         return true;
-      }, PATIENCE);
+      }, WAIT_OPTIONS);
     }
 
     it("checks every node at startup, and names the unsafe one", async () => {
@@ -317,7 +317,7 @@ describe("a running store", () => {
         const memory = await second?.info("memory");
         expect(memory).toContain(`number_of_cached_scripts:${SCRIPT_NAMES.length}`);
         return true;
-      }, PATIENCE);
+      }, WAIT_OPTIONS);
       await second?.config("SET", "maxmemory-policy", "noeviction");
     });
 

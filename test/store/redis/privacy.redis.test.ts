@@ -67,11 +67,11 @@ async function start() {
 /** Gives the subject data in every place that can hold some, and returns the tokens. */
 async function fill(api: SessionApi, redis: Redis): Promise<string[]> {
   const attributes = new Map([["email", "canary-old"]]);
-  const given = { subject, device, attributes };
-  const deleted = await api.create(given);
-  const revoked = await api.create(given);
+  const personalData = { subject, device, attributes };
+  const deleted = await api.create(personalData);
+  const revoked = await api.create(personalData);
   await api.revokeSubject({ subject, reasonAdmin: "canary-note" });
-  const anonymous = await api.create({ ...given, subject: "" });
+  const anonymous = await api.create({ ...personalData, subject: "" });
   const bound = await api.rotate({
     ...{ token: anonymous.token, trigger: RotationTrigger.LOGIN, bindSubject: subject },
     provider: claims({ subject: "canary-sub", sessionId: "canary-sid" }),

@@ -22,14 +22,13 @@ import {
 } from "../contract/world.js";
 import { joinWorld } from "./fixtures.js";
 
-/** The location of a deployment's data. */
-interface Data {
+interface DataLocation {
   readonly url: string;
   readonly namespace: string;
 }
 
 /** A primary and one Redis replica, behind an endpoint that points to the primary. */
-interface Pair extends Data {
+interface Pair extends DataLocation {
   /** Detaches the replica, so that `promote` loses all later writes. */
   readonly cutOff: () => Promise<void>;
   /** Kills the primary, and points the endpoint to the replica. */
@@ -56,7 +55,7 @@ async function startPair(): Promise<Pair> {
   };
 }
 
-async function startInstance(data: Data, options: HarnessOptions = {}) {
+async function startInstance(data: DataLocation, options: HarnessOptions = {}) {
   return { ...(await joinWorld(data.url, { namespace: data.namespace, ...options })), data };
 }
 

@@ -158,9 +158,9 @@ describe("a primary that was replaced", () => {
     await eventually(async () =>
       (await harness.redis.info("replication")).includes("connected_slaves:1"),
     );
-    const looks = await countInspections(harness.redis);
+    const inspections = await countInspections(harness.redis);
     await harness.redis.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
-    await eventually(async () => (await countInspections(harness.redis)) > looks);
+    await eventually(async () => (await countInspections(harness.redis)) > inspections);
     await eventually(() => harness.store.health().isConnected);
 
     expect(harness.store.stalePrimaryWindowMs()).toBe(Infinity);

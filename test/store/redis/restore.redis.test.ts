@@ -160,7 +160,7 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
     return statSync(join(folder, name)).size > SEGMENT_BYTES / 2;
   }
 
-  async function harm(change: (path: string) => void) {
+  async function damageJournal(change: (path: string) => void) {
     await writeJournal(1);
     change(join(folder, readdirSync(folder).find(hasEvents) ?? ""));
   }
@@ -168,9 +168,9 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
   const LOSSES = {
     "the size limit": () => writeJournal(12),
     "a failed write": () => mark("lost"),
-    "a missing file": () => harm(rmSync),
+    "a missing file": () => damageJournal(rmSync),
     "a damaged file": () =>
-      harm((path) => {
+      damageJournal((path) => {
         appendFileSync(path, "damage\n");
       }),
   };
@@ -231,7 +231,7 @@ describe("a journal that lost events a month ago, with sessions of 400 days", ()
   });
 
   it("does not cover a backup from the hour in which a missing file could have grown", async () => {
-    await harm(rmSync);
+    await damageJournal(rmSync);
     await restoreBackup(lossMs + 59 * MINUTE_MS);
 
     await expect(apply()).rejects.toThrow(/is missing/);

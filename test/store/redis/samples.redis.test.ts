@@ -40,12 +40,12 @@ describe("the sample files for Redis", () => {
     const setup = { url: `redis://coatcheck:${passwordOf("coatcheck")}@127.0.0.1:${port}` };
     await untilServing((await startStore(setup)).store);
 
-    const complaints = (await runDoctor(setup)).filter(({ level }) => level !== "ok");
+    const problems = (await runDoctor(setup)).filter(({ level }) => level !== "ok");
     await admin.eval("redis.call('SET', 'a', 1) redis.call('SET', 'b', 2)", 0);
     await server.restart();
 
     // The version depends on the machine.
-    expect(complaints.filter(({ check }) => check !== "version")).toEqual([]);
+    expect(problems.filter(({ check }) => check !== "version")).toEqual([]);
     expect(await admin.mget("a", "b")).toEqual(["1", "2"]);
   });
 });

@@ -37,7 +37,7 @@ describe("Redis behind three Sentinels", () => {
 
   it("loses no revocation if the primary is killed before replicating it", async () => {
     const old = await redis.primary();
-    const kept = await world.create({ policy: { maxSessionsPerSubject: 0 } });
+    const survivor = await world.create({ policy: { maxSessionsPerSubject: 0 } });
     const load = SessionLoad.start(world);
     await load.revokeMore();
 
@@ -52,7 +52,7 @@ describe("Redis behind three Sentinels", () => {
     expect(load.violations).toEqual([]);
     expect(await load.endedOutcomes()).not.toContain("valid");
     expect(harness.store.health().eventsLost).toBeGreaterThan(0);
-    expect(await world.outcome(kept)).toBe("valid");
+    expect(await world.outcome(survivor)).toBe("valid");
   });
 
   it("loses no revocation if they replace a healthy primary", async () => {

@@ -20,14 +20,18 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const PASSWORD = passwordOf("coatcheck");
 const SESSION_ID = "a-session-of-the-old-store";
-const ASK = "-@all +sentinel|get-master-addr-by-name";
+const LOOKUP_ACL = "-@all +sentinel|get-master-addr-by-name";
 
 /** The users of each Sentinel, if they differ from the sample's. */
 const USERS = {
   sample: undefined,
   open: [],
   requirepass: [`requirepass ${PASSWORD}`],
-  own: ["user default off", `user coatcheck on >own ${ASK}`, `user watcher on >own ${ASK}`],
+  own: [
+    "user default off",
+    `user coatcheck on >own ${LOOKUP_ACL}`,
+    `user watcher on >own ${LOOKUP_ACL}`,
+  ],
   closed: ["user default on nopass -@all", `user coatcheck on >${PASSWORD} -@all`],
 } as const;
 
@@ -55,19 +59,19 @@ function setupFor(port: number | undefined, name = "main"): RedisAccess {
   };
 }
 
-function through(kind: Kind, name?: string): RedisAccess {
+function accessVia(kind: Kind, name?: string): RedisAccess {
   return setupFor(sentinels.get(kind)?.port, name);
 }
 
 describe("the authority, the doctor and the importer", () => {
   it.each<[string, () => RedisAccess]>([
-    ["the same user and password as Redis", () => through("sample")],
-    ["no password and no such user", () => through("open")],
-    ["the Redis password as requirepass", () => through("requirepass")],
-    ["its own password", () => ({ ...through("own"), sentinelPasswordPath: ownPath })],
+    ["the same user and password as Redis", () => accessVia("sample")],
+    ["no password and no such user", () => accessVia("open")],
+    ["the Redis password as requirepass", () => accessVia("requirepass")],
+    ["its own password", () => ({ ...accessVia("own"), sentinelPasswordPath: ownPath })],
     [
       "its own user",
-      () => ({ ...through("own"), sentinelUser: "watcher", sentinelPasswordPath: ownPath }),
+      () => ({ ...accessVia("own"), sentinelUser: "watcher", sentinelPasswordPath: ownPath }),
     ],
   ])("reach Redis through a Sentinel with %s", async (_, setup) => {
     await untilServing((await startStore(setup())).store);
@@ -77,15 +81,15 @@ describe("the authority, the doctor and the importer", () => {
   });
 
   it.each<[string, string, () => RedisAccess | Promise<RedisAccess>]>([
-    ["NO_PRIMARY", "do not know the primary", () => through("sample", "mian")],
+    ["NO_PRIMARY", "do not know the primary", () => accessVia("sample", "mian")],
     ["NO_SENTINEL", "none of the Sentinels", async () => setupFor(await freePort())],
     ["NOT_SENTINEL", "is not a Sentinel", () => setupFor(primary.port)],
-    ["SENTINEL_WRONGPASS", "a Sentinel rejected", () => through("own")],
-    ["SENTINEL_NOPERM", "a Sentinel does not allow", () => through("closed")],
+    ["SENTINEL_WRONGPASS", "a Sentinel rejected", () => accessVia("own")],
+    ["SENTINEL_NOPERM", "a Sentinel does not allow", () => accessVia("closed")],
     [
       "SENTINEL_NOAUTH",
       "a Sentinel requires a password",
-      () => ({ url: through("sample").url.replace("coatcheck:@", "") }),
+      () => ({ url: accessVia("sample").url.replace("coatcheck:@", "") }),
     ],
   ])("report %s", async (reason, words, makeSetup) => {
     const setup = await makeSetup();
@@ -117,7 +121,7 @@ describe("a URL without +sentinel that points to a Sentinel", () => {
 describe("the authority", () => {
   it("uses a Sentinel password that was corrected in its file", async () => {
     const sentinelPasswordPath = redis.write("corrected", "wrong");
-    const { store, log } = await startStore({ ...through("own"), sentinelPasswordPath });
+    const { store, log } = await startStore({ ...accessVia("own"), sentinelPasswordPath });
     await untilLogged(log, "SENTINEL_WRONGPASS");
 
     redis.write("corrected", "own");
@@ -139,7 +143,7 @@ describe("the authority", () => {
 
 describe("the command line", () => {
   it("ends the doctor with the cause if the primary's name is misspelt", async () => {
-    const { url, passwordPath = "" } = through("own", "mian");
+    const { url, passwordPath = "" } = accessVia("own", "mian");
 
     const run = await runCli(["doctor"], {
       COATCHECK_REDIS_URL: url,
@@ -154,7 +158,7 @@ describe("the command line", () => {
 
   it("imports with a Sentinel login from flags, and names those flags without it", async () => {
     const authority = await deployment.startAuthority();
-    const { url, passwordPath = "" } = through("own");
+    const { url, passwordPath = "" } = accessVia("own");
     const args = ["import", "acme", "--from", url, "--from-password-file", passwordPath];
     args.push("--format", "connect-redis", "--map", "subject=userId");
     const login = ["--from-sentinel-user", "watcher", "--from-sentinel-password-file", ownPath];

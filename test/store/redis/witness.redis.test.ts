@@ -70,9 +70,9 @@ describe("older data restored while no instance ran, F-23", () => {
     await revokeTimes(after.world, 12);
 
     expect(await verdictOn(after, last)).toBe("history-forked");
-    const kept = await after.world.store.log.pull(PARTITION, third, 100);
-    expect(kept.verdict).toBe("continue");
-    expect(kept.events).toHaveLength(14);
+    const surviving = await after.world.store.log.pull(PARTITION, third, 100);
+    expect(surviving.verdict).toBe("continue");
+    expect(surviving.events).toHaveLength(14);
   });
 
   it("rejects a lost position even if Redis's clock is now slow", async () => {
@@ -216,9 +216,9 @@ describe("an endpoint that briefly pointed to the wrong Redis", () => {
 
     const head = await eventually(() => world.head());
     expect(head.generation).toBeGreaterThan(last.generation);
-    const kept = await world.store.log.pull(PARTITION, { ...last, sequence: 3 }, 100);
-    expect(kept.verdict).toBe("continue");
-    expect(kept.events.map(({ revision }) => revision.sequence)).toEqual([4, 5]);
+    const surviving = await world.store.log.pull(PARTITION, { ...last, sequence: 3 }, 100);
+    expect(surviving.verdict).toBe("continue");
+    expect(surviving.events.map(({ revision }) => revision.sequence)).toEqual([4, 5]);
   });
 
   it("does not lock out an instance that started at the wrong Redis", async () => {

@@ -15,7 +15,6 @@ async function entries(
   return (await world.store.audit.read(query)).entries;
 }
 
-/** Tests the audit entries that are written when sessions expire. */
 export function describeExpiries(test: ContractCase): void {
   describe("auditing of expired sessions", () => {
     test("no expiry is audited for a session that was revoked individually or with its tenant", async (world) => {
@@ -78,7 +77,8 @@ export function describeExpiries(test: ContractCase): void {
       "expiry entries do not evict the audit entries of session changes",
       async (world) => {
         await world.create({ audit });
-        for (let made = 0; made < 5; made += 1) await world.create({ subject: "", policy: FINAL });
+        for (let index = 0; index < 5; index += 1)
+          await world.create({ subject: "", policy: FINAL });
 
         await world.reapAt(1_000);
 

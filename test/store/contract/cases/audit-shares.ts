@@ -17,8 +17,8 @@ function describeShares(test: ContractCase): void {
   const LENGTH = { auditLength: 12 };
 
   /** Creates `count` audited sessions as one caller in one tenant. */
-  async function change(world: World, who: Partial<Owner>, count: number): Promise<void> {
-    const { caller = "identity", tenantId = TENANT } = who;
+  async function change(world: World, owner: Partial<Owner>, count: number): Promise<void> {
+    const { caller = "identity", tenantId = TENANT } = owner;
     for (let index = 0; index < count; index += 1) {
       await world.create({ subject: "", tenantId, audit: { ...AUDIT, caller } });
     }

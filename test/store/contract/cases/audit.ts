@@ -22,7 +22,7 @@ const DAY_MS = 86_400_000;
 export function describeAudit(test: ContractCase): void {
   describe("the audit trail", () => {
     describeChanges(test);
-    describeSilence(test);
+    describeUnaudited(test);
     describeReading(test);
     describeBounds(test);
     describeFilters(test);
@@ -142,15 +142,17 @@ function describeChanges(test: ContractCase): void {
   });
 
   test("a device revocation audits the session on that device and no other", async (world) => {
-    const here = await world.create();
+    const onDevice = await world.create();
     await world.create({ device: { id: "phone", ipAddress: "", userAgent: "" } });
     await world.store.sessions.revokeDevice(world.deviceCommand({ audit: AUDIT }));
 
-    expect(await readTrail(world)).toMatchObject([{ sessionId: here.sessionId, subject: SUBJECT }]);
+    expect(await readTrail(world)).toMatchObject([
+      { sessionId: onDevice.sessionId, subject: SUBJECT },
+    ]);
   });
 }
 
-function describeSilence(test: ContractCase): void {
+function describeUnaudited(test: ContractCase): void {
   test("a call that changes nothing writes no audit entry", async (world) => {
     const session = await world.create();
     await world.revoke(session);
@@ -185,7 +187,7 @@ function describeReading(test: ContractCase): void {
     await world.setTime(5);
     await appendDenied(world, ["e4", "e5"]);
 
-    const whole = await readTrail(world, "denied");
+    const allEntries = await readTrail(world, "denied");
     const pages: AuditEntry[] = [];
     let before: AuditOffset | undefined;
     do {
@@ -199,8 +201,8 @@ function describeReading(test: ContractCase): void {
       before = page.through;
     } while (before !== undefined);
 
-    expect(whole.map(({ eventId }) => eventId)).toEqual(["e5", "e4", "e3", "e2", "e1"]);
-    expect(pages).toEqual(whole);
+    expect(allEntries.map(({ eventId }) => eventId)).toEqual(["e5", "e4", "e3", "e2", "e1"]);
+    expect(pages).toEqual(allEntries);
   });
 
   test("reading the audit trail before the earliest possible offset returns an empty page", async (world) => {
@@ -296,7 +298,7 @@ function describeFilters(test: ContractCase): void {
 
   test("audit filters on tenant, subject and session id return only matching entries", async (world) => {
     const ada = await world.create({ audit: AUDIT });
-    const named = await world.create({ audit: AUDIT, tenantId: SUBJECT, subject: TENANT });
+    const swappedNames = await world.create({ audit: AUDIT, tenantId: SUBJECT, subject: TENANT });
 
     async function find(filter: Partial<typeof ANY>): Promise<readonly string[]> {
       const page = await world.store.audit.read({ ...read, filter: { ...ANY, ...filter } });
@@ -304,8 +306,8 @@ function describeFilters(test: ContractCase): void {
     }
     expect(await find({ tenantId: TENANT })).toEqual([ada.sessionId]);
     expect(await find({ subject: SUBJECT })).toEqual([ada.sessionId]);
-    expect(await find({ sessionId: named.sessionId })).toEqual([named.sessionId]);
-    expect(await find({ tenantId: TENANT, sessionId: named.sessionId })).toEqual([]);
+    expect(await find({ sessionId: swappedNames.sessionId })).toEqual([swappedNames.sessionId]);
+    expect(await find({ tenantId: TENANT, sessionId: swappedNames.sessionId })).toEqual([]);
   });
 
   test("the audit filter on tenant does not match an admin note that imitates a tenant field", async (world) => {

@@ -60,7 +60,7 @@ export function describeCreate(test: ContractCase): void {
     });
   });
   describeLimits(test);
-  describeCreateRepeats(test);
+  describeCreateRetries(test);
   describeClaims(test);
 }
 
@@ -161,10 +161,10 @@ function describeLimits(test: ContractCase): void {
     });
 
     test("a duplicate session id fails with an error before the session limit is checked", async (world) => {
-      const taken = await world.create({ policy: { limitAction: "deny" } });
+      const existing = await world.create({ policy: { limitAction: "deny" } });
       for (let count = 0; count < 2; count += 1) await world.create();
 
-      const { sessionId } = taken;
+      const { sessionId } = existing;
       const attempt = world.tryCreate({ sessionId, policy: { limitAction: "deny" } });
 
       await expect(attempt).rejects.toMatchObject({ applied: "no" });
@@ -264,7 +264,7 @@ function describeLimits(test: ContractCase): void {
     });
 
     test("a session revoked with its subject does not count towards the limit and keeps its reason", async (world) => {
-      const cut = await world.create({ policy: { limitAction: "deny" } });
+      const revokedByCutoff = await world.create({ policy: { limitAction: "deny" } });
       await world.revokeSubject();
       for (let count = 0; count < 3; count += 1) {
         await world.create({ policy: { limitAction: "deny" } });
@@ -273,7 +273,7 @@ function describeLimits(test: ContractCase): void {
       expect((await world.tryCreate({ policy: { limitAction: "deny" } })).kind).toBe(
         "limit-reached",
       );
-      expect(await world.validate(cut)).toMatchObject({
+      expect(await world.validate(revokedByCutoff)).toMatchObject({
         outcome: "revoked",
         end: { reason: "admin" },
       });
@@ -340,7 +340,7 @@ function describeLimits(test: ContractCase): void {
   });
 }
 
-function describeCreateRepeats(test: ContractCase): void {
+function describeCreateRetries(test: ContractCase): void {
   describe("retrying a creation with the same request id", () => {
     test("a retried creation returns the first session and evicts nothing", async (world) => {
       const first = await world.create({ request: request("create") });

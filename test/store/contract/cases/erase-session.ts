@@ -10,8 +10,8 @@ async function scan(world: World, query: Partial<SubjectScanQuery> = {}): Promis
   const found = new Set<string>();
   let { after } = query;
   do {
-    const whose = { tenantId: TENANT, subject: SUBJECT };
-    const step = await world.store.sessions.scanSubject({ ...whose, ...query, after });
+    const owner = { tenantId: TENANT, subject: SUBJECT };
+    const step = await world.store.sessions.scanSubject({ ...owner, ...query, after });
     for (const id of step.sessionIds) found.add(id);
     for (const { sessionId } of step.archived) found.add(sessionId);
     after = step.next;
@@ -56,8 +56,8 @@ function describeScan(test: ContractCase): void {
     for (let count = 0; count < 200; count += 1) {
       sessions.push(await world.create({ policy: { maxSessionsPerSubject: 0 } }));
     }
-    const whose = { tenantId: TENANT, subject: SUBJECT };
-    const first = await world.store.sessions.scanSubject({ ...whose, after: undefined });
+    const owner = { tenantId: TENANT, subject: SUBJECT };
+    const first = await world.store.sessions.scanSubject({ ...owner, after: undefined });
     expect(first.next).toBeDefined();
 
     for (const session of sessions) await world.revoke(session);

@@ -7,14 +7,14 @@ const FINAL = { idleTimeoutMs: 1_000, recoveryWindowMs: 0, retentionMs: 10_000 }
 
 async function step(
   world: World,
-  given: Partial<ArchiveStep> = {},
+  overrides: Partial<ArchiveStep> = {},
 ): Promise<ArchiveBatch | undefined> {
-  const usual = { exporter: "one", claimMs: 10_000, limit: 100, waitingMax: 100 };
+  const defaults = { exporter: "one", claimMs: 10_000, limit: 100, waitingMax: 100 };
   return await world.store.exportArchive({
     partition: PARTITION,
     written: undefined,
-    ...usual,
-    ...given,
+    ...defaults,
+    ...overrides,
   });
 }
 
@@ -33,7 +33,7 @@ export function describeArchive(test: ContractCase): void {
       await world.update(revoked);
       await world.revoke(revoked, { cause: cause("user-logout") });
       const expired = await world.create({ subject: "", policy: FINAL });
-      const cut = await world.create({ policy: FINAL });
+      const revokedByCutoff = await world.create({ policy: FINAL });
       await world.setTime(1);
       await world.revokeSubject();
 
@@ -46,7 +46,7 @@ export function describeArchive(test: ContractCase): void {
           data: Buffer.from("new facts"),
           end: { reason: "user-logout" },
         },
-        { sessionId: cut.sessionId, state: "revoked" },
+        { sessionId: revokedByCutoff.sessionId, state: "revoked" },
         { sessionId: expired.sessionId, state: "expired" },
       ]);
     });
@@ -65,19 +65,19 @@ export function describeArchive(test: ContractCase): void {
     test("an unacknowledged archive batch goes to another exporter once the first one's claim expires", async (world) => {
       await step(world);
       await world.revoke(await world.create());
-      const taken = await step(world);
+      const claimed = await step(world);
 
       await world.setTime(9_999);
       expect(await step(world, { exporter: "two" })).toBeUndefined();
       await world.setTime(10_000);
-      expect(taken?.records).toHaveLength(1);
-      expect(await step(world, { exporter: "two" })).toEqual(taken);
-      expect(await step(world, { exporter: "two", written: taken })).toBeUndefined();
+      expect(claimed?.records).toHaveLength(1);
+      expect(await step(world, { exporter: "two" })).toEqual(claimed);
+      expect(await step(world, { exporter: "two", written: claimed })).toBeUndefined();
     });
 
     test("a full archive queue drops sessions and reports the number dropped once", async (world) => {
       await step(world, { waitingMax: 2 });
-      for (let made = 0; made < 5; made += 1) await world.revoke(await world.create());
+      for (let index = 0; index < 5; index += 1) await world.revoke(await world.create());
 
       const first = await step(world, { limit: 1 });
       const second = await step(world, { written: first });

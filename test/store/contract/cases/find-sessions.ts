@@ -31,7 +31,6 @@ interface Found {
   readonly steps: number;
 }
 
-/** Tests searching the sessions of a partition. */
 export function describeFind(test: ContractCase): void {
   /** Runs search steps until the search is complete, optionally starting from a cursor. */
   async function find(
@@ -120,14 +119,14 @@ export function describeFind(test: ContractCase): void {
       const expired = await world.create({ policy: { ...UNLIMITED, idleTimeoutMs: 1_000 } });
       const revoked = await world.create({ policy: UNLIMITED });
       await world.revoke(revoked);
-      const cut = await world.create({ policy: UNLIMITED, clientId: "tv" });
+      const revokedByCutoff = await world.create({ policy: UNLIMITED, clientId: "tv" });
       await world.revokeTenant({ clientId: "tv" });
       await world.setTime(1_000);
       const live = await world.create({ policy: UNLIMITED });
 
       const { records: ended } = await find(world, { tenantId: TENANT, state: "revoked" });
 
-      expect(sorted(ended)).toEqual(sorted([revoked, cut]));
+      expect(sorted(ended)).toEqual(sorted([revoked, revokedByCutoff]));
       expect(ended.map(({ end }) => end?.reason)).toEqual(["admin", "admin"]);
       expect((await find(world, { state: "expired" })).ids).toEqual([expired.sessionId]);
       expect((await find(world, { state: "active" })).ids).toEqual([live.sessionId]);

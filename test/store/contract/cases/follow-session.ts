@@ -5,14 +5,14 @@ import { describe, expect } from "vitest";
 import { type ContractCase, type SessionCredential, START_MS, type World } from "../world.js";
 
 /** Identifies a followed session by its id and token family. */
-interface Named extends Pick<SessionCredential, "sessionId"> {
+interface FollowedSession extends Pick<SessionCredential, "sessionId"> {
   readonly family: Revision | undefined;
 }
 
 /** Validates a session by its id and token family, without a token. */
-async function ask(
+async function validateById(
   world: World,
-  { sessionId, family }: Named,
+  { sessionId, family }: FollowedSession,
   overrides: Parameters<World["validate"]>[1] = {},
 ): Promise<ValidateReply> {
   const tokenFamily = family ?? expect.fail("the validation returned no token family");
@@ -44,7 +44,7 @@ export function describeFollow(test: ContractCase): void {
         const session = await world.create({ policy });
         await world.setTime(atMs);
 
-        const { outcome, recoverableForMs } = await ask(world, {
+        const { outcome, recoverableForMs } = await validateById(world, {
           ...session,
           family: session.revision,
         });
@@ -70,7 +70,7 @@ export function describeFollow(test: ContractCase): void {
       }
 
       expect(await familyOf(world, session)).toEqual(family);
-      expect(await ask(world, { ...session, family })).toMatchObject({ outcome: "valid" });
+      expect(await validateById(world, { ...session, family })).toMatchObject({ outcome: "valid" });
     });
 
     for (const trigger of [
@@ -85,12 +85,12 @@ export function describeFollow(test: ContractCase): void {
         const next = await world.rotate(session, trigger);
 
         expect(await familyOf(world, next)).toEqual(next.revision);
-        expect(await ask(world, { ...session, family })).toMatchObject({
+        expect(await validateById(world, { ...session, family })).toMatchObject({
           outcome: "rotated",
           record: undefined,
           end: undefined,
         });
-        expect(await ask(world, { ...session, family: next.revision })).toMatchObject({
+        expect(await validateById(world, { ...session, family: next.revision })).toMatchObject({
           outcome: "valid",
         });
       });
@@ -114,7 +114,7 @@ export function describeFollow(test: ContractCase): void {
       const family = await familyOf(world, session);
       await world.revokeSubject({ exceptSessionId: session.sessionId });
 
-      expect(await ask(world, { ...session, family })).toMatchObject({ outcome: "valid" });
+      expect(await validateById(world, { ...session, family })).toMatchObject({ outcome: "valid" });
     });
   });
 
@@ -125,7 +125,7 @@ export function describeFollow(test: ContractCase): void {
       await world.rotate(session, "periodic");
       await world.setTime(120_000);
 
-      const reply = await ask(world, { ...session, family });
+      const reply = await validateById(world, { ...session, family });
 
       expect(reply).toMatchObject({
         outcome: "valid",
@@ -141,7 +141,7 @@ export function describeFollow(test: ContractCase): void {
       await world.rotate(session, "login");
       await world.revoke(session);
 
-      expect(await ask(world, { ...session, family })).toMatchObject({
+      expect(await validateById(world, { ...session, family })).toMatchObject({
         outcome: "revoked",
         end: { reason: "admin" },
       });
@@ -152,9 +152,11 @@ export function describeFollow(test: ContractCase): void {
       const family = await familyOf(world, session);
 
       await world.setTime(59_999);
-      expect(await ask(world, { ...session, family })).toMatchObject({ outcome: "valid" });
+      expect(await validateById(world, { ...session, family })).toMatchObject({ outcome: "valid" });
       await world.setTime(60_000);
-      expect(await ask(world, { ...session, family })).toMatchObject({ outcome: "expired-idle" });
+      expect(await validateById(world, { ...session, family })).toMatchObject({
+        outcome: "expired-idle",
+      });
     });
 
     test("validation by id treats another tenant's session exactly like an unknown one", async (world) => {
@@ -162,10 +164,10 @@ export function describeFollow(test: ContractCase): void {
       const family = await familyOf(world, session);
       const unknown = world.createCommand();
 
-      const foreign = await ask(world, { ...session, family }, { tenantId: "umbrella" });
+      const foreign = await validateById(world, { ...session, family }, { tenantId: "umbrella" });
 
       expect(foreign).toMatchObject({ outcome: "not-found", record: undefined });
-      expect(await ask(world, { ...unknown, family })).toEqual(foreign);
+      expect(await validateById(world, { ...unknown, family })).toEqual(foreign);
     });
 
     test('validation by id returns "rotated" for any token family other than the current one', async (world) => {
@@ -178,7 +180,7 @@ export function describeFollow(test: ContractCase): void {
         { partition, generation, sequence: sequence + 2 },
         { partition, generation: generation + 1, sequence: sequence + 1 },
       ]) {
-        expect(await ask(world, { ...session, family: guess })).toMatchObject({
+        expect(await validateById(world, { ...session, family: guess })).toMatchObject({
           outcome: "rotated",
         });
       }

@@ -5,7 +5,6 @@ import { type ContractCase, PARTITION, request } from "../world.js";
 
 const LOGIN = request("login");
 
-/** Contract cases for looking up an idempotency record. */
 export function describeHasRequest(test: ContractCase): void {
   describe("looking up an idempotency record", () => {
     test("an idempotency record is found only under its own key and partition", async (world) => {

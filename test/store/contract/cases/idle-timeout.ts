@@ -20,7 +20,6 @@ async function setIdle(
   return mustBe(await world.update(session, { data: undefined, idleTimeoutMs }), "updated").record;
 }
 
-/** Contract cases for changing a session's idle timeout. */
 export function describeIdleTimeout(test: ContractCase): void {
   describe("changing the idle timeout", () => {
     describeChange(test);

@@ -25,7 +25,6 @@ function sample(position: number): ProviderIndexStep {
   return { step: "sample", issuedAtMs: ISSUED_MS, count: 2, position };
 }
 
-/** Contract cases for the index of provider logins. */
 export function describeProviderIndex(test: ContractCase): void {
   describe("the index of provider logins", () => {
     test("a logout returns the logins up to its own time, and leaves them in the index", async (world) => {

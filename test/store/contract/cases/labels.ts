@@ -19,7 +19,6 @@ async function labeled(world: World): Promise<Record<string, string>> {
   return states;
 }
 
-/** Contract cases for the index of labels. */
 export function describeLabels(test: ContractCase): void {
   describe("labels", () => {
     test("a label lists its live and ended sessions, and no others", async (world) => {

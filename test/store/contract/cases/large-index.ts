@@ -252,10 +252,10 @@ async function createAwaited(
 
 /** Returns a callback that yields true until its `steps`-th call, and `answer()` from then on. */
 function afterSteps(steps: number, answer: () => boolean): () => boolean {
-  let taken = 0;
+  let stepCount = 0;
   return () => {
-    taken += 1;
-    return taken < steps || answer();
+    stepCount += 1;
+    return stepCount < steps || answer();
   };
 }
 

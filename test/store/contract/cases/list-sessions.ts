@@ -4,7 +4,6 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, sessionIds, START_MS, SUBJECT, TENANT, type World } from "../world.js";
 
-/** Contract cases for listing a subject's sessions. */
 export function describeList(test: ContractCase): void {
   describe("listing a subject's sessions", () => {
     test("a listing returns only the subject's active sessions, oldest first", async (world) => {

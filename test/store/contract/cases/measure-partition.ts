@@ -4,9 +4,8 @@ import { describe, expect } from "vitest";
 import { AUDIT } from "../audit-helpers.js";
 import { type ContractCase, PARTITION, type World } from "../world.js";
 
-/** Contract cases for measuring a partition, for metrics. */
 export function describeMeasure(test: ContractCase): void {
-  async function measured(world: World): Promise<PartitionSize> {
+  async function measurePartition(world: World): Promise<PartitionSize> {
     const sizes = await world.store.measure();
     return sizes.find((each) => each.partition === PARTITION) ?? expect.fail("it is missing");
   }
@@ -16,7 +15,8 @@ export function describeMeasure(test: ContractCase): void {
   ): Promise<
     Pick<PartitionSize, "liveSessions" | "storedSessions" | "expiredSessions" | "logEvents">
   > {
-    const { liveSessions, storedSessions, expiredSessions, logEvents } = await measured(world);
+    const { liveSessions, storedSessions, expiredSessions, logEvents } =
+      await measurePartition(world);
     return { liveSessions, storedSessions, expiredSessions, logEvents };
   }
 
@@ -35,14 +35,14 @@ export function describeMeasure(test: ContractCase): void {
       await world.setTime(-3_600_000);
 
       // With Redis, the gap is measured against the machine's real clock, so it is much larger.
-      expect((await measured(world)).clockAheadMs).toBeGreaterThanOrEqual(3_600_000);
+      expect((await measurePartition(world)).clockAheadMs).toBeGreaterThanOrEqual(3_600_000);
     });
 
     test(
       "measure() reports each audit stream's length, oldest entry age and evictions",
       async (world) => {
         const empty = { entries: 0, oldestAgeMs: 0, evicted: 0, missed: 0 };
-        expect((await measured(world)).audit).toEqual([
+        expect((await measurePartition(world)).audit).toEqual([
           { stream: "audit", ...empty },
           { stream: "denied", ...empty },
           { stream: "expired", ...empty },
@@ -52,7 +52,7 @@ export function describeMeasure(test: ContractCase): void {
           await world.create({ subject: "", audit: AUDIT });
         }
 
-        expect((await measured(world)).audit[0]).toEqual({
+        expect((await measurePartition(world)).audit[0]).toEqual({
           ...{ stream: "audit", entries: 3 },
           ...{ oldestAgeMs: 2_000, evicted: 1, missed: 0 },
         });

@@ -290,14 +290,14 @@ function describeForks(test: ContractCase): void {
 
     test("a new log generation does not revive revoked sessions, F-18", async (world) => {
       const revoked = await world.create();
-      const cut = await world.create();
+      const revokedByCutoff = await world.create();
       await world.revoke(revoked);
       await world.revokeSubject();
       await world.openGeneration();
       const login = await world.create();
 
       expect(await world.outcome(revoked)).toBe("revoked");
-      expect(await world.outcome(cut)).toBe("revoked");
+      expect(await world.outcome(revokedByCutoff)).toBe("revoked");
       expect(await world.outcome(login)).toBe("valid");
     });
 

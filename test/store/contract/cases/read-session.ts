@@ -2,7 +2,6 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, freshDigest, START_MS, TENANT } from "../world.js";
 
-/** Contract cases for reading one record. */
 export function describeRead(test: ContractCase): void {
   describe("reading a session", () => {
     test("reading an unknown session id returns nothing", async (world) => {
@@ -14,14 +13,14 @@ export function describeRead(test: ContractCase): void {
       const { sessionId } = await world.create({ recoveryDigest });
       const other = await world.create();
 
-      const asked = [
+      const preconditions = [
         { recoveryDigest },
         { recoveryDigest, tenantIds: [TENANT] },
         { recoveryDigest, tenantIds: ["globex"] },
         { recoveryDigest: freshDigest() },
       ].map((precondition) => world.store.sessions.read(sessionId, precondition));
 
-      expect((await Promise.all(asked)).map((record) => record !== undefined)).toEqual([
+      expect((await Promise.all(preconditions)).map((record) => record !== undefined)).toEqual([
         true,
         true,
         false,

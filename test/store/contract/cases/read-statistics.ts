@@ -10,7 +10,7 @@ import { describe, expect } from "vitest";
 
 import { cause, type ContractCase, PARTITION, request, START_MS, type World } from "../world.js";
 
-const LASTING = { idleTimeoutMs: 0, absoluteTimeoutMs: 30 * DAY_MS };
+const LONG_LIVED = { idleTimeoutMs: 0, absoluteTimeoutMs: 30 * DAY_MS };
 
 async function read(world: World, tenantId = "acme"): Promise<PartitionStatistics> {
   const query = { partition: PARTITION, firstDay: START_MS / DAY_MS, days: 2 };
@@ -21,11 +21,10 @@ async function firstDay(world: World, tenantId?: string): Promise<object> {
   return Object.fromEntries((await read(world, tenantId)).days[0]?.counts ?? []);
 }
 
-/** Tests the daily session statistics. */
 export function describeStatistics(test: ContractCase): void {
   describe("daily statistics", () => {
     test("statistics count each creation, rejection and revocation once, per tenant and in total", async (world) => {
-      const policy = { ...LASTING, maxSessionsPerSubject: 1, limitAction: "deny" } as const;
+      const policy = { ...LONG_LIVED, maxSessionsPerSubject: 1, limitAction: "deny" } as const;
       const session = await world.create({ policy, request: request("login") });
       await world.create({ policy, request: request("login") });
       await world.tryCreate({ policy });
@@ -55,7 +54,7 @@ export function describeStatistics(test: ContractCase): void {
     test("a session lifetime equal to a bucket's bound falls in that bucket, and 1 s more in the next", async (world) => {
       const seconds = AGE_BOUNDS_SECONDS.flatMap((bound) => [bound, bound + 1]);
       const sessions = await Promise.all(
-        seconds.map(() => world.create({ subject: "", policy: LASTING })),
+        seconds.map(() => world.create({ subject: "", policy: LONG_LIVED })),
       );
 
       for (const [index, session] of sessions.entries()) {
@@ -105,7 +104,7 @@ export function describeStatistics(test: ContractCase): void {
     });
 
     test("measure() reports the reaper's lag, the records it deleted and the sessions' idle times", async (world) => {
-      await world.create({ policy: LASTING });
+      await world.create({ policy: LONG_LIVED });
       await world.revoke(await world.create({ policy: { retentionMs: 10_000 } }));
       await world.setTime(15_000);
 

@@ -39,8 +39,8 @@ export function describeRecover(test: ContractCase): void {
     { policy, ...overrides }: NonNullable<Overrides> = {},
   ): Promise<Created & Recoverable> {
     const recoveryDigest = freshDigest();
-    const given = { ...overrides, policy: { ...POLICY, ...policy }, recoveryDigest };
-    return { ...(await world.create(given)), recoveryDigest };
+    const options = { ...overrides, policy: { ...POLICY, ...policy }, recoveryDigest };
+    return { ...(await world.create(options)), recoveryDigest };
   }
 
   /** Creates a session and advances the clock to its idle deadline. */
@@ -240,11 +240,11 @@ export function describeRecover(test: ContractCase): void {
       const former = await createIdle(world);
       const first = await recover(world, former, { request: request("a") });
 
-      const repeats = await Promise.all(
+      const retries = await Promise.all(
         Array.from({ length: 16 }, () => recover(world, former, { request: request("a") })),
       );
 
-      for (const { sessionId, nonce, tokenDigest, revision, repeated } of repeats) {
+      for (const { sessionId, nonce, tokenDigest, revision, repeated } of retries) {
         expect({ sessionId, nonce, tokenDigest, revision, repeated }).toEqual({
           sessionId: first.sessionId,
           nonce: first.nonce,
@@ -338,29 +338,34 @@ export function describeRecover(test: ContractCase): void {
       const recovered = await recover(world, former, { audit, eventId: "a-recovery" });
 
       const read = { partition: PARTITION, stream: "audit", before: undefined, limit: 10 } as const;
-      const whose = { ...audit, tenantId: TENANT, subject: SUBJECT };
+      const commonFields = { ...audit, tenantId: TENANT, subject: SUBJECT };
       expect((await world.store.audit.read(read)).entries).toMatchObject([
-        { ...whose, eventId: "a-recovery", sessionId: recovered.sessionId },
-        { ...whose, eventId: "a-recovery.0", sessionId: former.sessionId, reason: "replaced" },
+        { ...commonFields, eventId: "a-recovery", sessionId: recovered.sessionId },
+        {
+          ...commonFields,
+          eventId: "a-recovery.0",
+          sessionId: former.sessionId,
+          reason: "replaced",
+        },
       ]);
     });
   });
 
   describe("a recovered session", () => {
     test("after three recoveries, revoking any id in the chain revokes and reports the newest session", async (world) => {
-      for (const named of [0, 1, 2, 3]) {
+      for (const chainIndex of [0, 1, 2, 3]) {
         const chain = [await create(world)];
-        const startMs = named * 10 * IDLE_MS;
+        const startMs = chainIndex * 10 * IDLE_MS;
         for (const turn of [1, 2, 3]) {
           await world.setTime(startMs + turn * IDLE_MS);
           chain.push(await recover(world, chain.at(-1) ?? expect.fail()));
         }
-        const [newest, session] = [chain[3], chain[named]];
+        const [newest, session] = [chain[3], chain[chainIndex]];
         if (newest === undefined || session === undefined) throw new Error("nothing was created");
 
         const revoked = mustBe(await world.revoke(session), "revoked");
 
-        expect(revoked.recoveredAs).toBe(named === 3 ? undefined : newest.sessionId);
+        expect(revoked.recoveredAs).toBe(chainIndex === 3 ? undefined : newest.sessionId);
         expect((await world.validate(newest)).end?.reason).toBe("admin");
         expect((await world.events()).at(-1)).toMatchObject({
           revision: revoked.revision,

@@ -66,7 +66,7 @@ export function describeRevokeDevice(test: ContractCase): void {
   describe("revoking a device", () => {
     test("a device revocation revokes only that subject's sessions on that device", async (world) => {
       const lost = await world.create({ device: device("phone") });
-      const kept = [
+      const unaffected = [
         await world.create({ device: device("laptop") }),
         await world.create({ device: device("") }),
         await world.create({ device: device("phone"), subject: "bob" }),
@@ -89,7 +89,7 @@ export function describeRevokeDevice(test: ContractCase): void {
         outcome: "revoked",
         end: { reason: "security-policy", atMs: START_MS + 1_000 },
       });
-      for (const session of kept) {
+      for (const session of unaffected) {
         expect(await world.state(session)).toBe("active");
       }
       expect(await world.events()).toMatchObject([
@@ -258,13 +258,13 @@ export function describeRevokeDevice(test: ContractCase): void {
     test("a device revocation keeps the original reason of sessions that were already revoked", async (world) => {
       const revoked = await world.create();
       await world.revoke(revoked, { cause: cause("user-logout") });
-      const cut = await world.create();
+      const revokedByCutoff = await world.create();
       await world.revokeSubject({ cause: cause("credential-change") });
 
       await revokeAll(world);
 
       expect((await world.validate(revoked)).end?.reason).toBe("user-logout");
-      expect((await world.validate(cut)).end?.reason).toBe("credential-change");
+      expect((await world.validate(revokedByCutoff)).end?.reason).toBe("credential-change");
       expect(await world.events()).toMatchObject([
         { target: { kind: "session" } },
         { target: { kind: "subject" } },

@@ -32,7 +32,6 @@ const ENTITIES = Object.keys({
   system: true,
 } satisfies Record<InitiatingEntity, true>) as InitiatingEntity[];
 
-/** Tests revoking a single session. */
 export function describeRevoke(test: ContractCase): void {
   describe("revoking one session", () => {
     test('every validation that starts after a revocation returns "revoked", R1', async (world) => {

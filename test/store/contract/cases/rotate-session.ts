@@ -24,7 +24,7 @@ export function describeRotate(test: ContractCase): void {
   describeFixationDefence(test);
   describeReuse(test);
   describeRotationRefusals(test);
-  describeRotationRepeats(test);
+  describeRotationRetries(test);
 }
 
 function describePeriodic(test: ContractCase): void {
@@ -178,12 +178,12 @@ function describeFixationDefence(test: ContractCase): void {
 
     test("a login rotation invalidates a token that another party obtained by PERIODIC rotation", async (world) => {
       const session = await world.create();
-      const taken = await world.rotate(session, "periodic");
+      const stolen = await world.rotate(session, "periodic");
 
       await world.rotate(session, "login");
 
-      expect(await world.outcome(taken)).toBe("rotated");
-      expect(await world.tryRotate(taken, "periodic")).toMatchObject({
+      expect(await world.outcome(stolen)).toBe("rotated");
+      expect(await world.tryRotate(stolen, "periodic")).toMatchObject({
         kind: "refused",
         outcome: "rotated",
       });
@@ -469,7 +469,7 @@ function describeRotationRefusals(test: ContractCase): void {
   });
 }
 
-function describeRotationRepeats(test: ContractCase): void {
+function describeRotationRetries(test: ContractCase): void {
   describe("retrying a rotation with the same request id", () => {
     async function rotateTwice(
       world: World,

@@ -202,17 +202,21 @@ export function describeTenants(test: ContractCase): void {
       const session = await world.create({ policy: { idleTimeoutMs: 60_000 } });
       const { sessionId, tokenDigest } = session;
       await world.setTime(50_000);
-      const use = { sessionId, tokenDigest, idleForMs: 0 };
-      const named = [{ ...use, tenantId: "globex" }, { ...use, tenantId: "globex" }, use];
+      const activity = { sessionId, tokenDigest, idleForMs: 0 };
+      const touches = [
+        { ...activity, tenantId: "globex" },
+        { ...activity, tenantId: "globex" },
+        activity,
+      ];
 
-      expect(await world.store.sessions.touch(PARTITION, named.slice(0, 2))).toEqual([
+      expect(await world.store.sessions.touch(PARTITION, touches.slice(0, 2))).toEqual([
         "not-found",
         "not-found",
       ]);
       // Neither touch recorded activity.
       expect((await world.store.sessions.read(sessionId))?.lastSeenAtMs).toBe(START_MS);
-      const own = { ...use, tenantId: TENANT };
-      expect(await world.store.sessions.touch(PARTITION, [own, ...named])).toEqual([
+      const own = { ...activity, tenantId: TENANT };
+      expect(await world.store.sessions.touch(PARTITION, [own, ...touches])).toEqual([
         "valid",
         "not-found",
         "not-found",

@@ -2,7 +2,6 @@ import { describe, expect } from "vitest";
 
 import { type ContractCase, mustBe, request, START_MS } from "../world.js";
 
-/** Tests updating a session's data. */
 export function describeUpdate(test: ContractCase): void {
   describe("updating a session", () => {
     test("an update replaces the session data and increments the version", async (world) => {
@@ -59,7 +58,7 @@ export function describeUpdate(test: ContractCase): void {
 
     test("an update retains the requested number of earlier versions, newest first", async (world) => {
       const session = await world.create();
-      const kept = [];
+      const histories = [];
 
       for (const [index, historyVersions] of [2, 2, 2, 1, 0].entries()) {
         await world.setTime(1_000 * (index + 1));
@@ -68,17 +67,17 @@ export function describeUpdate(test: ContractCase): void {
         const read = await world.store.sessions.read(session.sessionId, undefined, {
           history: true,
         });
-        kept.push(read?.history);
+        histories.push(read?.history);
       }
 
-      expect(kept.map((history) => history?.map(({ version }) => version))).toEqual([
+      expect(histories.map((history) => history?.map(({ version }) => version))).toEqual([
         [1],
         [2, 1],
         [3, 2],
         [4],
         [],
       ]);
-      expect(kept[2]?.[1]).toEqual({
+      expect(histories[2]?.[1]).toEqual({
         version: 2,
         updatedAtMs: START_MS + 1_000,
         data: Buffer.alloc(2),
@@ -88,8 +87,8 @@ export function describeUpdate(test: ContractCase): void {
     test("an update logs a CHANGED event only if invalidateCaches is set", async (world) => {
       const session = await world.create();
 
-      const quiet = mustBe(await world.update(session), "updated");
-      const loud = mustBe(
+      const withoutEvent = mustBe(await world.update(session), "updated");
+      const withEvent = mustBe(
         await world.update(session, {
           expectedVersion: 2,
           invalidateCaches: true,
@@ -99,10 +98,10 @@ export function describeUpdate(test: ContractCase): void {
       );
 
       const events = await world.events();
-      expect(quiet.revision).toEqual(world.start);
+      expect(withoutEvent.revision).toEqual(world.start);
       expect(events).toHaveLength(1);
       expect(events[0]).toMatchObject({
-        revision: loud.revision,
+        revision: withEvent.revision,
         eventId: "the change",
         kind: "changed",
         trigger: undefined,

@@ -439,8 +439,8 @@ function describeBinding(test: ContractCase): void {
     test("IP binding compares only the prefix length that the policy sets", async (world) => {
       const modes = { ipAddress: "enforce", userAgent: "off", deviceId: "off" } as const;
       const binding = { ...modes, ipPrefixV4: 24, ipPrefixV6: 64 };
-      async function outcome(made: string, ipAddress: string): Promise<string> {
-        const device = { id: "", ipAddress: made, userAgent: "" };
+      async function outcome(loginAddress: string, ipAddress: string): Promise<string> {
+        const device = { id: "", ipAddress: loginAddress, userAgent: "" };
         const session = await world.create({ device, policy: { binding } });
         return await world.outcome(session, { binding: { ...known, ipAddress } });
       }
@@ -494,7 +494,7 @@ function describeRequirements(test: ContractCase): void {
           }
         }
       }
-      const asked = [0, 1, 2].flatMap((minAal) =>
+      const combinations = [0, 1, 2].flatMap((minAal) =>
         [undefined, 999, 1_000, 9_000].flatMap((maxAuthAgeMs) =>
           [[], ["otp"], ["otp", "pwd"]].map((requiredAmr) => ({
             minAal,
@@ -505,11 +505,11 @@ function describeRequirements(test: ContractCase): void {
       );
 
       for (const { session, aal, amr, authAgeMs } of sessions) {
-        const commands = asked.map((requirements) =>
+        const commands = combinations.map((requirements) =>
           world.validateCommand(session, { requirements, tenantId: TENANT }),
         );
         const replies = await world.validateTogether(commands);
-        const expected = asked.map(({ minAal, maxAuthAgeMs, requiredAmr }) => {
+        const expected = combinations.map(({ minAal, maxAuthAgeMs, requiredAmr }) => {
           if (aal < minAal || requiredAmr.some((method) => !amr.includes(method))) {
             return "insufficient-aal";
           }

@@ -89,36 +89,36 @@ export const NEXT_DEADLINE = rule({
   return next_deadline(s)`,
 });
 
-type Use = Parameters<typeof isTouchDue>[0] & { readonly usedAtMs: number };
+type Activity = Parameters<typeof isTouchDue>[0] & { readonly usedAtMs: number };
 
 /** Builds activity at `usedAtMs` for a session that was last used at 1,000 ms. */
-function use(touchIntervalMs: number, idleTimeoutMs: number, usedAtMs: number): Use {
+function activity(touchIntervalMs: number, idleTimeoutMs: number, usedAtMs: number): Activity {
   return { ...LIFETIME, touchIntervalMs, idleTimeoutMs, usedAtMs };
 }
 
-const touchRows: readonly Row<Use, boolean>[] = [
+const touchRows: readonly Row<Activity, boolean>[] = [
   ...around(
     (when, isDue) =>
       `activity ${when} the end of the touch interval is ${isDue ? "recorded" : "not recorded"}`,
-    (offset) => use(10_000, 60_000, 11_000 + offset),
+    (offset) => activity(10_000, 60_000, 11_000 + offset),
     [false, true, true],
   ),
   ...around(
     (when, isDue) =>
       `activity ${when} a quarter of the idle timeout is ${isDue ? "recorded" : "not recorded"}`,
-    (offset) => use(60_000, 60_000, 16_000 + offset),
+    (offset) => activity(60_000, 60_000, 16_000 + offset),
     [false, true, true],
   ),
   ...around(
     (when, isDue) =>
       `activity ${when} the end of the touch interval, with no idle timeout, is ${isDue ? "recorded" : "not recorded"}`,
-    (offset) => use(60_000, 0, 61_000 + offset),
+    (offset) => activity(60_000, 0, 61_000 + offset),
     [false, true, true],
   ),
   ...around(
     (when, isDue) =>
       `activity ${when} the last activity, with a touch interval of 0, is ${isDue ? "recorded" : "not recorded"}`,
-    (offset) => use(0, 60_000, 1_000 + offset),
+    (offset) => activity(0, 60_000, 1_000 + offset),
     [false, false, true],
   ),
 ];

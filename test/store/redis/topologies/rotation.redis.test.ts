@@ -57,8 +57,8 @@ describe("a cluster", () => {
     onTestFinished(() => {
       client.disconnect();
     });
-    const heard = new Set<string>();
-    client.on("message", (_: string, message: string) => heard.add(message));
+    const received = new Set<string>();
+    client.on("message", (_: string, message: string) => received.add(message));
     await client.connect();
     await client.subscribe("cc:nudge");
 
@@ -74,7 +74,7 @@ describe("a cluster", () => {
     expect(survivors).toHaveLength(1);
     await eventually(async () => {
       await survivors[0]?.admin.publish("cc:nudge", "7");
-      return heard.has("7");
+      return received.has("7");
     });
   });
 });

@@ -20,7 +20,7 @@ beforeEach(() => {
   redis = deployment.use(new SampleRedis());
 });
 
-function through(sentinels: readonly SampleNode[]): RedisAccess {
+function accessVia(sentinels: readonly SampleNode[]): RedisAccess {
   const hosts = sentinels.map(({ port }) => `127.0.0.1:${port}`).join(",");
   return { url: `redis+sentinel://coatcheck:${passwordOf("coatcheck")}@${hosts}/main` };
 }
@@ -34,7 +34,7 @@ async function untilAllAt({ admin }: SampleNode): Promise<void> {
 }
 
 /** Keeps the Sentinels from demoting a primary, and from closing its connections. */
-async function shield({ admin }: SampleNode): Promise<void> {
+async function preventDemotion({ admin }: SampleNode): Promise<void> {
   const denied = ["-multi", "-slaveof", "-replicaof", "-failover", "-client|kill"];
   await admin.call("ACL", "SETUSER", "sentinel", ...denied);
 }
@@ -78,8 +78,8 @@ describe("after SENTINEL FAILOVER", () => {
     const old = await redis.startNode();
     const promoted = await redis.startReplica(old);
     const sentinels = await startSentinels(old);
-    const store = await connectAll(through(sentinels), old);
-    await shield(old);
+    const store = await connectAll(accessVia(sentinels), old);
+    await preventDemotion(old);
 
     await failOver(sentinels[2]);
 
@@ -98,8 +98,8 @@ describe("after SENTINEL FAILOVER", () => {
     }
     const [outdated, leader] = [await redis.startSentinel(old), await redis.startSentinel(old)];
     await untilWatching([leader]);
-    await connectAll(through([outdated, leader]), old);
-    await shield(old);
+    await connectAll(accessVia([outdated, leader]), old);
+    await preventDemotion(old);
 
     await failOver(leader);
 
@@ -120,7 +120,7 @@ describe("after SENTINEL FAILOVER", () => {
     ];
     const sentinel = await redis.startSentinel(ours, { lines });
     await untilWatching([sentinel], "other");
-    const store = await connectAll(through([sentinel]), ours);
+    const store = await connectAll(accessVia([sentinel]), ours);
 
     await failOver(sentinel, "other");
     await eventually(() => sentinel.server.output.includes("+switch-master other"));
@@ -139,15 +139,15 @@ describe("with the primary and the first Sentinel frozen", () => {
     for (const { admin } of sentinels) {
       await admin.call("SENTINEL", "SET", "main", "failover-timeout", 5_000);
     }
-    const running = await connectAll(through(sentinels), old);
+    const running = await connectAll(accessVia(sentinels), old);
 
     old.server.pause();
     sentinels[0].server.pause();
 
     await untilAllAt(promoted);
     await untilServing(running);
-    await untilServing((await startStore(through(sentinels))).store);
-    expect(await runDoctor(through(sentinels))).toContainEqual(
+    await untilServing((await startStore(accessVia(sentinels))).store);
+    expect(await runDoctor(accessVia(sentinels))).toContainEqual(
       expect.objectContaining({ check: "role", level: "ok" }),
     );
   });
@@ -158,12 +158,12 @@ describe("with the only Sentinel in the URL frozen", () => {
     const primary = await redis.startNode();
     await redis.startReplica(primary);
     const [only] = await startSentinels(primary);
-    await connectAll(through([only]), primary);
+    await connectAll(accessVia([only]), primary);
 
     only.server.pause();
     await primary.admin.call("CLIENT", "KILL", "USER", "coatcheck");
 
     await untilAllAt(primary);
-    await expect(runDoctor(through([only]))).rejects.toThrow("NO_SENTINEL");
+    await expect(runDoctor(accessVia([only]))).rejects.toThrow("NO_SENTINEL");
   });
 });
