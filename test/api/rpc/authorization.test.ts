@@ -361,7 +361,7 @@ describe("a call", () => {
       return events.filter(({ method }) => method.includes("Validate"));
     }
     const service = "coatcheck.v1.SessionService";
-    const told = {
+    const expected = {
       caller: "validator-of-acme",
       tenantId: "acme",
       sessionId,
@@ -371,7 +371,7 @@ describe("a call", () => {
     await eventually(async () => (await recorded()).length === 3);
     expect(await recorded()).toMatchObject(
       ["BatchValidateSessions", "ValidateSession", "ValidateSession"].map((method) => ({
-        ...told,
+        ...expected,
         method: `${service}/${method}`,
       })),
     );
@@ -553,7 +553,7 @@ async function send(
   const serialize = requestSerialize as (value: object) => Buffer;
   const options = { deadline: Date.now() + 20_000 };
   return await new Promise<CallResult>((resolve) => {
-    function told(error: ServiceError | null, bytes: Buffer = Buffer.alloc(0)): void {
+    function onResponse(error: ServiceError | null, bytes: Buffer = Buffer.alloc(0)): void {
       resolve({ code: "OK", reason: "", ...(error === null ? {} : readFailure(error)), bytes });
     }
     if (responseStream) {
@@ -568,12 +568,12 @@ async function send(
       stream.on("data", (bytes: Buffer) => {
         // Skip the greeting of a validation stream.
         if (requestStream && StreamValidationsResponse.decode(bytes).items.length === 0) return;
-        told(null, bytes);
+        onResponse(null, bytes);
         stream.cancel();
       });
-      stream.on("error", told);
+      stream.on("error", onResponse);
     } else {
-      client.makeUnaryRequest(path, serialize, identity, request, metadata, options, told);
+      client.makeUnaryRequest(path, serialize, identity, request, metadata, options, onResponse);
     }
   });
 }

@@ -275,13 +275,9 @@ describe("a watcher restricted to one tenant", () => {
 });
 
 describe("the configuration file of a running authority", () => {
-  async function startProcess(): Promise<{ child: Child; address: string }> {
-    const address = `127.0.0.1:${await freePort()}`;
-    const child = deployment.startChild("server/src/main.ts", {
-      env: { COATCHECK_LISTEN: address, COATCHECK_CONFIG: configuration.path },
-    });
-    await child.waitForLine(/listens on/);
-    return { child, address };
+  async function startProcess() {
+    const env = { COATCHECK_CONFIG: configuration.path, COATCHECK_LOG_LEVEL: "info" };
+    return await deployment.startAuthorityProcess({ env });
   }
 
   function linesOf(child: Child, message: string): string[] {

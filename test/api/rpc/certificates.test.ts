@@ -11,8 +11,6 @@ import { describe, expect, it } from "vitest";
 import { type SessionApi, failure } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey, type TestCaller } from "../../kit/deployment/callers.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
-import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { type TestCa, type Certificate } from "../../kit/tls/certificates.js";
 import { rawNames } from "../../kit/tls/x509.js";
@@ -30,16 +28,12 @@ const suite = suiteDeployment();
 const ca = suite.certificateAuthority();
 const otherCa = suite.certificateAuthority("another authority");
 const server = ca.issue({ names: SERVER_NAMES });
-const loginCertificate = ca.issue({ names: `URI:${LOGIN}` });
+const loginCert = ca.issue({ names: `URI:${LOGIN}` });
 const configuration = suite.configurationFile(callersSection(CALLERS));
 
 /** Creates TLS credentials that trust a CA. */
-function tlsCredentials(trusted: TestCa, clientCertificate?: Certificate): ChannelCredentials {
-  return credentials.createSsl(
-    trusted.cert,
-    clientCertificate?.key ?? null,
-    clientCertificate?.cert ?? null,
-  );
+function tlsCredentials(trusted: TestCa, clientCert?: Certificate): ChannelCredentials {
+  return credentials.createSsl(trusted.cert, clientCert?.key ?? null, clientCert?.cert ?? null);
 }
 
 function callAs(address: string, security: ChannelCredentials): SessionApi {
@@ -170,14 +164,9 @@ describe("a client certificate", () => {
   it("takes precedence over a service key, unless it matches no caller", async () => {
     running = await startMutual("decides");
     const serviceKey = String(CALLERS[2]?.key);
-    const [login, unknownCaller] = [
-      loginCertificate,
-      ca.issue({ names: "DNS:sidecar.example" }),
-    ].map((clientCertificate) =>
-      deployment.api(running.authority, {
-        security: tlsCredentials(ca, clientCertificate),
-        serviceKey,
-      }),
+    const [login, unknownCaller] = [loginCert, ca.issue({ names: "DNS:sidecar.example" })].map(
+      (clientCert) =>
+        deployment.api(running.authority, { security: tlsCredentials(ca, clientCert), serviceKey }),
     );
 
     expect((await login?.create())?.token).not.toBe("");
@@ -198,7 +187,7 @@ describe("a client certificate", () => {
 
   it("with a caller's URI or DNS name gets exactly that caller's permissions", async () => {
     running = await startMutual("right");
-    const login = callAs(running.authority.address, tlsCredentials(ca, loginCertificate));
+    const login = callAs(running.authority.address, tlsCredentials(ca, loginCert));
     const edge = callAs(
       running.authority.address,
       tlsCredentials(ca, ca.issue({ names: "DNS:Edge.Example" })),
@@ -217,7 +206,7 @@ describe("the authority's TLS listener", () => {
     const { authority } = await startMutual("plaintext");
 
     const plaintext = callAs(authority.address, credentials.createInsecure());
-    const distrustingClient = callAs(authority.address, tlsCredentials(otherCa, loginCertificate));
+    const distrustingClient = callAs(authority.address, tlsCredentials(otherCa, loginCert));
 
     expect(await failure(plaintext.create())).toMatchObject({ code: "UNAVAILABLE" });
     expect(await failure(distrustingClient.create())).toMatchObject({ code: "UNAVAILABLE" });
@@ -311,15 +300,15 @@ describe("replaced certificate files", () => {
     function trustBoth({ key, cert }: Certificate): ChannelCredentials {
       return credentials.createSsl(both, key, cert);
     }
-    let clientCertificate = loginCertificate;
+    let clientCert = loginCert;
     let isLoaded = true;
     let calls = 0;
     const failures: unknown[] = [];
-    const { token } = await callAs(authority.address, trustBoth(loginCertificate)).create();
+    const { token } = await callAs(authority.address, trustBoth(loginCert)).create();
     const load = Array.from({ length: 8 }, async () => {
       while (isLoaded) {
         // Open a new connection every five calls, so that the load includes TLS handshakes.
-        const api = deployment.api(authority, { security: trustBoth(clientCertificate) });
+        const api = deployment.api(authority, { security: trustBoth(clientCert) });
         for (let call = 0; call < 5; call += 1) {
           calls += 1;
           await api.validate(token).catch((error: unknown) => failures.push(error));
@@ -338,7 +327,7 @@ describe("replaced certificate files", () => {
     await after(50);
     files.present(otherCa.issue({ names: SERVER_NAMES }));
     authority.reload();
-    clientCertificate = successor;
+    clientCert = successor;
     await after(100);
     copyFileSync(otherCa.path, files.clientCaPath);
     authority.reload();
@@ -348,7 +337,7 @@ describe("replaced certificate files", () => {
 
     expect(failures).toEqual([]);
     expect(calls).toBeGreaterThan(250);
-    const old = callAs(authority.address, trustBoth(loginCertificate));
+    const old = callAs(authority.address, trustBoth(loginCert));
     expect(await failure(old.validate(token))).toMatchObject({ code: "UNAVAILABLE" });
   });
 
@@ -403,7 +392,7 @@ describe("replaced certificate files", () => {
       mistake();
       authority.reload();
 
-      const api = deployment.api(authority, { security: tlsCredentials(ca, loginCertificate) });
+      const api = deployment.api(authority, { security: tlsCredentials(ca, loginCert) });
       expect((await api.create()).token).not.toBe("");
       api.close();
       expect(errors()).toHaveLength(index + 1);
@@ -423,19 +412,11 @@ describe("replaced certificate files", () => {
   });
 });
 
-async function startProcess(env: Record<string, string>): Promise<{ child: Child; port: number }> {
+async function startProcess(env: Record<string, string>) {
   const files = new Files("process");
-  const port = await freePort();
-  const child = deployment.startChild("server/src/main.ts", {
-    env: {
-      COATCHECK_LISTEN: `127.0.0.1:${port}`,
-      COATCHECK_TLS_CERT: files.certPath,
-      COATCHECK_TLS_KEY: files.keyPath,
-      ...env,
-    },
+  return await deployment.startAuthorityProcess({
+    env: { COATCHECK_TLS_CERT: files.certPath, COATCHECK_TLS_KEY: files.keyPath, ...env },
   });
-  await child.waitForLine(/listens on/);
-  return { child, port };
 }
 
 /** Tries a handshake with one TLS version, and returns the negotiated version or "refused". */
@@ -468,8 +449,8 @@ async function serverIssuer(port: number): Promise<string> {
   const socket = connect({
     host: "127.0.0.1",
     port,
-    key: loginCertificate.key,
-    cert: loginCertificate.cert,
+    key: loginCert.key,
+    cert: loginCert.cert,
     rejectUnauthorized: false,
     ALPNProtocols: ["h2"],
   });
@@ -497,8 +478,8 @@ async function resume(port: number, session: Buffer | undefined): Promise<Resump
     host: "127.0.0.1",
     port,
     ca: ca.cert,
-    key: loginCertificate.key,
-    cert: loginCertificate.cert,
+    key: loginCert.key,
+    cert: loginCert.cert,
     maxVersion: "TLSv1.2",
     ALPNProtocols: ["h2"],
     ...(session === undefined ? {} : { session }),

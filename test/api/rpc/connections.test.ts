@@ -136,15 +136,11 @@ describe("the connections of one caller", () => {
     }
     const connection = connectHttp2(`http://${authority.address}`);
     connection.on("error", () => undefined);
-    const { stream, answered: responseHeaders } = call(
-      connection,
-      "/coatcheck.v1.SessionService/ListSessions",
-      {
-        authorization: `Bearer ${key}`,
-      },
-    );
+    const { stream, response } = call(connection, "/coatcheck.v1.SessionService/ListSessions", {
+      authorization: `Bearer ${key}`,
+    });
 
-    expect((await responseHeaders)["grpc-status"]).toBe("8");
+    expect((await response)["grpc-status"]).toBe("8");
     stream.destroy();
     await new Promise((resolve) => connection.once("close", resolve));
   });
@@ -171,10 +167,8 @@ describe("request metadata larger than 8 KiB", () => {
     deployment.defer(() => {
       connection.destroy();
     });
-    const { stream, answered: responseHeaders } = call(connection, path, {
-      "x-large": "<".repeat(9000),
-    });
-    const headers = await responseHeaders;
+    const { stream, response } = call(connection, path, { "x-large": "<".repeat(9000) });
+    const headers = await response;
 
     expect(headers["grpc-status"]).toBe("8");
     expect(decodeURI(String(headers["grpc-message"]))).toMatch(
@@ -233,8 +227,8 @@ function call(
     ...extra,
   });
   stream.on("error", () => undefined);
-  const responseHeaders = new Promise<IncomingHttpHeaders>((resolve) => {
+  const response = new Promise<IncomingHttpHeaders>((resolve) => {
     stream.once("response", resolve);
   });
-  return { stream, answered: responseHeaders };
+  return { stream, response };
 }

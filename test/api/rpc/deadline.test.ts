@@ -103,15 +103,15 @@ describe("a call whose deadline passed in the queue", () => {
 
 describe("a creation that has to end many sessions first", () => {
   it.each(["CreateSession", "a login"])("ends no more of them once %s is cancelled", async (by) => {
-    let accessedPaths: (() => void) | undefined;
+    let onReached: (() => void) | undefined;
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => (release = resolve));
     const { api } = await deployment.startAuthority({
       policies: { endless: { maxSessionsPerSubject: 0 } },
       createStore: wrappedStore({
         before: async (method) => {
-          if (method !== "create" || accessedPaths === undefined) return;
-          accessedPaths();
+          if (method !== "create" || onReached === undefined) return;
+          onReached();
           await held;
         },
       }),
@@ -120,7 +120,7 @@ describe("a creation that has to end many sessions first", () => {
       await api.create({ subject: "alice", policy: "endless" });
     }
     const { token } = await api.create({ subject: "" });
-    const isReached = new Promise<void>((resolve) => (accessedPaths = resolve));
+    const isReached = new Promise<void>((resolve) => (onReached = resolve));
 
     const callError = new Promise<ServiceError | null>((resolve) => {
       const call =

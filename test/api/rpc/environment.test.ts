@@ -1,36 +1,24 @@
-import { createServer, type Server } from "node:net";
-
 import type { Authority } from "#server/authority/create-authority.js";
-import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
+import { deployment } from "../../kit/deployment/vitest.js";
+import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 
 // Environment variables that the platform sets, and that are not meant for Coatcheck.
 
 describe("a proxy named in environment variables", () => {
-  const suite = suiteDeployment();
   const NAMES = ["http_proxy", "https_proxy", "grpc_proxy", "HTTP_PROXY", "HTTPS_PROXY"];
   let authority: Authority;
-  let proxy: Server;
-  let proxied = 0;
+  let proxy: TcpProxy;
   let env: Record<string, string>;
 
-  beforeAll(async () => {
-    authority = await suite.startAuthority();
-    proxy = createServer((socket) => {
-      proxied += 1;
-      socket.destroy();
-    });
-    suite.use(proxy);
-    const port = await freePort();
-    await new Promise<void>((resolve) => proxy.listen(port, "127.0.0.1", resolve));
-    env = Object.fromEntries(NAMES.map((name) => [name, `http://127.0.0.1:${port}`]));
-  });
-
-  beforeEach(() => {
-    proxied = 0;
+  beforeEach(async () => {
+    authority = await deployment.startAuthority();
+    proxy = await deployment.startProxy(authority);
+    proxy.cut();
+    env = Object.fromEntries(NAMES.map((name) => [name, `http://${proxy.address}`]));
   });
 
   afterEach(() => {
@@ -45,7 +33,7 @@ describe("a proxy named in environment variables", () => {
     const { token } = await service.create({ subject: "alice" });
 
     expect((await service.validate(token)).kind).toBe("valid");
-    expect(proxied).toBe(0);
+    expect(proxy.acceptedCount).toBe(0);
   });
 
   it("gets no call of the operator's command, and so no service key", async () => {
@@ -54,7 +42,7 @@ describe("a proxy named in environment variables", () => {
       COATCHECK_SERVICE_KEY: "a key that is at least forty-three characters",
     });
 
-    expect([result.code, result.stderr, proxied]).toEqual([0, "", 0]);
+    expect([result.code, result.stderr, proxy.acceptedCount]).toEqual([0, "", 0]);
   });
 
   it("gets no request from the container's health check", async () => {
@@ -64,7 +52,7 @@ describe("a proxy named in environment variables", () => {
     });
 
     expect(await check.exited, check.stdout).toMatchObject({ code: 0 });
-    expect(proxied).toBe(0);
+    expect(proxy.acceptedCount).toBe(0);
   });
 });
 

@@ -16,7 +16,6 @@ import { describe, expect, it } from "vitest";
 
 import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
 import { storeUnderTest } from "../../kit/store/wrapped-store.js";
 import { scrape } from "../../kit/telemetry/prometheus.js";
 
@@ -161,15 +160,10 @@ describe("an uncaught error", () => {
   ])("ends the process with code 1 and is not printed if it is %s", async (_name, statement) => {
     await start();
     const preload = `process.once("SIGUSR2", () => { ${statement}; });`;
-    const child = deployment.startChild("server/src/main.ts", {
-      env: {
-        COATCHECK_LISTEN: `127.0.0.1:${await freePort()}`,
-        COATCHECK_LOG_LEVEL: "debug",
-        CANARY,
-      },
+    const { child } = await deployment.startAuthorityProcess({
+      env: { COATCHECK_LOG_LEVEL: "debug", CANARY },
       nodeArgs: [`--import=data:text/javascript,${encodeURIComponent(preload)}`],
     });
-    await child.waitForLine(/listens on/);
 
     const { code } = await child.kill("SIGUSR2");
 

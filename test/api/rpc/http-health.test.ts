@@ -5,24 +5,17 @@ import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import { describe, expect, it } from "vitest";
 
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
 import { boundStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const ANY_PORT = { host: "127.0.0.1", port: 0 };
 
-type Environment = Readonly<Record<string, string>>;
+type Environment = Readonly<Record<string, string | undefined>>;
 
 async function get(address: string | undefined, path: string): Promise<string> {
   const response = await fetch(`http://${String(address)}${path}`);
   return `${response.status} ${(await response.text()).trim()}`;
-}
-
-async function startServer(env: Environment): Promise<Child> {
-  const child = deployment.startChild("server/src/main.ts", { env });
-  await child.waitForLine(/listens on/);
-  return child;
 }
 
 async function runCheck(env: Environment, ...args: string[]): Promise<string> {
@@ -62,12 +55,14 @@ describe("the HTTP health endpoints", () => {
     const redis = await deployment.startRedis();
     const address = `127.0.0.1:${await freePort()}`;
     const env = {
+      // Use the default store_wait_max.
+      COATCHECK_CONFIG: undefined,
       COATCHECK_LISTEN: "127.0.0.1:0",
       COATCHECK_HEALTH_LISTEN: address,
       COATCHECK_REDIS_URL: redis.url,
       COATCHECK_DANGEROUS_REDIS: "1",
     };
-    await startServer(env);
+    await deployment.startAuthorityProcess({ env });
 
     redis.pause();
     await eventually(async () => (await get(address, "/readyz")).startsWith("503"));
@@ -121,7 +116,7 @@ describe("the container's health check", () => {
   it("checks readiness under mutual TLS over HTTP, and otherwise names the variable", async () => {
     const grpcOnly = { ...mutualTls, COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` };
     const env = { ...grpcOnly, COATCHECK_HEALTH_LISTEN: String(await freePort()) };
-    await startServer(env);
+    await deployment.startAuthorityProcess({ env });
 
     expect(await runCheck(env)).toBe('0 {"status":"SERVING"}');
     expect(await runCheck(grpcOnly)).toMatch(/^1 .*Set COATCHECK_HEALTH_LISTEN/s);
@@ -132,7 +127,7 @@ describe("the container's health check", () => {
     ["mutual TLS", mutualTls],
   ])("distinguishes a live process from a frozen or ended one, by %s handshake", async (_, tls) => {
     const env = { ...tls, COATCHECK_LISTEN: `127.0.0.1:${await freePort()}` };
-    const child = await startServer(env);
+    const { child } = await deployment.startAuthorityProcess({ env });
 
     expect(await runCheck(env, "liveness")).toBe('0 {"status":"SERVING"}');
     child.pause();

@@ -20,17 +20,17 @@ beforeEach(({ task }) => {
 });
 
 /** Each test has its own tenant, because request ids are scoped to a tenant. */
-function idempotentRequest() {
+function retryable() {
   return { tenantId: subject, subject, requestId, retrySecret };
 }
 
 describe("a retried CreateSession", () => {
   it("returns the same session and tokens, and evicts nothing", async () => {
-    const first = await api.create(idempotentRequest());
+    const first = await api.create(retryable());
     await api.create({ tenantId: subject, subject });
     await api.create({ tenantId: subject, subject });
 
-    const retry = await api.create(idempotentRequest());
+    const retry = await api.create(retryable());
 
     expect(retry.token).toBe(first.token);
     expect(retry.recoveryToken).toBe(first.recoveryToken);
@@ -39,16 +39,14 @@ describe("a retried CreateSession", () => {
   });
 
   it("creates one session from many concurrent attempts", async () => {
-    const attempts = await Promise.all(
-      Array.from({ length: 16 }, () => api.create(idempotentRequest())),
-    );
+    const attempts = await Promise.all(Array.from({ length: 16 }, () => api.create(retryable())));
 
     expect(new Set(attempts.map(({ token }) => token)).size).toBe(1);
     expect((await api.list({ tenantId: subject, subject })).sessions).toHaveLength(1);
   });
 
   it("finds an anonymous session too", async () => {
-    const anonymous = { ...idempotentRequest(), subject: "" };
+    const anonymous = { ...retryable(), subject: "" };
 
     const first = await api.create(anonymous);
     const retry = await api.create(anonymous);
@@ -57,11 +55,11 @@ describe("a retried CreateSession", () => {
   });
 
   it("is refused with a different or missing retry secret, and the error names the session", async () => {
-    const { session } = await api.create(idempotentRequest());
+    const { session } = await api.create(retryable());
 
     const refusals = await Promise.all([
-      failure(api.create({ ...idempotentRequest(), retrySecret: randomBytes(32) })),
-      failure(api.create({ ...idempotentRequest(), retrySecret: Buffer.alloc(0) })),
+      failure(api.create({ ...retryable(), retrySecret: randomBytes(32) })),
+      failure(api.create({ ...retryable(), retrySecret: Buffer.alloc(0) })),
     ]);
 
     for (const refusal of refusals) {
@@ -74,19 +72,17 @@ describe("a retried CreateSession", () => {
   });
 
   it("is refused once the session has ended", async () => {
-    const { token } = await api.create(idempotentRequest());
+    const { token } = await api.create(retryable());
     await api.revoke({ target: { $case: "token", value: token } });
 
-    expect(await failure(api.create(idempotentRequest()))).toMatchObject({
-      reason: "REQUEST_SUPERSEDED",
-    });
+    expect(await failure(api.create(retryable()))).toMatchObject({ reason: "REQUEST_SUPERSEDED" });
   });
 
   it("is refused with other arguments", async () => {
-    await api.create({ ...idempotentRequest(), attributes: new Map([["a", "1"]]) });
+    await api.create({ ...retryable(), attributes: new Map([["a", "1"]]) });
 
     for (const other of [{ aal: 1 }, { clientId: "x" }, { attributes: new Map([["a", "2"]]) }]) {
-      expect(await failure(api.create({ ...idempotentRequest(), ...other }))).toMatchObject({
+      expect(await failure(api.create({ ...retryable(), ...other }))).toMatchObject({
         code: "INVALID_ARGUMENT",
         reason: "REQUEST_ID_REUSED",
       });
@@ -95,7 +91,7 @@ describe("a retried CreateSession", () => {
 
   it("ignores the order of attributes, and whether the default policy is named", async () => {
     const first = await api.create({
-      ...idempotentRequest(),
+      ...retryable(),
       attributes: new Map([
         ["a", "1"],
         ["b", "2"],
@@ -103,7 +99,7 @@ describe("a retried CreateSession", () => {
     });
 
     const retry = await api.create({
-      ...idempotentRequest(),
+      ...retryable(),
       policy: "default",
       attributes: new Map([
         ["b", "2"],
@@ -115,16 +111,16 @@ describe("a retried CreateSession", () => {
   });
 
   it("is a new request in another tenant", async () => {
-    const first = await api.create(idempotentRequest());
+    const first = await api.create(retryable());
 
-    const other = await api.create({ ...idempotentRequest(), tenantId: `${subject}-2` });
+    const other = await api.create({ ...retryable(), tenantId: `${subject}-2` });
 
     expect(other.session?.sessionId).not.toBe(first.session?.sessionId);
   });
 
   it("is a new request without a request id", async () => {
-    const first = await api.create({ ...idempotentRequest(), requestId: "" });
-    const second = await api.create({ ...idempotentRequest(), requestId: "" });
+    const first = await api.create({ ...retryable(), requestId: "" });
+    const second = await api.create({ ...retryable(), requestId: "" });
 
     expect(second.token).not.toBe(first.token);
   });
@@ -132,7 +128,7 @@ describe("a retried CreateSession", () => {
 
 describe("a retried RotateSession", () => {
   it("returns the same successor, although the presented token is no longer valid", async () => {
-    const { token } = await api.create(idempotentRequest());
+    const { token } = await api.create(retryable());
     const login = { token, trigger: RotationTrigger.LOGIN, requestId };
 
     const first = await api.rotate(login);
@@ -143,7 +139,7 @@ describe("a retried RotateSession", () => {
   });
 
   it("is a new rotation if the trigger or the token differs", async () => {
-    const { token } = await api.create(idempotentRequest());
+    const { token } = await api.create(retryable());
     const first = await api.rotate({ token, trigger: RotationTrigger.LOGIN, requestId });
 
     const other = await api.rotate({ token, trigger: RotationTrigger.PERIODIC, requestId });
@@ -161,7 +157,7 @@ describe("a retried RotateSession", () => {
   });
 
   it("is refused with different authentication data", async () => {
-    const { token } = await api.create(idempotentRequest());
+    const { token } = await api.create(retryable());
     const login = { token, trigger: RotationTrigger.LOGIN, requestId };
     await api.rotate({ ...login, aal: 1 });
 
@@ -171,7 +167,7 @@ describe("a retried RotateSession", () => {
   });
 
   it("is refused once its successor has been retired", async () => {
-    const { token } = await api.create(idempotentRequest());
+    const { token } = await api.create(retryable());
     const login = { token, trigger: RotationTrigger.LOGIN, requestId };
     const first = await api.rotate(login);
     await api.rotate({ token: first.token, trigger: RotationTrigger.LOGIN });
@@ -182,7 +178,7 @@ describe("a retried RotateSession", () => {
 
 describe("a retried UpdateSession, RevokeSession and RevokeSubjectSessions", () => {
   it("changes nothing and returns the original result", async () => {
-    const { session, token } = await api.create(idempotentRequest());
+    const { session, token } = await api.create(retryable());
     const sessionId = session?.sessionId ?? "";
     const update = { sessionId, set: new Map([["a", "1"]]), invalidateCaches: true, requestId };
     const revoke = { target: { $case: "token", value: token }, requestId } as const;
@@ -211,7 +207,7 @@ describe("a retried UpdateSession, RevokeSession and RevokeSubjectSessions", () 
   });
 
   it("is refused with other arguments", async () => {
-    const { session } = await api.create(idempotentRequest());
+    const { session } = await api.create(retryable());
     const sessionId = session?.sessionId ?? "";
     await api.update({ sessionId, set: new Map([["a", "1"]]), requestId });
     await api.revokeSubject({ tenantId: subject, subject, requestId });

@@ -244,12 +244,12 @@ describe("creations", () => {
       trigger: RotationTrigger.LOGIN,
       bindSubject: "alice",
     };
-    const error = [
+    const errors = [
       await failure(api.create({ subject: "alice" })),
       await failure(api.rotate(login)),
     ];
 
-    for (const refused of error) {
+    for (const refused of errors) {
       expectRetryInfo(refused, rateWindowMs);
       expect(refused).toMatchObject({
         reason: "RATE_LIMITED",
@@ -290,7 +290,7 @@ describe("updates and rotations", () => {
     for (let count = 0; count < 3; count += 1) await update(api, sessionId, "acme");
 
     const rotation = { token, tenantId: "acme", trigger: RotationTrigger.PERIODIC };
-    const error = [
+    const errors = [
       await failure(update(api, sessionId, "acme")),
       await failure(api.rotate(rotation)),
     ];
@@ -299,8 +299,8 @@ describe("updates and rotations", () => {
     }
     const ofCaller = await failure(update(api, other.session?.sessionId ?? "", "globex"));
 
-    for (const refused of [...error, ofCaller]) expectRetryInfo(refused, rateWindowMs);
-    expect([...error, ofCaller].map(({ metadata }) => metadata["limit"])).toEqual([
+    for (const refused of [...errors, ofCaller]) expectRetryInfo(refused, rateWindowMs);
+    expect([...errors, ofCaller].map(({ metadata }) => metadata["limit"])).toEqual([
       "changes_per_tenant_max",
       "changes_per_tenant_max",
       "changes_per_caller_max",
@@ -557,10 +557,10 @@ describe("an instance whose store is slow", () => {
     const service = deployment.sdk(address);
     await fill(api, 14);
 
-    const release = await service.validate(formatToken(`00${"A".repeat(22)}`, "B".repeat(43)));
+    const result = await service.validate(formatToken(`00${"A".repeat(22)}`, "B".repeat(43)));
 
-    expect(release).toMatchObject({ kind: "unavailable", reason: "overloaded" });
-    expect(release.kind === "unavailable" ? release.retryAfterMs : 0).toBeGreaterThanOrEqual(250);
+    expect(result).toMatchObject({ kind: "unavailable", reason: "overloaded" });
+    expect(result.kind === "unavailable" ? result.retryAfterMs : 0).toBeGreaterThanOrEqual(250);
     open();
     await Promise.all(held);
   });

@@ -9,11 +9,9 @@ import { eventually } from "../../kit/time/eventually.js";
 
 /** Starts an authority, and creates a session there. */
 async function serve(env: Readonly<Record<string, string>>): Promise<Child> {
-  const child = deployment.startChild("server/src/main.ts", {
-    env: { COATCHECK_LISTEN: "127.0.0.1:0", ...env },
+  const { child, api } = await deployment.startAuthorityProcess({
+    env: { COATCHECK_LOG_LEVEL: "info", ...env },
   });
-  const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
-  const api = deployment.api(address);
   await api.create({ subject: "ada" });
   api.close();
   return child;

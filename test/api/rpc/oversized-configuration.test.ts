@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
-import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 const OVERSIZED = [
@@ -14,14 +13,12 @@ const OVERSIZED = [
 ] as const;
 
 it("an authority with a 512 MB heap keeps its configuration through oversized reloads", async () => {
-  const folder = deployment.folder();
-  const [path, address] = [join(folder, "coatcheck.yaml"), `127.0.0.1:${await freePort()}`];
+  const path = join(deployment.folder(), "coatcheck.yaml");
   writeFileSync(path, "policies: { own: {} }\nlimits: { event_loop_delay_max: 0s }");
-  const child = deployment.startChild("server/src/main.ts", {
+  const { child, address } = await deployment.startAuthorityProcess({
     nodeArgs: ["--max-old-space-size=512"],
-    env: { COATCHECK_CONFIG: path, COATCHECK_LISTEN: address },
+    env: { COATCHECK_CONFIG: path },
   });
-  await child.waitForLine(/listens on/);
 
   for (const [text, cause] of OVERSIZED) {
     writeFileSync(`${path}.new`, text);

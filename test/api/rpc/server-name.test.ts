@@ -123,18 +123,15 @@ describe.each(HOSTS)("TLS to %s", (host) => {
     await using receiver = await startOtlpReceiver("grpc");
     const collector = receiver.env["OTEL_EXPORTER_OTLP_ENDPOINT"];
     const { target, names } = await startTlsTerminator(host, certificate, collector);
-    const child = deployment.startChild("server/src/main.ts", {
+    const { address } = await deployment.startAuthorityProcess({
       env: {
         ...receiver.env,
-        COATCHECK_LISTEN: "127.0.0.1:0",
-        COATCHECK_REDIS_URL: undefined,
         OTEL_EXPORTER_OTLP_ENDPOINT: `https://${target}`,
         OTEL_EXPORTER_OTLP_CERTIFICATE: ca.path,
         OTEL_METRIC_EXPORT_INTERVAL: "1000",
         OTEL_TRACES_SAMPLER: "always_on",
       },
     });
-    const [, address = ""] = await child.waitForLine(/listens on (\S+),/);
     const service = deployment.sdk(address, { deadlineMs: 30_000 });
 
     await service.create({ subject: "ada" });

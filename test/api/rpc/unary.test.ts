@@ -360,7 +360,7 @@ describe("a failure after the first effect of a call", () => {
 
 describe("a request that cannot be decoded as its type", () => {
   it("is INVALID_ARGUMENT with a reason, for a call and for a stream", async () => {
-    const rejection = await Promise.all(
+    const rejections = await Promise.all(
       [SessionServiceService.validateSession, RevocationServiceService.watchRevocations].map(
         async ({ path }) => {
           const client = new Client(authority.address, credentials.createInsecure());
@@ -379,7 +379,7 @@ describe("a request that cannot be decoded as its type", () => {
       ),
     );
 
-    for (const refusal of rejection) {
+    for (const refusal of rejections) {
       expect(refusal).toMatchObject({ code: "INVALID_ARGUMENT", reason: "INVALID_FIELD" });
     }
   });

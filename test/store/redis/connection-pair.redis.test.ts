@@ -140,6 +140,7 @@ describe("a stalled connection for calls", () => {
 
   it("makes the instance not ready, while Syncs continue", async () => {
     const proxy = await deployment.startProxy(await deployment.startRedis());
+    // The kit's launcher would raise store_wait_max, and this test is about the default.
     const authority = deployment.use(
       await createAuthority({
         createStore: (options) =>

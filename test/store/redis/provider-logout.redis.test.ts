@@ -85,7 +85,7 @@ describe("the provider indexes in Redis", () => {
     const api = await start(url);
     const provider = claims({ subject: "ada-at-provider", sessionId: "sid-at-provider" });
     const notAfter = { seconds: BigInt(Math.floor(Date.now() / 1_000) + 60), nanos: 0 };
-    const lifetime = { notAfter, idleTimeout: undefined };
+    const lifetime = { notAfter, idleTimeout: undefined, absoluteTimeout: undefined };
     for (const terms of [{ lifetime }, {}, { lifetime }]) await api.create({ provider, ...terms });
     await redis.config("SET", "maxmemory", "1");
 

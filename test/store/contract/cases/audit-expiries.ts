@@ -77,8 +77,7 @@ export function describeExpiries(test: ContractCase): void {
       "expiry entries do not evict the audit entries of session changes",
       async (world) => {
         await world.create({ audit });
-        for (let index = 0; index < 5; index += 1)
-          await world.create({ subject: "", policy: FINAL });
+        for (let made = 0; made < 5; made += 1) await world.create({ subject: "", policy: FINAL });
 
         await world.reapAt(1_000);
 
