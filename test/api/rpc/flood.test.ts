@@ -185,7 +185,11 @@ describe("an unauthenticated peer without mutual TLS", () => {
 
   beforeEach(async () => {
     const edge = { name: "edge", roles: ["validator", "auditor"], tenants: "*" as const, key };
-    keyedAuthority = await deployment.startAuthority({ configuration: callersSection([edge]) });
+    keyedAuthority = await deployment.startAuthority({
+      configuration: callersSection([edge]),
+      // This timeout also resets an unfinished request, so it must outlast the test of that reset.
+      limits: { transferWaitMaxMs: 60_000 },
+    });
     keylessConnection = connect(`http://${keyedAuthority.address}`);
     keylessConnection.on("error", () => undefined);
   });
@@ -234,7 +238,7 @@ describe("an unauthenticated peer without mutual TLS", () => {
     ]);
   });
 
-  it("cannot hold a stream open by never ending it", async () => {
+  it("cannot hold a stream open by never ending it", { timeout: 30_000 }, async () => {
     const stream = keylessConnection.request(headersOf(VALIDATE));
     stream.on("error", () => undefined);
 

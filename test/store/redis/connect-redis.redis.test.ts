@@ -130,14 +130,14 @@ it("moves the users of connect-redis by the guide: every adapter exchanges a coo
 
     expect(first.map(({ is }) => is)).toEqual([`200 ${name}`, `200 ${name}`]);
     expect([tab.token, browser.cookie("connect.sid")]).toEqual([browser.token, ""]);
-    // From here on another exchange would end the session.
+    // From here on another exchange over HTTPS would end the session.
     clock.shiftMs += 120_000;
-    const both = { cookie: `${old}; __Host-session=${browser.token}` };
+    const headers = { "x-forwarded-proto": "https" };
+    const both = { ...headers, cookie: `${old}; __Host-session=${browser.token}` };
     expect(await browser.get("user", { headers: both })).toMatchObject({
       is: `200 ${name}`,
       cookies: [],
     });
-    const headers = { "x-forwarded-proto": "https" };
     expect((await thief.get("user", { headers })).is).toBe("401 revoked");
   }
 });
