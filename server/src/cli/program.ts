@@ -126,7 +126,6 @@ function createRoot(): Command {
     .showHelpAfterError("(add --help for usage)");
 }
 
-/** Creates the `coatcheck` command with all its subcommands. */
 export function createProgram(): Command {
   const program = createRoot();
   function authority(): ConnectionOptions {

@@ -35,7 +35,6 @@ export function duration({ min, max, zero }: DurationBounds): z.ZodType<number> 
     .meta({ bound });
 }
 
-/** A whole number. */
 export function wholeNumber({ min, max }: Bounds): z.ZodType<number> {
   const error = `a whole number from ${min} to ${max}`;
   return z.int({ error }).min(min, { error }).max(max, { error }).meta({ bound: error });

@@ -10,7 +10,6 @@ import { formatDuration } from "../base/duration.js";
  * the file always applies.
  */
 
-/** One limit. */
 interface LimitDefinition {
   readonly default: number;
   readonly min: number;
@@ -307,10 +306,8 @@ const definitions = {
 /** The name of a limit. The configuration file uses its snake_case form. */
 export type LimitName = keyof typeof definitions;
 
-/** The value of every limit, by its name. */
 export type Limits = Readonly<Record<LimitName, number>>;
 
-/** The definition of every limit, by its name. */
 export const LIMITS: Readonly<Record<LimitName, LimitDefinition>> = definitions;
 
 /** The names, in the order of the table. */
@@ -336,9 +333,8 @@ export function resolveLimits(
       );
     }
   }
-  return Object.freeze(
-    mapLimits((definition, name) => given[name] ?? defaultOf(definition, hasCallers)),
-  );
+  const entries = LIMIT_NAMES.map((name) => [name, given[name] ?? defaultOf(name, hasCallers)]);
+  return Object.freeze(Object.fromEntries(entries) as Limits);
 }
 
 /** Converts a setting's name to its key in the file: snake_case, without an `Ms` suffix. */
@@ -356,59 +352,10 @@ export function formatLimit(name: LimitName, value: number): string {
   return isDuration(name) ? formatDuration(value) : String(value);
 }
 
-function defaultOf(definition: LimitDefinition, hasCallers: boolean): number {
-  return definition.perCaller === true && !hasCallers ? 0 : definition.default;
+function defaultOf(name: LimitName, hasCallers: boolean): number {
+  return LIMITS[name].perCaller === true && !hasCallers ? 0 : LIMITS[name].default;
 }
 
 function isLimitName(name: string): name is LimitName {
   return name in definitions;
-}
-
-/**
- * Computes a value for each limit. The keys are spelt out so that the compiler detects a missing
- * one.
- */
-function mapLimits<Value>(
-  make: (definition: LimitDefinition, name: LimitName) => Value,
-): Record<LimitName, Value> {
-  function at(name: LimitName): Value {
-    return make(LIMITS[name], name);
-  }
-  return {
-    connectionsMax: at("connectionsMax"),
-    connectionsPerCallerMax: at("connectionsPerCallerMax"),
-    streamsPerConnectionMax: at("streamsPerConnectionMax"),
-    queueDelayTargetMs: at("queueDelayTargetMs"),
-    metadataBytesMax: at("metadataBytesMax"),
-    transferWaitMaxMs: at("transferWaitMaxMs"),
-    heldBytesPerConnectionMax: at("heldBytesPerConnectionMax"),
-    heldBytesPerCallerMax: at("heldBytesPerCallerMax"),
-    heldBytesMax: at("heldBytesMax"),
-    receiveBytesMax: at("receiveBytesMax"),
-    callsInFlightMax: at("callsInFlightMax"),
-    eventLoopDelayMaxMs: at("eventLoopDelayMaxMs"),
-    storeWaitMaxMs: at("storeWaitMaxMs"),
-    callsPerCallerMax: at("callsPerCallerMax"),
-    rateWindowMs: at("rateWindowMs"),
-    createsPerCallerMax: at("createsPerCallerMax"),
-    createsPerTenantMax: at("createsPerTenantMax"),
-    createsPerSubjectMax: at("createsPerSubjectMax"),
-    changesPerCallerMax: at("changesPerCallerMax"),
-    changesPerTenantMax: at("changesPerTenantMax"),
-    missesPerCallerMax: at("missesPerCallerMax"),
-    missesPerSessionMax: at("missesPerSessionMax"),
-    emptyRevocationsPerCallerMax: at("emptyRevocationsPerCallerMax"),
-    streamsPerPeerMax: at("streamsPerPeerMax"),
-    watchersMax: at("watchersMax"),
-    watchRingEvents: at("watchRingEvents"),
-    logEvents: at("logEvents"),
-    auditEvents: at("auditEvents"),
-    auditRetentionMs: at("auditRetentionMs"),
-    logRetentionMs: at("logRetentionMs"),
-    archiveWaitingMax: at("archiveWaitingMax"),
-    journalBytesMax: at("journalBytesMax"),
-    tracedCallsMax: at("tracedCallsMax"),
-    memorySessionsMax: at("memorySessionsMax"),
-    memoryRequestsMax: at("memoryRequestsMax"),
-  };
 }

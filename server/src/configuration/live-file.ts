@@ -5,7 +5,6 @@ import { readTextFile } from "../base/text.js";
 import { isBlank } from "./parse-yaml.js";
 import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
 
-/** The file to watch, and the function that builds settings from its text. */
 interface LiveFileOptions<Settings> {
   readonly path: string;
   /**

@@ -13,7 +13,6 @@ import { noticesOf, warningsOf } from "./warnings.js";
  */
 const WARNINGS_LOGGED_MAX = 10;
 
-/** The source of the settings. */
 interface SettingsSource {
   /** The path of the configuration file, if there is one. */
   readonly path: string | undefined;

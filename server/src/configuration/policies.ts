@@ -43,21 +43,16 @@ export const SESSIONS_PER_DEVICE: Bounds = { min: 0, max: 10 };
 /** The range of `history_versions`. Each update copies the whole history in Redis, up to 300 kB. */
 export const HISTORY_VERSIONS: Bounds = { min: 0, max: 10 };
 
-/** The range of `max_attributes`. */
 export const ATTRIBUTES: Bounds = { min: 1, max: ATTRIBUTES_MAX };
 
-/** The range of `max_attribute_bytes`. */
 export const ATTRIBUTE_BYTES: Bounds = { min: 1, max: ATTRIBUTE_BYTES_MAX };
 
-/** The range of `max_private_attribute_bytes`. */
 export const PRIVATE_ATTRIBUTE_BYTES: Bounds = { min: 0, max: ATTRIBUTE_BYTES_MAX };
 
 /** The range of an authenticator assurance level (AAL). */
 export const ASSURANCE_LEVEL: Bounds = { min: 0, max: 3 };
 
-/** The range of the IPv4 prefix length that a binding compares. */
 export const IP_PREFIX_V4: Bounds = { min: 0, max: 32 };
-/** The range of the IPv6 prefix length that a binding compares. */
 export const IP_PREFIX_V6: Bounds = { min: 0, max: 128 };
 
 const bindingMode = z.enum(BINDING_MODES);

@@ -128,7 +128,6 @@ export const policySchema = z.strictObject({
     ),
 });
 
-/** One policy of the file. */
 export type PolicyEntry = z.output<typeof policySchema>;
 
 /** Converts the keys that a policy sets in the file to the server's camelCase names. */

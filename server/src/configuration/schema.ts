@@ -126,7 +126,6 @@ export const fileSchema = z
 /** The parsed and validated configuration file. */
 export type ConfigurationFile = z.output<typeof fileSchema>;
 
-/** One caller of the file. */
 export type CallerEntry = z.output<typeof callerSchema>;
 
 function deniedName(): z.ZodType<string> {
@@ -144,7 +143,6 @@ function text(pattern: RegExp, bound: string): z.ZodString {
 
 type Context = z.core.$RefinementCtx;
 
-/** A value and its path in the file. */
 interface LocatedValue {
   readonly value: string;
   readonly path: (string | number)[];

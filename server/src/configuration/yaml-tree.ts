@@ -23,7 +23,6 @@ export type YamlValue = {
     }
 );
 
-/** A document. */
 interface YamlTree {
   readonly root: YamlValue;
   /** The top-level keys that may exist only to hold anchors: `x-…`, or the target of an alias. */

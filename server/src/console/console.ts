@@ -8,7 +8,6 @@ import { operate } from "./operations.js";
 
 const HOST = "127.0.0.1";
 
-/** The options of `startConsole`. */
 export interface ConsoleOptions {
   /** The port on loopback, or 0 for a free one. */
   readonly port: number;

@@ -8,7 +8,7 @@ import { type ServiceError, status } from "@grpc/grpc-js";
 
 import type { Failure } from "./page/api.js";
 
-/** A failure that the page is told about. */
+/** A failure that is reported to the page. */
 export class ConsoleError extends Error {
   override readonly name = "ConsoleError";
   readonly failure: Failure;

@@ -172,7 +172,7 @@ export class RevocationFeed {
   }
 }
 
-/** Goes on without a key that the SDK refuses. It can be a placeholder that no authority checks. */
+/** Continues without a key that the SDK refuses. It can be a placeholder that no authority checks. */
 function createClient(given: WatchTarget): SessionClient {
   const options = { tenantIds: "*", clientName: "coatcheck-console" } as const;
   try {

@@ -36,7 +36,6 @@ const STATUSES: Readonly<Record<Failure["kind"], number>> = {
 /** A session or recovery token that an application put into a name or a note. */
 const TOKEN = /ccr?1_[0-9A-Za-z]{40,}/g;
 
-/** What the HTTP server serves. */
 interface ConsoleContext {
   readonly assets: ReadonlyMap<string, Asset>;
   readonly access: Access;
@@ -56,7 +55,6 @@ export function createListener(): HttpListener {
   return listener;
 }
 
-/** Returns the console's request handler. */
 export function serve(context: ConsoleContext): RequestListener {
   let running = 0;
 

@@ -36,7 +36,6 @@ const AUDIT_PER_PAGE = 50;
 /** Each call scans a limited part of the trail, so it can take several to fill a page. */
 const AUDIT_CALLS_MAX = 4;
 
-/** What the operations read and call. */
 interface Sources {
   readonly info: Info;
   readonly instances: Instances;

@@ -48,7 +48,6 @@ export function sessionRow(session: Session): SessionRow {
   };
 }
 
-/** Converts an entry of ListWatchers. */
 export function watcherRow(watcher: Watcher): WatcherRow {
   return {
     name: watcher.clientName,
@@ -62,7 +61,6 @@ export function watcherRow(watcher: Watcher): WatcherRow {
   };
 }
 
-/** Converts the statistics of one day. */
 export function dayRow(day: PeriodStats): Day {
   return {
     atMs: millis(day.from) ?? 0,
@@ -75,7 +73,6 @@ export function dayRow(day: PeriodStats): Day {
   };
 }
 
-/** Converts an entry of the audit trail. */
 export function auditRow(event: AuditEvent): AuditRow {
   const action = event.method.slice(event.method.lastIndexOf("/") + 1);
   return {
@@ -109,7 +106,7 @@ const RESULTS = new Map([
   ["reassertion", "Revocation replayed"],
 ]);
 
-/** An entry names the call that caused it, so a login that evicts a session writes two alike. */
+/** An entry names the call that caused it, so an eviction has the same method as its login. */
 function resultOf(action: string, event: AuditEvent): string {
   if (event.statusCode !== 0) return "";
   const isRevocation = action.includes("Revoke");
@@ -119,7 +116,6 @@ function resultOf(action: string, event: AuditEvent): string {
   return isRevocation ? "Sessions revoked" : (RESULTS.get(action) ?? "");
 }
 
-/** Converts an optional time to ms. */
 export function millis(value: Duration | Timestamp | undefined): number | undefined {
   return value && floorMillis(value);
 }

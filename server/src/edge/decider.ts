@@ -1,4 +1,5 @@
 import { type Session, SessionAuthorityError, type SessionClient } from "@coatcheck/client";
+import { readBearerToken, SessionCookies } from "@coatcheck/client/cookies";
 import {
   type RequestSession,
   type SessionGate,
@@ -10,11 +11,10 @@ import type { Counter } from "@opentelemetry/api";
 import type { Clock } from "../base/clock.js";
 import { safeStackTrace } from "../base/error-trace.js";
 import type { Log } from "../base/log.js";
-import { needsAddress } from "./address-binding.js";
 import { corsHeaders, isPreflight } from "./cors.js";
 import { type Identity, identityOf } from "./identity.js";
 import { loginUrlFor } from "./login-redirect.js";
-import type { ProxyRequest } from "./proxy-request.js";
+import type { HeaderReader, ProxyRequest } from "./proxy-request.js";
 import type { EdgeRule, EdgeSettings } from "./settings.js";
 import { type Credentials, credentialsOf } from "./strip-token.js";
 
@@ -92,7 +92,6 @@ export class Decider {
     this.#context = context;
   }
 
-  /** The settings that are in effect. */
   get settings(): EdgeSettings {
     return this.#context.settings.current;
   }
@@ -223,6 +222,24 @@ export class Decider {
       "the edge could not check a request and responded with 503; the why field has the cause",
     );
   }
+}
+
+/**
+ * True if a request's session can be checked only with the client's address. Without the address,
+ * the gate reports a binding mismatch, which would log the user out.
+ */
+async function needsAddress(
+  { validation }: RequestSession,
+  header: HeaderReader,
+  { gateOptions, sessions, tenantId }: GatedSettings & Pick<EdgeRule, "tenantId">,
+): Promise<boolean> {
+  if (validation.kind !== "invalid" || validation.outcome !== "binding-mismatch") return false;
+  const token =
+    readBearerToken(header("authorization")) ??
+    new SessionCookies(gateOptions.cookie).read(header("cookie"));
+  // The mismatch does not name its field, so read the session's policy.
+  const unbound = await sessions.tenant(tenantId).validate(token, { touch: false });
+  return unbound.kind !== "valid" || unbound.session.bindingPolicy.ipAddress === "enforce";
 }
 
 function missingHeaders({ proxy: { methodHeader, urlHeader } }: EdgeSettings): string {

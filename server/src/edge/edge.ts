@@ -5,7 +5,6 @@ import {
   createSessionClient,
   InvalidArgumentError,
   type Logger,
-  type SessionClient,
   type SessionClientOptions,
 } from "@coatcheck/client";
 import { SessionGate } from "@coatcheck/client/http";
@@ -33,7 +32,6 @@ import { readSettings } from "./settings.js";
 const PROTOCOLS = ["http", "grpc", "metrics", "health"] as const;
 type Protocol = (typeof PROTOCOLS)[number];
 
-/** The options of an edge. */
 export interface EdgeOptions {
   /** The path of the edge's YAML file, which is reloaded when it changes. */
   readonly configurationPath: string;
@@ -49,7 +47,6 @@ export interface EdgeOptions {
   readonly clock?: Clock;
 }
 
-/** A running edge. */
 export interface Edge {
   readonly addresses: Readonly<Partial<Record<Protocol, string>>>;
   /** Reloads the YAML file and the listeners' certificates. An unusable file changes nothing. */
@@ -178,7 +175,7 @@ function cannotListen(protocol: Protocol, { host, port }: ListenAddress): string
 }
 
 /** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */
-function followFile(options: EdgeOptions): Reloadable<GatedSettings & { sessions: SessionClient }> {
+function followFile(options: EdgeOptions): Reloadable<GatedSettings> {
   const { configurationPath: path, authority, log, clock } = options;
   // Not `systemClock`: its timers would let the process exit while the SDK retries a last report.
   const shared = { ...(clock && { clock }), logger: loggerOf(log) };

@@ -55,7 +55,6 @@ const validateRequestSchema = z.strictObject({
   user_agent: z.string().optional(),
 });
 
-/** Creates the request listener for the edge's HTTP server. */
 export function createHttpApi(context: ApiContext): RequestListener {
   const routes = new Map(Object.entries(routesOf(context)));
 

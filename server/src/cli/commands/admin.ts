@@ -38,7 +38,6 @@ const PERIOD_COLUMNS = [
   "average_s",
 ];
 
-/** Adds `stats`, `reap` and `watchers`. */
 export function addAdminCommands(program: Command, run: Runner): void {
   program
     .command("stats")

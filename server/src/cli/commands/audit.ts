@@ -26,7 +26,6 @@ interface AuditOptions {
 /** The largest page that the authority returns. */
 const PAGE_SIZE_MAX = 500;
 
-/** Adds `audit`, which prints the audit trail, newest first. */
 export function addAuditCommand(program: Command, run: Runner): void {
   program
     .command("audit")
@@ -82,7 +81,6 @@ function columnsOf({ tenant, subject, session }: AuditOptions): readonly string[
   ];
 }
 
-/** Returns the output fields for an audit event. */
 export function viewEvent(event: AuditEvent): Row {
   const reason =
     event.reason === RevocationReason.UNSPECIFIED ? "" : enumName(RevocationReason, event.reason);
@@ -115,7 +113,6 @@ function parseSince(text: string): Since {
   return { since: millisToTimestamp(moment.atMs), maxAge: undefined };
 }
 
-/** Parses an option whose value is a count from 1 to 100,000. */
 export function parseCount(text: string): number {
   const count = Number(text);
   if (!Number.isInteger(count) || count < 1 || count > 100_000) {

@@ -9,7 +9,6 @@ import { noticesOf, warningsOf } from "../../configuration/warnings.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import type { Printer } from "../common/print.js";
 
-/** Adds `config check`, which validates a configuration file without starting an authority. */
 export function addConfigurationCommands(program: Command, printer: () => Printer): void {
   program
     .command("config")

@@ -24,7 +24,6 @@ interface Launch extends Globals, Pick<ConsoleOptions, "port" | "tenant" | "samp
   readonly serviceKey: string | undefined;
 }
 
-/** Adds `console`, which serves a web page for support and operations. */
 export function addConsoleCommand(program: Command, globals: () => Globals): void {
   program
     .command("console")

@@ -22,7 +22,6 @@ interface EdgeFlags {
   readonly check?: boolean;
 }
 
-/** Adds `edge`, which runs the process that checks sessions for a reverse proxy. */
 export function addEdgeCommand(program: Command, authority: () => ConnectionOptions): void {
   program
     .command("edge")

@@ -19,7 +19,7 @@ export interface SourceOptions {
   readonly fromSentinelPasswordFile?: string;
 }
 
-/** Adds those options. Each is named after the authority's variable for the same purpose. */
+/** Each option is named after the authority's variable for the same purpose. */
 export function withConnectionOptions(command: Command): Command {
   return command
     .requiredOption("--from <url>", "URL of the source Redis, without a password (required)")

@@ -13,7 +13,6 @@ import { FORMATS } from "../import/formats.js";
 import { Importer, ImportStoppedError } from "../import/importer.js";
 import { FACTS, type Mapping } from "../import/mapping.js";
 import { findUnusedMarkers, MistypedPathError } from "../import/marker-paths.js";
-import { ProgressBar } from "../import/progress-bar.js";
 import { parseCount } from "./audit.js";
 import { sourceOf, type SourceOptions, withConnectionOptions } from "./import-source.js";
 import { parseName } from "./sessions-bulk.js";
@@ -41,9 +40,6 @@ type Paths = Readonly<Record<string, string>>;
 /** Sessions per second. This is half of a caller's default rate limit for creates in a tenant. */
 const DEFAULT_RATE = 250;
 
-/**
- * Adds `import`, which reads another session store's Redis and sends its sessions to the authority.
- */
 export function addImportCommand(program: Command, run: Runner): void {
   const command = program
     .command("import")
@@ -330,4 +326,34 @@ function parseSliding(text: string): number {
   const slidingMs = parseDuration(text);
   if (slidingMs >= 1000) return slidingMs;
   throw new InvalidArgumentError("It must be a duration of at least 1s, such as 30m.");
+}
+
+const BAR_WIDTH = 30;
+
+/**
+ * Shows the number of scanned keys on standard error. It updates one line on a terminal, and
+ * otherwise prints a line for every 10 %.
+ */
+class ProgressBar {
+  readonly #total: number;
+  #tenths = 0;
+
+  constructor(total: number) {
+    this.#total = total;
+  }
+
+  show(keys: number): void {
+    // The count can exceed the total, because keys are added and removed during the scan.
+    const share = keys >= this.#total ? 1 : keys / this.#total;
+    const bar = "#".repeat(Math.floor(share * BAR_WIDTH)).padEnd(BAR_WIDTH, ".");
+    const line = `[${bar}] ${Math.floor(share * 100)} %, ${keys} of ${this.#total} keys scanned`;
+    const tenths = Math.floor(share * 10);
+    if (process.stderr.isTTY) process.stderr.write(`\r${line}`);
+    else if (tenths > this.#tenths) process.stderr.write(`${line}\n`);
+    this.#tenths = tenths;
+  }
+
+  end(): void {
+    if (process.stderr.isTTY) process.stderr.write("\n");
+  }
 }

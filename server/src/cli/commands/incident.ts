@@ -20,7 +20,6 @@ interface IncidentOptions {
   readonly stopCreating?: boolean;
 }
 
-/** Adds `incident`, `incident set|end|revoke-all`. */
 export function addIncidentCommands(program: Command, run: Runner): void {
   const incident = program
     .command("incident")

@@ -31,7 +31,6 @@ const DAY_MS = 86_400_000;
 const DAYS_MAX = 820;
 const HOST_NAME = /^(?=.{1,253}$)(\*\.)?((?!-)[a-z\d-]{1,63}(?<!-)(\.(?!$)|$))+$/;
 
-/** Adds `init`, which writes the files of a deployment with mutual TLS on this machine. */
 export function addInitCommand(program: Command, printer: () => Printer): void {
   program
     .command("init")

@@ -21,7 +21,6 @@ interface ProbeOptions {
   readonly metrics?: ListenAddress;
 }
 
-/** The authorities to measure, and the printer. */
 interface ProbeSettings {
   readonly authorities: readonly ConnectionOptions[];
   readonly print: Printer;
@@ -33,7 +32,6 @@ const PROBE = "coatcheck-probe";
 const INSTANCES_MAX = 32;
 const INTERVAL_MIN_MS = 100;
 
-/** Adds `probe`, which measures how long caches keep accepting a revoked session. */
 export function addProbeCommand(program: Command, settings: () => ProbeSettings): void {
   program
     .command("probe")

@@ -82,7 +82,6 @@ const CREATED_BEFORE = [
 
 const YES = ["--yes", "skip the prompt that asks you to type the number of sessions"] as const;
 
-/** Adds `sessions find`, `sessions revoke-listed` and `sessions revoke-tenant`. */
 export function addManySessionCommands(sessions: Command, run: Runner): void {
   addFind(sessions, run);
   addBulkRevocations(sessions, run);
@@ -166,7 +165,6 @@ function addBulkRevocations(sessions: Command, run: Runner): void {
   });
 }
 
-/** Adds `sessions reencrypt`. */
 export function addReencryptCommand(sessions: Command, run: Runner): void {
   sessions
     .command("reencrypt")

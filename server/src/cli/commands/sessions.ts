@@ -58,7 +58,6 @@ const SESSION_ID = ["<session-id>", "id of the session (not its token)"] as cons
 /** The values of `--until`. */
 const STAGES = ["committed", "replicated", "everywhere"];
 
-/** The values of `--reason`. */
 const REASONS = Object.entries(RevocationReason).flatMap(([name, number]) =>
   number > 0 ? [name.toLowerCase()] : [],
 );
@@ -247,7 +246,6 @@ export function viewReach({
   };
 }
 
-/** Returns the output fields for a session. */
 export function viewSession(session: Session): Row {
   const { ended } = session;
   const { userAgent = "", ipAddress = "" } = session.device ?? {};

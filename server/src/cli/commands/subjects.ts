@@ -32,7 +32,6 @@ const ERASE_PAGE_SIZE = 1000;
 const TENANT = ["<tenant>", "id of the tenant"] as const;
 const SUBJECT = ["<subject>", "id of the user"] as const;
 
-/** Adds `subjects export|erase`. */
 export function addSubjectCommands(program: Command, run: Runner): void {
   const subjects = program
     .command("subjects")

@@ -11,7 +11,6 @@ interface WatchFlags {
   readonly checkpoint?: string;
 }
 
-/** Adds `watch`, which prints revocations as they happen. */
 export function addWatchCommand(
   program: Command,
   authority: () => ConnectionOptions,

@@ -4,7 +4,6 @@ import { parseDuration } from "../../base/duration.js";
 import { InstantError, parseInstant } from "../../base/instant.js";
 import { paragraphs } from "./help.js";
 
-/** The help for the commands that take an instant. */
 export const INSTANT_HELP = paragraphs(
   "An <instant> is a date such as 2026-01-31T12:00:00Z, or a duration such as 2h, which means " +
     "that long ago. Without a time zone, 2026-01-31 is midnight UTC, and every other form, such " +

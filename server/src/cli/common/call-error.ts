@@ -33,7 +33,6 @@ interface CallFailure extends Pick<ServiceError, "code" | "details"> {
   readonly reason: string;
 }
 
-/** Creates the `CommandError` for the parts of a failed call. */
 export function failureToCommandError(
   parts: CallFailure,
   target: string,

@@ -125,7 +125,6 @@ interface Answer<Response> {
   readonly response: Response;
 }
 
-/** The connection to the authority and the output printer that a CLI command uses. */
 export interface Operator {
   readonly connection: Connection;
   readonly print: Printer;

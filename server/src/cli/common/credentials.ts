@@ -29,7 +29,6 @@ export interface ConnectionOptions {
   readonly hasOwnKey?: boolean;
 }
 
-/** The PEM data for TLS. */
 interface Pems {
   readonly rootCertificates?: Buffer;
   readonly privateKey?: Buffer;
@@ -39,7 +38,6 @@ interface Pems {
 /** The PEM data for TLS, or `plaintext`, in the format of the SDK's `credentials` option. */
 type Security = "plaintext" | Pems;
 
-/** The connection options of an SDK client. */
 interface SdkOptions {
   readonly target: string;
   readonly credentials: "plaintext" | Partial<Record<`${keyof Pems}File`, string>>;
@@ -91,7 +89,6 @@ export function readTransportSecurity(options: ConnectionOptions): Security {
   return "plaintext";
 }
 
-/** True if the options ask for TLS. */
 export function usesTls({ tls, ca, cert }: ConnectionOptions): boolean {
   return tls === true || ca !== undefined || cert !== undefined;
 }

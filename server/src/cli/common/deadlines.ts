@@ -1,5 +1,4 @@
 /** The deadline of each call that a command makes, in ms. One call may query all 16 partitions. */
 export const COMMAND_DEADLINE_MS = 10_000;
 
-/** The deadline of a health check, in ms. */
 export const HEALTH_DEADLINE_MS = 2_000;

@@ -6,7 +6,6 @@ import { status } from "@grpc/grpc-js";
  */
 export const EXIT = { ok: 0, failed: 1, usage: 2, unavailable: 3 } as const;
 
-/** One of `EXIT`. */
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 /** An expected failure. The command prints its message and exits with its code. */
@@ -20,7 +19,6 @@ export class CommandError extends Error {
   }
 }
 
-/** The exit code of a command whose call failed. */
 export function exitCodeOf(code: status): ExitCode {
   if (code === status.UNAVAILABLE || code === status.DEADLINE_EXCEEDED) {
     return EXIT.unavailable;

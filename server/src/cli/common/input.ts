@@ -4,7 +4,6 @@ import { describeFileError } from "../../base/files.js";
 import { decoderFor, decodeText } from "../../base/text.js";
 import { CommandError, EXIT } from "./exit.js";
 
-/** The file descriptor of standard input. */
 export const STDIN = 0;
 
 const LINE_LENGTH_MAX = 1024 * 1024;

@@ -7,7 +7,6 @@ import { queueConsole, stderr, stdout } from "../../telemetry/output.js";
 /** One row of output, used for both tables and JSON. */
 export type Row = Readonly<Record<string, Cell>>;
 
-/** One value of a row. */
 type Cell = string | number | boolean | readonly string[] | undefined;
 
 /** The columns of a table that has to fit a terminal. */
@@ -20,7 +19,6 @@ interface CompactColumns {
   readonly details: readonly string[];
 }
 
-/** Prints the output of a command. */
 export interface Printer {
   /**
    * Prints a list as a table or a JSON array. Scripts depend on the order of `columns`, so add new
@@ -202,7 +200,6 @@ export function instantText(at: Timestamp | undefined): string {
   return new Date(Number(at.seconds) * 1000 + at.nanos / 1_000_000).toISOString();
 }
 
-/** Converts a protobuf duration to milliseconds. */
 export function durationMs(duration: Duration | undefined): number | undefined {
   return duration === undefined
     ? undefined

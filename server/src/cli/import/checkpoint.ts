@@ -26,7 +26,6 @@ const PROGRESS = z.object({
  */
 export type Progress = z.infer<typeof PROGRESS>;
 
-/** A checkpoint that cannot be used. */
 export class CheckpointError extends Error {
   override readonly name = "CheckpointError";
 }

@@ -39,7 +39,6 @@ export class ImportStoppedError extends Error {
   override readonly name = "ImportStoppedError";
 }
 
-/** The options of an `Importer`. */
 interface ImporterOptions {
   readonly mapping: Mapping;
   /** The maximum number of sessions per second. */

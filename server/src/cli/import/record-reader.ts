@@ -24,7 +24,6 @@ export interface ForeignRecord {
   readonly expiresAtMs: number | undefined;
 }
 
-/** The result of reading one batch of keys from the source store. */
 export interface ReadRecords {
   readonly records: readonly ForeignRecord[];
   /** One message for each key that was rejected, giving the reason. */

@@ -14,10 +14,8 @@ export class DecodeError extends Error {
   override readonly name = "DecodeError";
 }
 
-/** The maximum nesting depth of a JSON or Java value. */
 const DEPTH_MAX = 256;
 
-/** Throws a `DecodeError` if a value is nested too deeply. */
 export function checkDepth(depth: number): void {
   if (depth > DEPTH_MAX) throw new DecodeError(`is nested more than ${DEPTH_MAX} levels deep`);
 }

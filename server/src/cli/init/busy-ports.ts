@@ -2,7 +2,6 @@ import { createServer } from "node:net";
 
 import type { SetupOptions } from "./plan-setup.js";
 
-/** Returns a warning for each port of a setup that is in use on this machine. */
 export async function busyPortWarnings({ instances, redisPort }: SetupOptions): Promise<string[]> {
   const choices = [
     ...instances.map(({ port }) => ({ port, option: "--ports" })),

@@ -27,13 +27,11 @@ interface Validity {
   readonly notAfter: Date;
 }
 
-/** A new certificate authority. */
 interface TrialCa extends Identity {
   /** Issues a certificate for host names and IP addresses. It is valid for one usage only. */
   issue(usage: "serverAuth" | "clientAuth", names: readonly string[]): Promise<Identity>;
 }
 
-/** Creates a CA with a new key. */
 export async function createCa(validity: Validity): Promise<TrialCa> {
   const keys = await generateKeys();
   const ca = await x509.X509CertificateGenerator.createSelfSigned({

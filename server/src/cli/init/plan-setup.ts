@@ -7,7 +7,6 @@ import type { Identity } from "./certificates.js";
 import { redisAcl, redisConfiguration } from "./redis-files.js";
 import type { Entry } from "./write-setup.js";
 
-/** The choices that a setup is made from. */
 export interface SetupOptions {
   /** The absolute path of the setup. */
   readonly directory: string;
@@ -16,11 +15,9 @@ export interface SetupOptions {
   readonly redisPort: number;
   /** The names and addresses for the authority's certificate, besides those of loopback. */
   readonly hosts: readonly string[];
-  /** The time at which the certificates expire. */
   readonly expiresAt: Date;
 }
 
-/** The ports of one authority instance. */
 interface Instance {
   readonly port: number;
   readonly healthPort: number;

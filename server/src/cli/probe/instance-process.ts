@@ -12,7 +12,6 @@ import type {
   Sighting,
 } from "./messages.js";
 
-/** A step of a round that failed, with the reason. */
 export interface Unknown {
   readonly why: string;
 }

@@ -7,7 +7,6 @@ import type { Unknown } from "./instance-process.js";
 import type { ServiceOptions } from "./messages.js";
 import { inTurn, type Revocation } from "./round.js";
 
-/** The sessions to create. */
 export interface IssuerOptions {
   /** The client options for each target. Rounds use the targets in rotation. */
   readonly services: readonly ServiceOptions[];
@@ -16,7 +15,6 @@ export interface IssuerOptions {
   readonly policy: string;
 }
 
-/** A session of one round. */
 interface IssuedSession {
   readonly token: string;
   readonly revoke: () => Promise<Revocation | Unknown>;
@@ -48,7 +46,6 @@ export class Issuer {
     this.#policy = policy;
   }
 
-  /** Creates the session of a round. */
   async create(round: number): Promise<IssuedSession | Unknown> {
     const client = inTurn(this.#clients, round);
     const subject = inTurn(this.#subjects, round);
@@ -111,7 +108,6 @@ export class Issuer {
   }
 }
 
-/** Returns one subject for each partition. */
 export function subjectsOf(tenantId: string, prefix: string): readonly string[] {
   const subjects = new Map<number, string>();
   for (let tried = 0; subjects.size < PARTITION_COUNT; tried += 1) {

@@ -5,7 +5,6 @@ import { createExposition, type Metrics } from "../../telemetry/exposition.js";
 import type { Instrument } from "../../telemetry/instruments.js";
 import { measured, RESULTS, type Round } from "./round.js";
 
-/** The metrics of a probe. */
 export const PROBE_INSTRUMENTS = {
   staleness: {
     name: "coatcheck_revocation_staleness_seconds",
@@ -77,7 +76,6 @@ export class ProbeMetrics {
     return this.#exposition;
   }
 
-  /** Counts one round. */
   add({ result, boundMs, instances }: Round): void {
     this.#rounds.add(1, { result });
     if (boundMs !== undefined) this.#bound.record(boundMs / 1000);

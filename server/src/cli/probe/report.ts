@@ -5,7 +5,6 @@ import { measured, type Result, type Round } from "./round.js";
 /** A line of output, as an object for --json and as text. */
 export type Line = readonly [row: object, text: string];
 
-/** The text for each result in the human-readable output. */
 const WORDS: Readonly<Record<Result, string>> = {
   within: "within bound",
   exceeded: "exceeded bound",
@@ -63,12 +62,10 @@ export class Summary {
     return this.#results;
   }
 
-  /** The number of rounds. */
   get rounds(): number {
     return Object.values(this.#results).reduce((sum, count) => sum + count, 0);
   }
 
-  /** Counts one round. */
   add({ result, instances }: Round): void {
     this.#results[result] += 1;
     for (const { stalenessMs, latencyMs } of measured(instances)) {
@@ -77,7 +74,6 @@ export class Summary {
     }
   }
 
-  /** Describes the run. */
   describe(): Line {
     const { within, exceeded, unknown } = this.#results;
     const [staleness, latency] = [this.#staleness, this.#latency].map(percentiles);

@@ -31,7 +31,6 @@ export class GrantedBound {
  */
 export const RESULTS = ["within", "exceeded", "unknown"] as const;
 
-/** One of `RESULTS`. */
 export type Result = (typeof RESULTS)[number];
 
 /** The times of a revoke request and its response. The revocation was committed between them. */
@@ -99,7 +98,6 @@ export function measure(
   };
 }
 
-/** Selects an item round-robin: the index wraps around at the end of the list. */
 export function inTurn<Item>(items: readonly Item[], index: number): Item {
   const item = items[index % items.length];
   if (item === undefined) throw new RangeError("Cannot select an item from an empty list");

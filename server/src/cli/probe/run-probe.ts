@@ -9,7 +9,6 @@ import { probe, type ProberOptions } from "./prober.js";
 import { describeRound, type Line, Summary } from "./report.js";
 import type { Result } from "./round.js";
 
-/** The options of a run. */
 interface RunOptions extends ProberOptions {
   /** The number of rounds after which the run ends. */
   readonly rounds: number;
@@ -44,7 +43,6 @@ export async function runProbe(
   return summary.results;
 }
 
-/** True if the SDK refused an option. */
 export function isWrongOption(error: unknown): error is Error {
   return error instanceof InvalidArgumentError;
 }

@@ -37,7 +37,7 @@ export class CheckpointFile {
     }
   }
 
-  /** Starts writing a checkpoint. A later one replaces it if its turn has not come. */
+  /** Starts writing a checkpoint. A later one replaces it while it is still queued. */
   save(checkpoint: string): void {
     this.#unsaved = checkpoint;
     this.#writing ??= this.#write();

@@ -165,7 +165,7 @@ async function isOutputWritten(): Promise<boolean> {
 /** The options of the SDK client that an error message depends on. */
 type Authority = Pick<SessionClientOptions, "target" | "credentials">;
 
-/** Words an SDK error as the other commands word a failed call. */
+/** Formats an SDK error in the same way as a failed call of the other commands. */
 function describe(error: SessionAuthorityError, { target, credentials }: Authority): CommandError {
   const { retryable, reason, connectionFailure, message } = error;
   return failureToCommandError(

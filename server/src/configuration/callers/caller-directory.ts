@@ -61,7 +61,6 @@ export class CallerDirectory {
     return matches.size === 1 ? caller : undefined;
   }
 
-  /** Returns the caller whose service key this is. */
   findByServiceKey(key: string): Caller | undefined {
     if (!SERVICE_KEY.test(key)) {
       return undefined;

@@ -12,7 +12,6 @@ export const ROLES = [
   "privacy",
 ] as const;
 
-/** One of `ROLES`. */
 export type Role = (typeof ROLES)[number];
 
 /** An authenticated service that calls the authority. */
@@ -34,7 +33,6 @@ export const LOCAL_CALLER: Caller = {
   tenants: undefined,
 };
 
-/** True if the caller may access the tenant. */
 export function mayAccessTenant({ tenants }: Caller, tenantId: string): boolean {
   return tenants === undefined || tenants.has(tenantId);
 }

@@ -15,7 +15,6 @@ interface HealthVariables {
   readonly hasTls: boolean;
 }
 
-/** Reads the variables that say how to reach the authority. */
 export function readHealthVariables(): HealthVariables {
   return {
     listen: read("COATCHECK_LISTEN") ?? DEFAULT_ADDRESS,

@@ -14,7 +14,6 @@ import { cleanValue, parseBoolean, quoteValue } from "../values.js";
 import { readOtlp } from "./read-otlp.js";
 import { readRedisLogin, REDIS_LOGIN_VARIABLES, type RedisLoginVariable } from "./redis-login.js";
 import { readRedisSafety, type RedisSafety } from "./redis-safety.js";
-import { isServiceLink } from "./service-links.js";
 import { boundOf, VARIABLES, type VariableName } from "./variables.js";
 
 /*
@@ -211,6 +210,29 @@ function readAuthorityVariables(environment: NodeJS.ProcessEnv): Record<string, 
   return given;
 }
 
+/*
+ * Kubernetes puts the address of every Service of a namespace into the environment of every pod,
+ * under the Service's name: a Service called "coatcheck" gives
+ * COATCHECK_PORT=tcp://10.3.104.46:7443 and seven more, one called "coatcheck-metrics" the same
+ * with METRICS in the names
+ * (https://kubernetes.io/docs/concepts/services-networking/service/#environment-variables).
+ */
+
+const SERVICE_LINKS: readonly (readonly [name: RegExp, value: RegExp])[] = [
+  [/_SERVICE_HOST$/, /^[0-9a-fA-F.:]+$/],
+  [/_SERVICE_PORT(_[A-Z0-9_]+)?$/, /^\d{1,5}$/],
+  [/_PORT(_\d+_(TCP|UDP|SCTP))?$/, /^(tcp|udp|sctp):\/\//],
+  [/_PORT_\d+_(TCP|UDP|SCTP)_(PROTO|PORT|ADDR)$/, /^(tcp|udp|sctp|\d{1,5}|[0-9a-fA-F.:]+)$/],
+];
+
+/**
+ * True if Kubernetes set this variable for a Service. The value is checked as well as the name,
+ * because COATCHECK_PORT=7443, for example, is an operator's mistake and must be reported.
+ */
+function isServiceLink(name: string, value: string): boolean {
+  return SERVICE_LINKS.some(([names, values]) => names.test(name) && values.test(value));
+}
+
 /** Leaves the path of an existing file unchanged, because its name may really end in a space. */
 function cleanPath(value: string): string {
   return existsSync(value) ? value : cleanValue(value);
@@ -232,7 +254,6 @@ interface ServiceKeySource {
   readonly path: string | undefined;
 }
 
-/** Reads `COATCHECK_SERVICE_KEY` and `COATCHECK_SERVICE_KEY_FILE`. */
 export function readServiceKeySource(
   environment: NodeJS.ProcessEnv = process.env,
 ): ServiceKeySource {

@@ -10,10 +10,9 @@ import { INTERVAL_MS, PROTOCOLS, readOtelVariables } from "./otel-variables.js";
 type Signal = "TRACES" | "METRICS";
 type Variables = Readonly<Record<string, string>>;
 
-/** An endpoint without a scheme, at which the SDK's fallback to localhost arrives anyway. */
+/** These endpoints work without a scheme, because they equal the SDK's fallback on localhost. */
 const DEFAULT_ENDPOINT = /^(?:127\.0\.0\.1|0\.0\.0\.0|\[::1\]):4318(?:\/|$)/;
 
-/** The result of reading the OTEL_ variables. */
 interface Otlp {
   /** Undefined if nothing is exported. */
   readonly settings: OtlpSettings | undefined;

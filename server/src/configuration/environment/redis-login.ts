@@ -40,7 +40,6 @@ export const REDIS_LOGIN_VARIABLES = {
   },
 } as const;
 
-/** The name of one of these variables. */
 export type RedisLoginVariable = keyof typeof REDIS_LOGIN_VARIABLES;
 
 type Given = Readonly<

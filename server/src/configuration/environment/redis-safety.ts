@@ -9,7 +9,7 @@ const NEED_REPLICAS = [
 ] as const;
 const SKIPPABLE_CHECKS = ["version", "eviction-policy", "clock"];
 
-/** The variables that tell the checks of Redis what they cannot find out themselves. */
+/** The variables that declare properties of Redis that the preflight checks cannot detect. */
 export const REDIS_SAFETY_VARIABLES = {
   COATCHECK_REDIS_REPLICAS: {
     bound: `a whole number from 0 to ${REPLICAS_MAX}`,
@@ -44,10 +44,8 @@ export const REDIS_SAFETY_VARIABLES = {
   },
 } as const;
 
-/** The name of one of these variables. */
 type RedisSafetyVariable = keyof typeof REDIS_SAFETY_VARIABLES;
 
-/** The settings from these variables. */
 export interface RedisSafety {
   /** Undefined if the replication is not declared. */
   readonly replicas:

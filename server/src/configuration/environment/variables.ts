@@ -117,7 +117,6 @@ export const VARIABLES = {
   },
 } as const satisfies Readonly<Record<string, VariableDefinition>>;
 
-/** The name of one variable. */
 export type VariableName = keyof typeof VARIABLES;
 
 /** Returns the allowed values of a variable, phrased to follow "it must be". */

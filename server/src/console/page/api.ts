@@ -109,7 +109,6 @@ export interface RevokeRequest extends User {
   requestId: string;
 }
 
-/** The result of a revocation. */
 export interface Revoked {
   outcome: "revoked" | "already-revoked" | "not-found";
   /** The authority's estimate, if all sessions of a user were revoked. */
@@ -155,7 +154,6 @@ export interface WatcherRow {
   staleAccepts: number | undefined;
 }
 
-/** Session counts. */
 export interface Counts {
   active: number;
   /** Oldest first. */
@@ -181,7 +179,6 @@ export interface Day {
   partial: boolean;
 }
 
-/** An entry of the audit trail. */
 export interface AuditRow extends User {
   eventId: string;
   atMs: number | undefined;

@@ -34,7 +34,6 @@ const VIEWS = [
   ["incident", "Incident mode", "Temporary restrictions for the whole deployment.", IncidentMode],
 ] as const satisfies readonly View[];
 
-/** The whole page. */
 export function App({ route }: { route: Route }): VNode {
   // This never calls the authority. It notices a console that has stopped or restarted.
   const info = useQuery("info", {}, 2000);

@@ -6,7 +6,7 @@ import { valuesOf } from "./forms.js";
 import { Problem } from "./parts.js";
 import type { Result } from "./request.js";
 
-/** What a change did. */
+/** The result of a change, as shown to the operator. */
 export interface Outcome {
   readonly tone: "good" | "warn";
   readonly title: string;

@@ -5,7 +5,6 @@ import type { Failure, Info, Status, User } from "./api.js";
 import { isOutage, type Query } from "./query.js";
 import { linkTo, type Route } from "./route.js";
 
-/** What every view receives. */
 export interface ViewProps {
   readonly info: Info;
   readonly params: Route["params"];
@@ -57,7 +56,6 @@ export function UserLink({ tenant, subject, short }: User & { short?: boolean })
   );
 }
 
-/** Links to one session. */
 export function SessionLink({ tenant, sessionId }: { tenant: string; sessionId: string }): VNode {
   return (
     <a class="id" href={linkTo("users", { tenant, session: sessionId })}>
@@ -66,12 +64,10 @@ export function SessionLink({ tenant, sessionId }: { tenant: string; sessionId: 
   );
 }
 
-/** A short status with a colour. */
 export function Badge(props: { tone: "good" | "warn" | "bad"; children: string }): VNode {
   return <span class={`badge ${props.tone}`}>{props.children}</span>;
 }
 
-/** Says that there is nothing to show. */
 export function Empty(props: { title: string; children?: ComponentChildren }): VNode {
   return (
     <div class="empty" role="status">
@@ -81,7 +77,6 @@ export function Empty(props: { title: string; children?: ComponentChildren }): V
   );
 }
 
-/** The heading of each kind of failure. */
 export const TITLES: Readonly<Record<Failure["kind"], string>> = {
   locked: "Locked",
   denied: "Access denied",

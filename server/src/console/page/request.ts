@@ -4,7 +4,6 @@ const STORED_KEY = "coatcheck-console-key";
 /** Longer than the console waits for the authority. */
 const TIMEOUT_MS = 45_000;
 
-/** The outcome of a request. */
 export type Result<Data> = { data: Data; failure?: never } | { data?: never; failure: Failure };
 
 /** Holds the key if the browser blocks storage. */

@@ -4,13 +4,11 @@ export interface Route {
   readonly params: Readonly<Partial<Record<string, string>>>;
 }
 
-/** Reads the route from the address bar. */
 export function readRoute(): Route {
   const [, view = "users", query = ""] = /^#\/(\w+)(?:\?(.*))?$/.exec(location.hash) ?? [];
   return { view, params: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** Returns the link to a view. */
 export function linkTo(view: string, params: Readonly<Record<string, string>>): string {
   return `#/${view}?${new URLSearchParams(params).toString()}`;
 }
