@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // The entry point of the `coatcheck` command. In a clone, run `npm run coatcheck -- --help`.
 
-import { runOperator } from "./program.js";
+import { runCommandLine } from "./program.js";
 
 // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
 // and an operator cannot fix.
@@ -12,4 +12,4 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit(0);
 });
 
-process.exitCode = await runOperator(process.argv.slice(2));
+process.exitCode = await runCommandLine(process.argv.slice(2));

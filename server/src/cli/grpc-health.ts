@@ -16,7 +16,7 @@ export async function checkGrpcHealth(target: string, service: string): Promise<
   const check = healthService["Check"];
   if (check === undefined) throw new TypeError("grpc-health-check defines no method Check");
   const { tls } = readEnvironment();
-  const client = new Client(target, security(tls), { "grpc.enable_http_proxy": 0 });
+  const client = new Client(target, channelCredentials(tls), { "grpc.enable_http_proxy": 0 });
   return await new Promise((resolve, reject) => {
     client.makeUnaryRequest(
       check.path,
@@ -40,7 +40,7 @@ export async function checkGrpcHealth(target: string, service: string): Promise<
 
 // The check runs on the authority's own machine, so it does not verify the server certificate. It
 // presents the authority's certificate in case client certificates are required.
-function security(tls: TlsFiles | undefined): ChannelCredentials {
+function channelCredentials(tls: TlsFiles | undefined): ChannelCredentials {
   if (tls === undefined) {
     return credentials.createInsecure();
   }

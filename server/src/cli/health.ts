@@ -35,9 +35,12 @@ async function check([service = "", target]: readonly string[]): Promise<string>
   const { listen, healthListen, hasTls } = readHealthVariables();
   const path = HTTP_PATHS.get(service);
   if (healthListen !== undefined && path !== undefined && target === undefined) {
-    return await checkHttp(reach("COATCHECK_HEALTH_LISTEN", withDefaultHost(healthListen)), path);
+    return await checkHttp(
+      connectAddress("COATCHECK_HEALTH_LISTEN", withDefaultHost(healthListen)),
+      path,
+    );
   }
-  const grpcTarget = target ?? formatAddress(reach("COATCHECK_LISTEN", listen));
+  const grpcTarget = target ?? formatAddress(connectAddress("COATCHECK_LISTEN", listen));
   const address = parseAddress(grpcTarget);
   if (service === "liveness" && address !== undefined) {
     await handshake(address, hasTls);
@@ -48,7 +51,7 @@ async function check([service = "", target]: readonly string[]): Promise<string>
 }
 
 /** Returns the address to connect to, replacing a wildcard listen address with loopback. */
-function reach(name: string, text: string): ListenAddress {
+function connectAddress(name: string, text: string): ListenAddress {
   const address = parseAddress(text);
   if (address === undefined || address.port === 0) {
     throw new Error(`Cannot check health: ${name} must be host:port, with a port other than 0`);
@@ -59,7 +62,7 @@ function reach(name: string, text: string): ListenAddress {
 async function checkHttp(address: ListenAddress, path: string): Promise<string> {
   // The default agent can be configured to use a proxy.
   const request = process.getBuiltinModule("node:http").get({ ...address, path, agent: false });
-  const { statusCode } = await next<{ statusCode: number }>(request, "response");
+  const { statusCode } = await waitForEvent<{ statusCode: number }>(request, "response");
   return statusCode === 200 ? "SERVING" : "NOT_SERVING";
 }
 
@@ -73,15 +76,18 @@ async function handshake(address: ListenAddress, hasTls: boolean): Promise<void>
     // An empty `ca` saves loading the public root certificates.
     const options = { ca: [], rejectUnauthorized: false, maxVersion: "TLSv1.3" as const };
     const tls = process.getBuiltinModule("node:tls");
-    await next(tls.connect({ ...address, ...options, ALPNProtocols: ["h2"] }), "secureConnect");
+    await waitForEvent(
+      tls.connect({ ...address, ...options, ALPNProtocols: ["h2"] }),
+      "secureConnect",
+    );
   } else {
     const http2 = process.getBuiltinModule("node:http2");
-    await next(http2.connect(`http://${formatAddress(address)}`), "remoteSettings");
+    await waitForEvent(http2.connect(`http://${formatAddress(address)}`), "remoteSettings");
   }
 }
 
 /** Resolves to the argument of an event. Rejects if the connection ends or time runs out first. */
-async function next<T>(connection: EventEmitter, event: string): Promise<T> {
+async function waitForEvent<T>(connection: EventEmitter, event: string): Promise<T> {
   return await new Promise((resolve, reject) => {
     connection.once(event, resolve).on("error", reject);
     connection.once("close", () => {

@@ -17,7 +17,7 @@ import { addInitCommand } from "./commands/init.js";
 import { addProbeCommand } from "./commands/probe.js";
 import { addRestoreCommand } from "./commands/restore.js";
 import { addServeCommand } from "./commands/serve.js";
-import { addManySessionCommands, addReencryptCommand } from "./commands/sessions-bulk.js";
+import { addBulkSessionCommands, addReencryptCommand } from "./commands/sessions-bulk.js";
 import { addCreateSessionCommand } from "./commands/sessions-create.js";
 import { addSessionCommands } from "./commands/sessions.js";
 import { addSubjectCommands } from "./commands/subjects.js";
@@ -27,7 +27,7 @@ import type { ConnectionOptions } from "./common/credentials.js";
 import { environmentFileOption } from "./common/environment-file.js";
 import { CommandError, EXIT, type ExitCode } from "./common/exit.js";
 import { HELP_FORMAT, paragraphs } from "./common/help.js";
-import { createPrinter, type Printer, queued } from "./common/print.js";
+import { createPrinter, nonBlockingPrinter, type Printer } from "./common/print.js";
 
 /*
  * The `coatcheck` command line. Most commands call the authority's gRPC API and print the result as
@@ -58,7 +58,7 @@ const EXIT_CODES =
 const LOCAL_COMMANDS = new Set(["init", "serve", "doctor", "restore", "config", "archive"]);
 
 /** Runs one command line and returns its exit code. Expected errors are printed on stderr. */
-export async function runOperator(args: readonly string[]): Promise<ExitCode> {
+export async function runCommandLine(args: readonly string[]): Promise<ExitCode> {
   try {
     await createProgram().parseAsync(args, { from: "user" });
     return EXIT.ok;
@@ -99,8 +99,8 @@ function createRoot(): Command {
       )
         .env("COATCHECK_TARGET")
         .default(DEFAULT_TARGETS, DEFAULT_ADDRESS)
-        .argParser((target, before: readonly string[]) =>
-          before === DEFAULT_TARGETS ? [target.trim()] : [...before, target.trim()],
+        .argParser((target, previous: readonly string[]) =>
+          previous === DEFAULT_TARGETS ? [target.trim()] : [...previous, target.trim()],
         ),
     )
     .addOption(
@@ -145,7 +145,7 @@ export function createProgram(): Command {
   addEdgeCommand(program, authority);
   const sessions = addSessionCommands(program, run);
   addCreateSessionCommand(sessions, run);
-  addManySessionCommands(sessions, run);
+  addBulkSessionCommands(sessions, run);
   addReencryptCommand(sessions, run);
   addSubjectCommands(program, run);
   addImportCommand(program, run);
@@ -158,15 +158,15 @@ export function createProgram(): Command {
   }
   addDoctorCommand(program, printer);
   addRestoreCommand(program, printer);
-  function everyAuthority(): { authorities: ConnectionOptions[]; print: Printer } {
+  function allAuthorities(): { authorities: ConnectionOptions[]; print: Printer } {
     const { target: targets, ...options } = program.opts<GlobalOptions>();
     return {
       authorities: targets.map((target) => ({ ...options, target })),
-      print: queued(printer()),
+      print: nonBlockingPrinter(printer()),
     };
   }
-  addProbeCommand(program, everyAuthority);
-  addConsoleCommand(program, everyAuthority);
+  addProbeCommand(program, allAuthorities);
+  addConsoleCommand(program, allAuthorities);
   addConfigurationCommands(program, printer);
   addArchiveCommands(program);
   for (const command of program.commands) {

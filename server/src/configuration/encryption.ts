@@ -25,7 +25,7 @@ export const encryptionSchema = z.strictObject({
  */
 export function readKeyring(
   section: z.output<typeof encryptionSchema> | undefined,
-  before: Keyring = NO_KEYS,
+  previous: Keyring = NO_KEYS,
 ): Keyring {
   const keys = new Map<string, KeyObject>();
   for (const [index, { id, file }] of (section?.keys ?? []).entries()) {
@@ -34,7 +34,7 @@ export function readKeyring(
       throw new RangeError(`${entry}.id: it must be unique, but an earlier key has the same id`);
     }
     const key = readKey(`${entry}.file`, file);
-    if (before.keys.get(id)?.equals(key) === false) {
+    if (previous.keys.get(id)?.equals(key) === false) {
       throw new RangeError(
         `${entry}.id: the key file has changed, but the id has not. Restore the old key, and add the new key under a new id`,
       );

@@ -26,8 +26,8 @@ interface LimitDefinition {
 
 const DAY_MS = 86_400_000;
 const MIB = 1024 * 1024;
-const off = { min: 0, zeroIsOff: true } as const;
-const perCaller = { ...off, perCaller: true } as const;
+const canBeDisabled = { min: 0, zeroIsOff: true } as const;
+const perCaller = { ...canBeDisabled, perCaller: true } as const;
 
 // The name of a duration must end with Ms, because `isDuration` and `fileKeyOf` rely on that.
 const definitions = {
@@ -56,7 +56,7 @@ const definitions = {
       "Further calls wait in the client. [Backpressure](#backpressure) lowers the limit under load. A connection always has one free slot beside its streaming calls",
   },
   queueDelayTargetMs: {
-    ...off,
+    ...canBeDisabled,
     default: 50,
     max: 10_000,
     unit: "The time that calls wait inside the instance before they are processed",
@@ -119,7 +119,7 @@ const definitions = {
       "[Load shedding](#load-shedding) refuses calls with `OVERLOADED`, starting at half the limit. The limit keeps the queue of Redis commands short: Redis needs about 100 ms to process 4096 validations",
   },
   eventLoopDelayMaxMs: {
-    ...off,
+    ...canBeDisabled,
     default: 1000,
     max: 60_000,
     unit: "Event-loop lag that is sustained for at least half a second",
@@ -321,19 +321,19 @@ export type LimitOverrides = Partial<Limits>;
  * the limit and its range if a value is invalid.
  */
 export function resolveLimits(
-  given: LimitOverrides,
+  overrides: LimitOverrides,
   { hasCallers }: { readonly hasCallers: boolean },
 ): Limits {
   for (const name of LIMIT_NAMES) {
     const { min, max } = LIMITS[name];
-    const value = given[name] ?? min;
+    const value = overrides[name] ?? min;
     if (!Number.isInteger(value) || value < min || value > max) {
       throw new RangeError(
         `Cannot set limits.${name} to ${value}: it must be a whole number from ${min} to ${max}`,
       );
     }
   }
-  const entries = LIMIT_NAMES.map((name) => [name, given[name] ?? defaultOf(name, hasCallers)]);
+  const entries = LIMIT_NAMES.map((name) => [name, overrides[name] ?? defaultOf(name, hasCallers)]);
   return Object.freeze(Object.fromEntries(entries) as Limits);
 }
 

@@ -8,13 +8,13 @@ import { ConfigurationFileError, FILE_BYTES_MAX } from "./read-file.js";
 interface LiveFileOptions<Settings> {
   readonly path: string;
   /**
-   * Builds the complete settings, or throws to reject the file. It must call `follow` before it
+   * Builds the complete settings, or throws to reject the file. It must call `watchFile` before it
    * reads any other file, so that a change to that file also causes a reload.
    */
   readonly build: (
     text: string,
-    before: Settings | undefined,
-    follow: (path: string) => void,
+    previous: Settings | undefined,
+    watchFile: (path: string) => void,
   ) => Settings;
   /** Called synchronously after the settings have been replaced. */
   readonly onChange?: (() => void) | undefined;
@@ -31,12 +31,12 @@ interface LiveFileOptions<Settings> {
 export function openLiveFile<Settings>(options: LiveFileOptions<Settings>): Reloadable<Settings> {
   const { path, log, onChange } = options;
   // The text of the last load attempt, and the fingerprints of the other files that it read.
-  let tried = readText(path);
-  const others = new Map<string, string>();
+  let lastText = readText(path);
+  const dependencies = new Map<string, string>();
 
-  function build(before?: Settings): Settings {
+  function build(previous?: Settings): Settings {
     try {
-      return options.build(tried, before, (other) => others.set(other, stateOf([other])));
+      return options.build(lastText, previous, (file) => dependencies.set(file, stateOf([file])));
     } catch (error) {
       if (!(error instanceof ConfigurationFileError || error instanceof RangeError)) throw error;
       throw new ConfigurationFileError(`Cannot use ${path}: ${error.message}`);
@@ -44,16 +44,16 @@ export function openLiveFile<Settings>(options: LiveFileOptions<Settings>): Relo
   }
 
   return new Reloadable(build(), {
-    paths: () => [path, ...others.keys()],
-    read: (before) => {
+    paths: () => [path, ...dependencies.keys()],
+    read: (previous) => {
       const text = readText(path);
-      const areOthersSame = [...others].every(([other, was]) => stateOf([other]) === was);
-      if (text === tried && areOthersSame) return undefined;
-      others.clear();
-      tried = text;
+      const areSame = [...dependencies].every(([file, state]) => stateOf([file]) === state);
+      if (text === lastText && areSame) return undefined;
+      dependencies.clear();
+      lastText = text;
       // An editor that writes in place first empties the file, which would reset every setting.
       if (isBlank(text)) throw new ConfigurationFileError(`Cannot use ${path}: it is empty`);
-      return build(before);
+      return build(previous);
     },
     onChange: () => {
       onChange?.();

@@ -31,11 +31,11 @@ export function openSettings(source: SettingsSource): Reloadable<Settings> {
   if (path !== undefined) {
     return openLiveFile<Settings>({
       path,
-      build: (text, before) => {
+      build: (text, previous) => {
         const file = parseConfigurationFile(text);
-        const settings = buildSettings(file, before);
+        const settings = buildSettings(file, previous);
         logWarnings([...noticesOf(file), ...warningsOf(file, text)], source);
-        if (before !== undefined && !isDeepStrictEqual(before.limits, settings.limits)) {
+        if (previous !== undefined && !isDeepStrictEqual(previous.limits, settings.limits)) {
           log.warn({ path }, "the limits have changed; restart the authority to apply them");
         }
         return settings;

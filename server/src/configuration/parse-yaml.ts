@@ -49,11 +49,11 @@ export function parseDocumentRoot(text: string): ParsedNode | null {
   // The library would compare every key of a map with every other.
   const composer = new Composer({ uniqueKeys: false });
   // The library would collect every error with its stack: gigabytes for a file full of them.
-  let first: YamlError | undefined;
+  let firstError: YamlError | undefined;
   function onError(source: number | number[] | { offset: number }, code: ErrorCode): never {
     const [at = 0] = [source].flat();
-    first ??= syntaxError(typeof at === "number" ? at : at.offset, code);
-    throw first;
+    firstError ??= syntaxError(typeof at === "number" ? at : at.offset, code);
+    throw firstError;
   }
   Object.assign(composer, { onError });
   const [document, second, third] = composer.compose(tokensOf(text), true, text.length);
@@ -95,7 +95,7 @@ function refuseTooManyTokens(text: string): void {
 function* tokensOf(text: string): Generator<CST.Token> {
   const parser = new Parser();
   for (const source of new Lexer().lex(text)) {
-    if (!/^[# ]/.test(source)) refuseScalar(source, parser.offset);
+    if (!/^[# ]/.test(source)) checkScalar(source, parser.offset);
     for (const token of parser.next(source)) {
       if (token.type === "error") throw syntaxError(token.offset, "UNEXPECTED_TOKEN");
       yield token;
@@ -114,7 +114,7 @@ function hasTooManyItems(token: CST.Token): boolean {
   return "items" in token && token.items.length > SIBLINGS_MAX;
 }
 
-function refuseScalar(source: string, offset: number): void {
+function checkScalar(source: string, offset: number): void {
   if (source.length > SCALAR_CHARS_MAX) {
     throw new YamlError(
       offset,

@@ -110,8 +110,8 @@ export type PolicyOverrides = Readonly<Record<string, PolicyOverride>>;
  * default policy if no built-in policy has that name or `replacesBuiltIn` is true.
  */
 export function completePolicy(name: string, override: PolicyOverride): SessionPolicy {
-  const shipped = replacesBuiltIn(name, override) ? undefined : SHIPPED_POLICIES.get(name);
-  const base = shipped ?? DEFAULT_POLICY;
+  const builtIn = replacesBuiltIn(name, override) ? undefined : SHIPPED_POLICIES.get(name);
+  const base = builtIn ?? DEFAULT_POLICY;
   return { ...base, ...override, binding: { ...base.binding, ...override.binding } };
 }
 
@@ -122,8 +122,9 @@ export function completePolicy(name: string, override: PolicyOverride): SessionP
  */
 export function replacesBuiltIn(name: string, override: PolicyOverride): boolean {
   const { maxAttributes, maxAttributeBytes, maxPrivateAttributeBytes, allowSecretNames } = override;
-  const newer = maxAttributes ?? maxAttributeBytes ?? maxPrivateAttributeBytes ?? allowSecretNames;
-  return name === EXPRESS_SESSION_POLICY_NAME && newer === undefined;
+  const newerSetting =
+    maxAttributes ?? maxAttributeBytes ?? maxPrivateAttributeBytes ?? allowSecretNames;
+  return name === EXPRESS_SESSION_POLICY_NAME && newerSetting === undefined;
 }
 
 /**

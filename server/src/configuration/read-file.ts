@@ -41,11 +41,11 @@ export function parseYaml<File>(text: string, schema: z.ZodType<File>): File {
     const { root, templates } = readYamlTree(text);
     const result = schema.safeParse(toInput(root, schema, templates));
     if (result.success) return result.data;
-    throw new ConfigurationFileError(explain(result.error, { root, text }, schema));
+    throw new ConfigurationFileError(describeError(result.error, { root, text }, schema));
   } catch (error) {
     if (!(error instanceof YamlError)) throw error;
     throw new ConfigurationFileError(
-      `line ${lineAt(text, error.offset)} ${error.message}${hintAt(text, error.offset)}`,
+      `line ${lineAt(text, error.offset)} ${error.message}${specialSpaceHint(text, error.offset)}`,
     );
   }
 }
@@ -55,29 +55,29 @@ function lineAt(text: string, offset: number): number {
 }
 
 /** Points out a character that looks like a space, which pasting from a web page leaves behind. */
-function hintAt(text: string, offset: number): string {
+function specialSpaceHint(text: string, offset: number): string {
   const line = text.split("\n")[lineAt(text, offset) - 1] ?? "";
   return /[\u00a0\u2007\u200b\u202f\u3000]/.test(line)
     ? "; the line has a non-breaking or other special space: replace it with a plain one"
     : "";
 }
 
-function explain(
+function describeError(
   { issues }: z.ZodError,
   { root, text }: { readonly root: YamlValue; readonly text: string },
   schema: z.ZodType,
 ): string {
   // A misspelt key also shows as a missing one, but the misspelling is the cause.
-  const issue = deepest(issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0]);
+  const issue = closestIssue(issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0]);
   if (issue === undefined) return "it is not a valid configuration file";
-  const unknown = issue.code === "unrecognized_keys" ? issue.keys.slice(0, 1) : [];
-  const { offset } = nodesAlong(root, [...issue.path, ...unknown]).at(-1) ?? root;
-  const problem = `${describe(issue, root)} (line ${lineAt(text, offset)})${hintAt(text, offset)}`;
-  const valid = unknown.length > 0 ? keysAt(schema, issue.path) : [];
-  return valid.length === 0 ? problem : `${problem}. Valid keys: ${valid.join(", ")}`;
+  const unknownKeys = issue.code === "unrecognized_keys" ? issue.keys.slice(0, 1) : [];
+  const { offset } = nodesAlong(root, [...issue.path, ...unknownKeys]).at(-1) ?? root;
+  const problem = `${describeIssue(issue, root)} (line ${lineAt(text, offset)})${specialSpaceHint(text, offset)}`;
+  const validKeys = unknownKeys.length > 0 ? keysAt(schema, issue.path) : [];
+  return validKeys.length === 0 ? problem : `${problem}. Valid keys: ${validKeys.join(", ")}`;
 }
 
-function describe(issue: z.core.$ZodIssue, root: YamlValue): string {
+function describeIssue(issue: z.core.$ZodIssue, root: YamlValue): string {
   const path = formatPath(issue.path);
   if (issue.code === "unrecognized_keys") {
     const keys = issue.keys.slice(0, KEYS_SHOWN_MAX).map((key) => formatPath([...issue.path, key]));
@@ -86,11 +86,11 @@ function describe(issue: z.core.$ZodIssue, root: YamlValue): string {
   if (issue.code === "invalid_key") {
     return `${path}: the key must be ${issue.issues[0]?.message ?? "a name"}`;
   }
-  return `${path}${formatValue(issue, root)}: it must be ${boundOf(issue)}`;
+  return `${path}${formatValue(issue, root)}: it must be ${allowedValuesOf(issue)}`;
 }
 
 /** For a value that matches no option of a union, returns the issue of the closest option. */
-function deepest(issue: z.core.$ZodIssue | undefined): z.core.$ZodIssue | undefined {
+function closestIssue(issue: z.core.$ZodIssue | undefined): z.core.$ZodIssue | undefined {
   if (issue?.code !== "invalid_union") {
     return issue;
   }
@@ -98,7 +98,7 @@ function deepest(issue: z.core.$ZodIssue | undefined): z.core.$ZodIssue | undefi
   return nested === undefined ? issue : { ...nested, path: [...issue.path, ...nested.path] };
 }
 
-function boundOf(issue: z.core.$ZodIssue): string {
+function allowedValuesOf(issue: z.core.$ZodIssue): string {
   switch (issue.code) {
     case "invalid_type":
       // The types in fields.ts describe their allowed values, while zod's own say "Invalid input".
@@ -149,8 +149,8 @@ function formatPath(path: readonly PropertyKey[]): string {
 function formatValue(issue: z.core.$ZodIssue, root: YamlValue): string {
   const params: unknown = issue.code === "custom" ? issue.params : undefined;
   const node = nodesAlong(root, issue.path)[issue.path.length];
-  const written = node?.kind === "scalar" ? node.value : node;
-  const value = isObject(params) && "value" in params ? params.value : written;
+  const rawValue = node?.kind === "scalar" ? node.value : node;
+  const value = isObject(params) && "value" in params ? params.value : rawValue;
   if (value === undefined) return " is missing";
   if (issue.path.some((key) => SECRET_KEY.test(String(key)))) {
     return "";

@@ -44,25 +44,25 @@ const PASSWORD_BYTES_MAX = 16_384;
 export function redisCredentials(files: RedisCredentialFiles, log: Log): () => RedisCredentials {
   const { passwordPath, caPath, certPath, keyPath, sentinelPasswordPath } = files;
   function passwordsIn(path: string | undefined, variable: string): () => readonly string[] {
-    return path === undefined ? () => [] : lastValid(() => readPasswords(path, variable), log);
+    return path === undefined ? () => [] : reloadOnUse(() => readPasswords(path, variable), log);
   }
   const passwords = passwordsIn(passwordPath, "COATCHECK_REDIS_PASSWORD_FILE");
   const sentinelPasswords = passwordsIn(
     sentinelPasswordPath,
     "COATCHECK_REDIS_SENTINEL_PASSWORD_FILE",
   );
-  const authority =
-    caPath === undefined ? undefined : lastValid(cached([caPath], readCertificates), log);
+  const caCertificates =
+    caPath === undefined ? undefined : reloadOnUse(cached([caPath], readCertificates), log);
   const identity =
     certPath === undefined || keyPath === undefined
       ? undefined
-      : lastValid(cached([certPath, keyPath], readIdentity), log);
+      : reloadOnUse(cached([certPath, keyPath], readIdentity), log);
   return () => {
     const [password, ...others] = passwords();
     return {
       password,
       ...(others.length > 0 && { otherPasswords: others }),
-      tlsAuthority: authority?.(),
+      tlsAuthority: caCertificates?.(),
       tlsIdentity: identity?.(),
       tlsServerName: files.serverName,
       sentinelUser: files.sentinelUser,
@@ -72,14 +72,16 @@ export function redisCredentials(files: RedisCredentialFiles, log: Log): () => R
 }
 
 /** Calls `read` now and on every use. After a failure, it logs once and returns the last result. */
-function lastValid<Value>(read: () => Value, log: Log): () => Value {
+function reloadOnUse<Value>(read: () => Value, log: Log): () => Value {
   const files = new Reloadable(read(), {
     read,
     onError: (error, isRepeat) => {
       if (isRepeat) return;
-      const isOurs = error instanceof PasswordFileError || error instanceof CertificateError;
+      const isExpected = error instanceof PasswordFileError || error instanceof CertificateError;
       log.error(
-        { why: isOurs ? error.message : "an unexpected error occurred while reading the files" },
+        {
+          why: isExpected ? error.message : "an unexpected error occurred while reading the files",
+        },
         "a Redis password or certificate file was rejected, so its previous content stays in use; fix the file",
       );
     },
@@ -112,8 +114,8 @@ function readPasswords(path: string, variable: string): readonly string[] {
   const lines = decodeText(bytes).split("\n");
   const [line, second] = lines.filter((each) => each.trim() !== "");
   const undecoded = bytes.toString("utf8").replace(/\r?\n$/, "");
-  const readings = [line, line?.trim(), /[\r\n]/.test(undecoded) ? undefined : undecoded];
-  const passwords = readings.filter((reading): reading is string => Boolean(reading));
+  const candidates = [line, line?.trim(), /[\r\n]/.test(undecoded) ? undefined : undecoded];
+  const passwords = candidates.filter((candidate): candidate is string => Boolean(candidate));
   if (passwords.length === 0 || second !== undefined) {
     const found = second === undefined ? "is empty" : "has several lines";
     throw new PasswordFileError(

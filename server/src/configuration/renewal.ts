@@ -6,7 +6,7 @@ import { stderr } from "../telemetry/output.js";
  * Reloads credentials after their files have changed, for a command that runs long enough to see a
  * renewal. If `read` throws, the cause is printed once, and the command continues.
  */
-export function followRenewals<Value>(
+export function watchCredentials<Value>(
   initial: Value,
   paths: readonly (string | undefined)[],
   read: (previous: Value) => Value,
@@ -15,7 +15,7 @@ export function followRenewals<Value>(
     paths: () => paths,
     read,
     onError: (error) => {
-      warnOfRenewal((error as Error).message);
+      warnReloadFailed((error as Error).message);
     },
   });
   files.watch();
@@ -26,10 +26,10 @@ export function followRenewals<Value>(
 export const RENEWAL_LOGGER = {
   info: (): void => undefined,
   warn: (message: string, { why }: Readonly<Record<string, unknown>> = {}): void => {
-    if (message.startsWith("could not reload the credentials")) warnOfRenewal(String(why));
+    if (message.startsWith("could not reload the credentials")) warnReloadFailed(String(why));
   },
 };
 
-function warnOfRenewal(why: string): void {
+function warnReloadFailed(why: string): void {
   stderr.write(`${printable(why).replace(/\.$/, "")}. The previous credentials stay in use.\n`);
 }

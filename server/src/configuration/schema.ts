@@ -163,9 +163,9 @@ function locateValues<Key extends string>(
 /** Rejects a duplicate value, because it is ambiguous which of its entries should apply. */
 function refuseDuplicates(values: readonly LocatedValue[], context: Context): void {
   const seen = new Set<string>();
-  const repeated = values.find(({ value }) => seen.size === seen.add(value).size);
-  if (repeated !== undefined) {
-    const { path, value } = repeated;
+  const duplicate = values.find(({ value }) => seen.size === seen.add(value).size);
+  if (duplicate !== undefined) {
+    const { path, value } = duplicate;
     context.addIssue({
       code: "custom",
       path,
@@ -213,7 +213,7 @@ function refuseUnknownPolicies(
   context: Context,
 ): void {
   const known = new Set([...SHIPPED_POLICIES.keys(), ...Object.keys(file.policies)]);
-  const named = [
+  const references = [
     ...file.tenants.map(({ policies = [] }, index) => ({
       path: ["tenants", index, "policies"],
       names: policies,
@@ -223,7 +223,7 @@ function refuseUnknownPolicies(
       names: next === undefined ? [] : [next],
     })),
   ];
-  for (const { path, names } of named) {
+  for (const { path, names } of references) {
     const unknown = names.find((policy) => !known.has(policy));
     if (unknown !== undefined) {
       context.addIssue({

@@ -25,11 +25,11 @@ export interface Settings {
 }
 
 /**
- * Returns the effective limits, in which `given` overrides the file. A reload does not change them.
+ * Returns the limits of the file with `overrides` applied. A reload does not change them.
  */
-export function limitsOf(settings: Settings, given: LimitOverrides = {}): Limits {
+export function limitsOf(settings: Settings, overrides: LimitOverrides = {}): Limits {
   const hasCallers = settings.callers !== undefined;
-  return resolveLimits({ ...settings.limits, ...given }, { hasCallers });
+  return resolveLimits({ ...settings.limits, ...overrides }, { hasCallers });
 }
 
 /** Returns the settings to use without a configuration file. */
@@ -48,8 +48,8 @@ export function defaultSettings(policies: PolicyOverrides): Settings {
  * Builds the settings from a parsed file. A reload cannot remove the `callers` section, because
  * that would give full access to every client that can reach the process.
  */
-export function buildSettings(file: ConfigurationFile, before: Settings | undefined): Settings {
-  if (before?.callers !== undefined && file.callers === undefined) {
+export function buildSettings(file: ConfigurationFile, previous: Settings | undefined): Settings {
+  if (previous?.callers !== undefined && file.callers === undefined) {
     throw new ConfigurationFileError(
       "callers is missing: a reload cannot turn off authentication. Restore the section, or restart the authority to run without callers",
     );
@@ -60,7 +60,7 @@ export function buildSettings(file: ConfigurationFile, before: Settings | undefi
   return {
     policies: resolvePolicies(Object.fromEntries(overrides)),
     deniedAttributes: compileDeniedNames(file.denied_attributes),
-    keyring: readKeyring(file.encryption, before?.keyring),
+    keyring: readKeyring(file.encryption, previous?.keyring),
     tenants: new Map(file.tenants.map((tenant) => [tenant.id, toTenantRules(tenant)])),
     callers: file.callers && new CallerDirectory(file.callers.map(toCallerRecord)),
     limits: file.limits,

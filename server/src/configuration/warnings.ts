@@ -42,9 +42,9 @@ function inheritedSettings({ policies }: ConfigurationFile): readonly string[] {
           "set allow_secret_names or an attribute limit in it to inherit from the built-in policy",
       ];
     }
-    const plain = new Map(settingsOf(completePolicy("", override)));
+    const defaults = new Map(settingsOf(completePolicy("", override)));
     const inherited = settingsOf(completePolicy(name, override))
-      .filter(([key, value]) => plain.get(key) !== value)
+      .filter(([key, value]) => defaults.get(key) !== value)
       .map((setting) => setting.join(": "));
     if (inherited.length === 0) return [];
     return [

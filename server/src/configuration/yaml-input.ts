@@ -19,8 +19,8 @@ export function toInput(root: YamlValue, schema: Schema, templates: ReadonlySet<
   const sections = [...root.entries].flatMap(([key, value]): [string, unknown][] => {
     const field = fieldOf(schema, key);
     if (field === undefined && templates.has(key)) return [];
-    const isLeftOut = isNull(value) && field instanceof z.ZodOptional && isCollection(field);
-    return [[key, isLeftOut ? undefined : convert(untilFirstInvalid(value, field), field)]];
+    const isOmitted = isNull(value) && field instanceof z.ZodOptional && isCollection(field);
+    return [[key, isOmitted ? undefined : convert(untilFirstInvalid(value, field), field)]];
   });
   return Object.fromEntries(sections);
 }
@@ -43,8 +43,8 @@ function untilFirstInvalid(node: YamlValue, schema: Schema): YamlValue {
     return at < 0 ? node : { ...node, items: node.items.slice(0, at + 1) };
   }
   if (node.kind === "map" && inner instanceof z.ZodRecord) {
-    const wrong = [...node.entries].find(([, value]) => isInvalid(value, inner.valueType));
-    return wrong === undefined ? node : { ...node, entries: new Map([wrong]) };
+    const invalidEntry = [...node.entries].find(([, value]) => isInvalid(value, inner.valueType));
+    return invalidEntry === undefined ? node : { ...node, entries: new Map([invalidEntry]) };
   }
   return node;
 }

@@ -53,7 +53,7 @@ export function readYamlTree(text: string): YamlTree {
 class Resolver {
   readonly #anchors = new Map<string, { readonly node: ParsedNode; readonly value: YamlValue }>();
   readonly #aliased = new Set<ParsedNode | null>();
-  #values = 0;
+  #valueCount = 0;
 
   isAliased(node: ParsedNode | null): boolean {
     return this.#aliased.has(node);
@@ -61,13 +61,13 @@ class Resolver {
 
   read(node: ParsedNode | null, isSecret: boolean): YamlValue {
     if (node === null) return { kind: "scalar", value: null, text: "", offset: 0, size: 0 };
-    if (isAlias(node)) return this.#follow(node, isSecret);
+    if (isAlias(node)) return this.#resolveAlias(node, isSecret);
     const value = this.#build(node, isSecret);
     if (node.anchor !== undefined) this.#anchors.set(node.anchor, { node, value });
     return value;
   }
 
-  #follow({ source, range: [offset] }: Alias.Parsed, isSecret: boolean): YamlValue {
+  #resolveAlias({ source, range: [offset] }: Alias.Parsed, isSecret: boolean): YamlValue {
     const anchor = this.#anchors.get(source);
     if (anchor === undefined) {
       const name = isSecret || !/^[\w.-]{1,32}$/.test(source) ? "" : ` (*${source})`;
@@ -81,7 +81,7 @@ class Resolver {
 
   #build(node: Exclude<ParsedNode, Alias.Parsed>, isSecret: boolean): YamlValue {
     const [offset] = node.range;
-    const before = this.#values;
+    const before = this.#valueCount;
     if (isScalar(node)) {
       const size = 1 + Math.floor(node.source.length / CHARS_PER_VALUE);
       this.#count(size, offset);
@@ -96,18 +96,18 @@ class Resolver {
     this.#count(1, offset);
     if (isSeq(node)) {
       const items = node.items.map((item) => this.read(item, isSecret));
-      return { kind: "list", items, offset, size: this.#values - before };
+      return { kind: "list", items, offset, size: this.#valueCount - before };
     }
-    const own = new Map<string, YamlValue>();
+    const ownEntries = new Map<string, YamlValue>();
     let merged: YamlValue | undefined;
     for (const { key, value } of node.items) {
-      const name = this.#nameOf(key, own);
+      const name = this.#nameOf(key, ownEntries);
       const read = this.read(value, isSecret || SECRET_KEY.test(name));
-      own.set(name, { ...read, offset: key.range[0] });
-      if (isMergeKey(key)) merged = own.get(name);
+      ownEntries.set(name, { ...read, offset: key.range[0] });
+      if (isMergeKey(key)) merged = ownEntries.get(name);
     }
-    const entries = merged === undefined ? own : merge(own, merged);
-    return { kind: "map", entries, offset, size: this.#values - before };
+    const entries = merged === undefined ? ownEntries : merge(ownEntries, merged);
+    return { kind: "map", entries, offset, size: this.#valueCount - before };
   }
 
   /** Rejects a duplicate key and `__proto__`, because either would silently lose a value. */
@@ -127,8 +127,8 @@ class Resolver {
   }
 
   #count(values: number, offset: number): void {
-    this.#values += values;
-    if (this.#values > VALUES_MAX) {
+    this.#valueCount += values;
+    if (this.#valueCount > VALUES_MAX) {
       const message = `exceeds the limit of ${VALUES_MAX} values, with aliases expanded`;
       throw new YamlError(offset, message);
     }
@@ -140,14 +140,18 @@ function isMergeKey(key: ParsedNode): key is Scalar.Parsed {
 }
 
 /** Applies `<<`: the map's own keys win, then those of the earlier source. */
-function merge(own: Map<string, YamlValue>, merged: YamlValue): ReadonlyMap<string, YamlValue> {
-  own.delete("<<");
+function merge(
+  ownEntries: Map<string, YamlValue>,
+  merged: YamlValue,
+): ReadonlyMap<string, YamlValue> {
+  ownEntries.delete("<<");
   for (const source of merged.kind === "list" ? merged.items : [merged]) {
     if (source.kind === "scalar" && source.value === null) continue;
     if (source.kind !== "map") {
       throw new YamlError(merged.offset, "must merge a map or a list of maps, as in <<: *base");
     }
-    for (const [name, value] of source.entries) if (!own.has(name)) own.set(name, value);
+    for (const [name, value] of source.entries)
+      if (!ownEntries.has(name)) ownEntries.set(name, value);
   }
-  return own;
+  return ownEntries;
 }

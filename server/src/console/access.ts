@@ -17,9 +17,9 @@ export function hasLoopbackHost({ headers }: IncomingMessage): boolean {
 
 /** False if a browser reports that another origin made the request, even another local port. */
 export function isSameOrigin({ headers }: IncomingMessage): boolean {
-  const own = `http://${headers.host ?? ""}`;
-  const { origin = own, "sec-fetch-site": site = "same-origin" } = headers;
-  return origin === own && site === "same-origin";
+  const ownOrigin = `http://${headers.host ?? ""}`;
+  const { origin = ownOrigin, "sec-fetch-site": site = "same-origin" } = headers;
+  return origin === ownOrigin && site === "same-origin";
 }
 
 /**

@@ -63,10 +63,13 @@ export async function loadAssets(): Promise<ReadonlyMap<string, Asset>> {
     ["/", { type: "text/html", body: INDEX }],
     ["/icon.svg", { type: "image/svg+xml", body: ICON }],
     ["/console.css", { type: "text/css", body: STYLE }],
-    ["/lib/pico.css", { type: "text/css", body: installed("@picocss/pico/css/pico.min.css") }],
+    [
+      "/lib/pico.css",
+      { type: "text/css", body: readPackageFile("@picocss/pico/css/pico.min.css") },
+    ],
   ]);
   for (const name of LIBRARIES) {
-    assets.set(`/lib/${name}.js`, { type: SCRIPT, body: installed(name) });
+    assets.set(`/lib/${name}.js`, { type: SCRIPT, body: readPackageFile(name) });
   }
   const folder = new URL("page/", import.meta.url);
   for (const file of readdirSync(folder)) {
@@ -79,7 +82,7 @@ export async function loadAssets(): Promise<ReadonlyMap<string, Asset>> {
   return assets;
 }
 
-function installed(specifier: string): string {
+function readPackageFile(specifier: string): string {
   return readFileSync(createRequire(import.meta.url).resolve(specifier), "utf8");
 }
 

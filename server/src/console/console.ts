@@ -2,9 +2,9 @@ import { Access } from "./access.js";
 import { loadAssets } from "./assets.js";
 import { SessionCounts } from "./counts.js";
 import { type FeedSource, RevocationFeed } from "./feed.js";
-import { createListener, serve } from "./http-server.js";
+import { createListener, createRequestHandler } from "./http-server.js";
 import { Instances } from "./instances.js";
-import { operate } from "./operations.js";
+import { runOperation } from "./operations.js";
 
 const HOST = "127.0.0.1";
 
@@ -27,7 +27,7 @@ export async function startConsole(options: ConsoleOptions): Promise<{ close(): 
   const listener = createListener();
   await listener.listen({ host: HOST, port: options.port });
   const instances = new Instances(authorities.map(({ instance }) => instance));
-  const sources = {
+  const context = {
     info: { targets: instances.targets, tenant, sampleUsers: [...options.sampleUsers] },
     instances,
     feed: new RevocationFeed(authorities),
@@ -39,12 +39,12 @@ export async function startConsole(options: ConsoleOptions): Promise<{ close(): 
   });
   listener.server.on(
     "request",
-    serve({ assets, access, operate: operate.bind(undefined, sources) }),
+    createRequestHandler({ assets, access, runOperation: runOperation.bind(undefined, context) }),
   );
   return {
     close: async () => {
-      sources.counts.close();
-      await Promise.all([listener.close(), sources.feed.close()]);
+      context.counts.close();
+      await Promise.all([listener.close(), context.feed.close()]);
     },
   };
 }

@@ -25,7 +25,7 @@ export class SessionCounts {
   constructor(instances: Instances, tenant: string) {
     this.#instances = instances;
     this.#samples.set(tenant, []);
-    this.#sampleIn(0);
+    this.#scheduleSample(0);
   }
 
   async read(tenant: string, days: number): Promise<Counts> {
@@ -48,12 +48,15 @@ export class SessionCounts {
     this.#timer = undefined;
   }
 
-  #sampleIn(delayMs: number): void {
+  #scheduleSample(delayMs: number): void {
     this.#timer = systemClock.setTimer(delayMs, () => {
-      const again = (): void => {
-        if (this.#timer !== undefined) this.#sampleIn(SAMPLE_EVERY_MS);
+      const scheduleNext = (): void => {
+        if (this.#timer !== undefined) this.#scheduleSample(SAMPLE_EVERY_MS);
       };
-      Promise.all([...this.#samples].map((entry) => this.#sample(...entry))).then(again, again);
+      Promise.all([...this.#samples].map((entry) => this.#sample(...entry))).then(
+        scheduleNext,
+        scheduleNext,
+      );
     });
   }
 

@@ -9,7 +9,7 @@ const DAY_MS = 24 * 60 * MINUTE_MS;
 const HISTORY_DAYS = 13;
 const STEP_MS = 1000;
 /** The number of customers' sessions around which the traffic moves. */
-const USUAL_SESSIONS = 30;
+const TARGET_SESSIONS = 30;
 
 /** Users whose sessions end only if the console revokes them, or they expire. */
 export const SAMPLE_USERS = ["ada", "grace", "alan", "mei", "omar"];
@@ -43,24 +43,24 @@ export class SampleTraffic {
     this.#services = services;
   }
 
-  /** Plays the past, moving the authority's clock forward with `travel`, and then keeps going. */
-  async start(travel: (agoMs: number) => void): Promise<void> {
+  /** Generates past traffic with the authority's clock set back, and then live traffic. */
+  async start(setClockBack: (agoMs: number) => void): Promise<void> {
     for (let days = HISTORY_DAYS; days > 0; days -= 1) {
-      travel(days * DAY_MS);
-      const logins = USUAL_SESSIONS - days + randomInt(10);
+      setClockBack(days * DAY_MS);
+      const logins = TARGET_SESSIONS - days + randomInt(10);
       await Promise.all(Array.from({ length: logins }, () => this.#logInCustomer()));
-      await Promise.all(this.#customers.splice(0).map((one) => this.#logOut(one)));
+      await Promise.all(this.#customers.splice(0).map((customer) => this.#logOut(customer)));
     }
     for (const [device, minutes] of [1300, 410, 95, 12].entries()) {
-      travel(minutes * MINUTE_MS);
+      setClockBack(minutes * MINUTE_MS);
       for (const [index, user] of SAMPLE_USERS.entries()) {
         if (device >= 4 - (index % 3)) continue;
         const created = await this.#logIn(user, device + index);
         if (device === 1) this.#phones.push(created);
       }
     }
-    travel(0);
-    await Promise.all(Array.from({ length: USUAL_SESSIONS }, () => this.#logInCustomer()));
+    setClockBack(0);
+    await Promise.all(Array.from({ length: TARGET_SESSIONS }, () => this.#logInCustomer()));
     await Promise.all(this.#services.map((service) => service.ready()));
     this.#schedule();
   }
@@ -73,11 +73,11 @@ export class SampleTraffic {
 
   #schedule(): void {
     this.#timer = systemClock.setTimer(STEP_MS, () => {
-      const again = (): void => {
+      const scheduleNext = (): void => {
         if (this.#timer !== undefined) this.#schedule();
       };
       // A step can fail, for example while incident mode blocks logins.
-      this.#step = this.#takeStep().then(again, again);
+      this.#step = this.#takeStep().then(scheduleNext, scheduleNext);
     });
   }
 
@@ -86,7 +86,7 @@ export class SampleTraffic {
     await Promise.all(
       this.#services.flatMap((service) => active.map(({ token }) => service.validate(token))),
     );
-    if (randomInt(2 * USUAL_SESSIONS) >= this.#customers.length) {
+    if (randomInt(2 * TARGET_SESSIONS) >= this.#customers.length) {
       await this.#logInCustomer();
       return;
     }

@@ -38,20 +38,20 @@ const UNCERTAIN_REASONS = new Set([
 
 /** Classifies a failed call to the authority instance at `target`. */
 export function toConsoleError(error: ServiceError, target: string): ConsoleError {
-  const neverSent = connectionFailureOf(error.details);
-  if (neverSent !== undefined) {
-    const why = describeConnectionFailure(neverSent, error.details);
+  const connectionFailure = connectionFailureOf(error.details);
+  if (connectionFailure !== undefined) {
+    const why = describeConnectionFailure(connectionFailure, error.details);
     return new ConsoleError("disconnected", `${target}: ${why}`);
   }
   const kind = KINDS[error.code] ?? "failed";
   const reason = reasonOf(error);
   if (reason === "CALLER_NOT_ALLOWED") return new ConsoleError("denied", "");
   if (reason !== undefined) {
-    const known = kind === "disconnected" ? "unavailable" : kind;
-    return new ConsoleError(known, error.details, UNCERTAIN_REASONS.has(reason));
+    const reportedKind = kind === "disconnected" ? "unavailable" : kind;
+    return new ConsoleError(reportedKind, error.details, UNCERTAIN_REASONS.has(reason));
   }
-  const what = kind === "disconnected" ? "did not respond" : `failed with ${status[error.code]}`;
-  return new ConsoleError(kind, `${target} ${what}`, kind !== "denied");
+  const problem = kind === "disconnected" ? "did not respond" : `failed with ${status[error.code]}`;
+  return new ConsoleError(kind, `${target} ${problem}`, kind !== "denied");
 }
 
 function reasonOf(error: ServiceError): string | undefined {

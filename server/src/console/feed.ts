@@ -17,10 +17,10 @@ import type { Failure, Feed, FeedRow } from "./page/api.js";
 
 const ROWS_MAX = 200;
 /** Rows name users, who may be erased. The spare minute lets late timers stay within an hour. */
-const KEEP_MS = 59 * 60_000;
+const RETENTION_MS = 59 * 60_000;
 const SWEEP_MS = 10_000;
 const RECONNECT_MS = 1000;
-const SAME_EVENT_MS = 1000;
+const DUPLICATE_WINDOW_MS = 1000;
 
 const NO_TARGET = { tenant: "", subject: "", sessionId: "", detail: "", initiator: "" };
 
@@ -34,7 +34,7 @@ export interface FeedSource {
   readonly watch: WatchTarget;
 }
 
-type Content = Omit<FeedRow, "number" | "atMs" | "expiresAtMs">;
+type RowContent = Omit<FeedRow, "number" | "atMs" | "expiresAtMs">;
 
 /**
  * Keeps the latest revocations of all tenants that the caller may access. All tabs share its one
@@ -123,14 +123,14 @@ export class RevocationFeed {
       const options = { checkpoint: this.#checkpoint, signal: this.#closing.signal };
       for await (const event of client.watch(options)) {
         this.#checkpoint = event.checkpoint;
-        this.#take(event);
+        this.#handleEvent(event);
       }
     } finally {
       await client.close();
     }
   }
 
-  #take(event: WatchEvent): void {
+  #handleEvent(event: WatchEvent): void {
     switch (event.kind) {
       case "disconnected":
         throw event.error;
@@ -139,7 +139,7 @@ export class RevocationFeed {
         this.#onOpened?.();
         break;
       case "gap": {
-        const reason = inWords(event.reason);
+        const reason = humanize(event.reason);
         this.#add({ ...NO_TARGET, kind: "gap", scope: "all", reason }, undefined);
         break;
       }
@@ -156,39 +156,39 @@ export class RevocationFeed {
     }
   }
 
-  #add(row: Content, atMs = this.#clock.wallMs()): void {
+  #add(row: RowContent, atMs = this.#clock.wallMs()): void {
     // Gaps and revocations of a whole tenant arrive once for each partition.
-    function isRepeat(other: FeedRow): boolean {
+    function isDuplicate(other: FeedRow): boolean {
       return (
-        Math.abs(other.atMs - atMs) < SAME_EVENT_MS &&
+        Math.abs(other.atMs - atMs) < DUPLICATE_WINDOW_MS &&
         Object.entries(row).every(([key, value]) => other[key as keyof FeedRow] === value)
       );
     }
-    if ((row.scope === "tenant" || row.scope === "all") && this.#rows.some(isRepeat)) return;
+    if ((row.scope === "tenant" || row.scope === "all") && this.#rows.some(isDuplicate)) return;
     this.#count += 1;
-    const expiresAtMs = Math.min(atMs, this.#clock.wallMs()) + KEEP_MS;
+    const expiresAtMs = Math.min(atMs, this.#clock.wallMs()) + RETENTION_MS;
     this.#rows.push({ ...row, number: this.#count, atMs, expiresAtMs });
     if (this.#rows.length > ROWS_MAX) this.#rows.shift();
   }
 }
 
 /** Continues without a key that the SDK refuses. It can be a placeholder that no authority checks. */
-function createClient(given: WatchTarget): SessionClient {
+function createClient(target: WatchTarget): SessionClient {
   const options = { tenantIds: "*", clientName: "coatcheck-console" } as const;
   try {
-    return createSessionClient({ ...given, ...options });
+    return createSessionClient({ ...target, ...options });
   } catch (error) {
     const isKey = error instanceof InvalidArgumentError && error.option.startsWith("serviceKey");
     if (!isKey) throw error;
     return createSessionClient({
-      target: given.target,
-      credentials: given.credentials,
+      target: target.target,
+      credentials: target.credentials,
       ...options,
     });
   }
 }
 
-function rowOf(event: LogEvent): Omit<Content, "kind"> {
+function rowOf(event: LogEvent): Omit<RowContent, "kind"> {
   const { target } = event;
   return {
     scope: target.kind,
@@ -196,7 +196,7 @@ function rowOf(event: LogEvent): Omit<Content, "kind"> {
     subject: target.kind === "subject" ? target.subject : "",
     sessionId: target.kind === "session" ? target.sessionId : "",
     detail: detailOf(target),
-    reason: event.reason === "unspecified" ? "" : inWords(event.reason),
+    reason: event.reason === "unspecified" ? "" : humanize(event.reason),
     initiator: event.initiatingEntity === "unspecified" ? "" : event.initiatingEntity,
   };
 }
@@ -215,7 +215,7 @@ function detailOf(target: EventTarget): string {
     .trim();
 }
 
-function inWords(name: string): string {
+function humanize(name: string): string {
   return name.replaceAll("-", " ");
 }
 

@@ -39,7 +39,7 @@ const TOKEN = /ccr?1_[0-9A-Za-z]{40,}/g;
 interface ConsoleContext {
   readonly assets: ReadonlyMap<string, Asset>;
   readonly access: Access;
-  readonly operate: (name: string, body: unknown) => Promise<unknown>;
+  readonly runOperation: (name: string, body: unknown) => Promise<unknown>;
 }
 
 /** Creates a listener that bounds its connections and the time to send a request. */
@@ -55,8 +55,8 @@ export function createListener(): HttpListener {
   return listener;
 }
 
-export function serve(context: ConsoleContext): RequestListener {
-  let running = 0;
+export function createRequestHandler(context: ConsoleContext): RequestListener {
+  let inFlight = 0;
 
   async function dispatch(request: IncomingMessage): Promise<Asset> {
     const { method, url = "" } = request;
@@ -73,14 +73,14 @@ export function serve(context: ConsoleContext): RequestListener {
     }
     if (url === "/api/open") return json({ key: context.access.exchange(request) });
     context.access.require(request);
-    if (running >= OPERATIONS_MAX) {
+    if (inFlight >= OPERATIONS_MAX) {
       throw new ConsoleError("disconnected", "The console has too many requests in flight");
     }
-    running += 1;
+    inFlight += 1;
     try {
-      return json(await context.operate(url.slice("/api/".length), await readJson(request)));
+      return json(await context.runOperation(url.slice("/api/".length), await readJson(request)));
     } finally {
-      running -= 1;
+      inFlight -= 1;
     }
   }
 

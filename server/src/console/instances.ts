@@ -17,7 +17,7 @@ export interface Instance {
 }
 
 /** Starts a unary call. `rest` holds the arguments that follow the request. */
-type Start<Response> = (
+type StartCall<Response> = (
   instance: Instance,
   ...rest: [Metadata, CallOptions, (error: ServiceError | null, response: Response) => void]
 ) => unknown;
@@ -25,12 +25,12 @@ type Start<Response> = (
 /** The authority instances of one deployment. Failed calls reject with a `ConsoleError`. */
 export class Instances {
   readonly #all: readonly Instance[];
-  #current: number;
+  #currentIndex: number;
 
   /** Starts with the last instance, as other commands do. */
   constructor(all: readonly Instance[]) {
     this.#all = all;
-    this.#current = all.length - 1;
+    this.#currentIndex = all.length - 1;
   }
 
   get targets(): string[] {
@@ -41,7 +41,7 @@ export class Instances {
    * Calls the current instance, and moves on to the next if it is unavailable. A call that may have
    * taken effect is not sent again.
    */
-  async call<Response>(start: Start<Response>): Promise<Response & { target: string }> {
+  async call<Response>(start: StartCall<Response>): Promise<Response & { target: string }> {
     return await this.#failOver((instance) => send(instance, start));
   }
 
@@ -51,23 +51,23 @@ export class Instances {
   }
 
   /** Calls the instance with one of `targets`. */
-  async callAt<Response>(target: string, start: Start<Response>): Promise<Response> {
+  async callAt<Response>(target: string, start: StartCall<Response>): Promise<Response> {
     return await send(this.#all[this.targets.indexOf(target)], start);
   }
 
   async #failOver<Result>(
     attempt: (instance: Instance | undefined) => Promise<Result>,
   ): Promise<Result> {
-    const first = this.#current;
-    for (let tried = 1; ; tried += 1) {
-      const index = (first + tried - 1) % this.#all.length;
+    const first = this.#currentIndex;
+    for (let attempts = 1; ; attempts += 1) {
+      const index = (first + attempts - 1) % this.#all.length;
       try {
         return await attempt(this.#all[index]);
       } catch (error) {
         if (!(error instanceof ConsoleError)) throw error;
         if (!["disconnected", "unavailable"].includes(error.failure.kind)) throw error;
-        this.#current = (index + 1) % this.#all.length;
-        if (error.failure.uncertain || tried === this.#all.length) throw error;
+        this.#currentIndex = (index + 1) % this.#all.length;
+        if (error.failure.uncertain || attempts === this.#all.length) throw error;
       }
     }
   }
@@ -93,9 +93,9 @@ export async function requireReady(instance: Instance | undefined): Promise<{ ta
         // A proxy may refuse the health service, which says nothing about the instance.
         const isDown =
           error?.code === status.UNAVAILABLE || error?.code === status.DEADLINE_EXCEEDED;
-        const isRefusing =
+        const isNotServing =
           reply !== undefined && "status" in reply && reply.status === "NOT_SERVING";
-        done(isDown ? error : null, { isReady: !isRefusing });
+        done(isDown ? error : null, { isReady: !isNotServing });
       },
     );
   });
@@ -105,7 +105,7 @@ export async function requireReady(instance: Instance | undefined): Promise<{ ta
 
 async function send<Response>(
   instance: Instance | undefined,
-  start: Start<Response>,
+  start: StartCall<Response>,
 ): Promise<Response & { target: string }> {
   if (instance === undefined) throw new ConsoleError("invalid", "The console has no such --target");
   const target = addressOf(instance);

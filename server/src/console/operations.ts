@@ -36,7 +36,7 @@ const AUDIT_PER_PAGE = 50;
 /** Each call scans a limited part of the trail, so it can take several to fill a page. */
 const AUDIT_CALLS_MAX = 4;
 
-interface Sources {
+interface OperationContext {
   readonly info: Info;
   readonly instances: Instances;
   readonly feed: RevocationFeed;
@@ -53,7 +53,7 @@ const user = { tenant: text, subject: text };
 const OPERATIONS: {
   readonly [Name in keyof Api]: readonly [
     z.ZodType<Request<Name>>,
-    (sources: Sources, request: Request<Name>) => Response<Name> | Promise<Response<Name>>,
+    (context: OperationContext, request: Request<Name>) => Response<Name> | Promise<Response<Name>>,
   ];
 } = {
   info: [z.object({}), ({ info }) => info],
@@ -97,24 +97,28 @@ const OPERATIONS: {
 };
 
 /** Runs the named operation. Rejects with a `ConsoleError`. */
-export async function operate(sources: Sources, name: string, body: unknown): Promise<unknown> {
+export async function runOperation(
+  context: OperationContext,
+  name: string,
+  body: unknown,
+): Promise<unknown> {
   if (!Object.hasOwn(OPERATIONS, name)) throw new ConsoleError("not-found", "No such operation");
-  return await run(sources, name as keyof Api, body);
+  return await run(context, name as keyof Api, body);
 }
 
 async function run<Name extends keyof Api>(
-  sources: Sources,
+  context: OperationContext,
   name: Name,
   body: unknown,
 ): Promise<Response<Name>> {
   const [schema, handle] = OPERATIONS[name];
   const parsed = schema.safeParse(body);
-  if (parsed.success) return await handle(sources, parsed.data);
+  if (parsed.success) return await handle(context, parsed.data);
   const field = parsed.error.issues[0]?.path.join(".") ?? "";
   throw new ConsoleError("invalid", `The request has an invalid ${field === "" ? "form" : field}`);
 }
 
-async function readStatus({ instances }: Sources): Promise<Response<"status">> {
+async function readStatus({ instances }: OperationContext): Promise<Response<"status">> {
   const { incident, ...stats } = await instances.call<GetStatsResponse>(({ admin }, ...rest) =>
     admin.getStats(GetStatsRequest.create(), ...rest),
   );
@@ -132,7 +136,7 @@ async function readStatus({ instances }: Sources): Promise<Response<"status">> {
 }
 
 async function listSessions(
-  { instances }: Sources,
+  { instances }: OperationContext,
   { tenant: tenantId, subject, cursor: pageToken }: Request<"sessions">,
 ): Promise<Response<"sessions">> {
   const pageSize = SESSIONS_PER_PAGE;
@@ -144,7 +148,7 @@ async function listSessions(
 }
 
 async function getSession(
-  { instances }: Sources,
+  { instances }: OperationContext,
   { sessionId }: Request<"session">,
 ): Promise<Response<"session">> {
   const { session } = await instances.call<GetSessionResponse>(({ sessions }, ...rest) =>
@@ -155,7 +159,7 @@ async function getSession(
 }
 
 async function revoke(
-  { instances }: Sources,
+  { instances }: OperationContext,
   { tenant: tenantId, subject, sessionId, reason, note, requestId }: Request<"revoke">,
 ): Promise<Response<"revoke">> {
   const common = {
@@ -185,7 +189,7 @@ async function revoke(
 }
 
 async function listWatchers(
-  { instances }: Sources,
+  { instances }: OperationContext,
   { target, cursor }: Request<"watchers">,
 ): Promise<Response<"watchers">> {
   const request = ListWatchersRequest.create({ pageToken: cursor, pageSize: WATCHERS_PER_PAGE });
@@ -200,7 +204,7 @@ async function listWatchers(
 }
 
 async function listAudit(
-  { instances }: Sources,
+  { instances }: OperationContext,
   { tenant: tenantId, subject, sessionId, maxAgeMs, cursor }: Request<"audit">,
 ): Promise<Response<"audit">> {
   const maxAge = maxAgeMs === 0 ? undefined : millisToDuration(maxAgeMs);
@@ -223,7 +227,7 @@ async function listAudit(
 }
 
 async function setIncident(
-  { instances }: Sources,
+  { instances }: OperationContext,
   { lastsMs, maxStalenessMs, ...switches }: Request<"incident">,
 ): Promise<Response<"incident">> {
   const request = SetIncidentModeRequest.create({

@@ -26,8 +26,8 @@ export function sessionRow(session: Session): SessionRow {
     sessionId: session.sessionId,
     tenant: session.tenantId,
     subject: session.subject,
-    state: nameOf(SessionState, session.state),
-    endReason: nameOf(RevocationReason, session.ended?.reason ?? 0),
+    state: enumName(SessionState, session.state),
+    endReason: enumName(RevocationReason, session.ended?.reason ?? 0),
     browser: describeUserAgent(userAgent),
     userAgent,
     deviceName: name,
@@ -84,7 +84,7 @@ export function auditRow(event: AuditEvent): AuditRow {
     tenant: event.tenantId,
     subject: event.subject,
     sessionId: event.sessionId,
-    reason: REASONS.get(event.reason) ?? nameOf(RevocationReason, event.reason),
+    reason: REASONS.get(event.reason) ?? enumName(RevocationReason, event.reason),
     note: event.reasonAdmin,
     status: status[event.statusCode] ?? String(event.statusCode),
   };
@@ -120,7 +120,7 @@ export function millis(value: Duration | Timestamp | undefined): number | undefi
   return value && floorMillis(value);
 }
 
-function nameOf(names: Readonly<Record<string, number>>, value: number): string {
+function enumName(names: Readonly<Record<string, number>>, value: number): string {
   if (value === 0) return "";
   const name = Object.keys(names).find((key) => names[key] === value) ?? String(value);
   return name.toLowerCase().replaceAll("_", " ");

@@ -119,8 +119,8 @@ export class Decider {
             ...settings,
           }));
         if (isUndecidable) throw unavailable(NO_ADDRESS);
-        const named = { name, signer: settings.signer, ...rule };
-        verdict = await this.#authorize(visit.coatcheck, request, named);
+        const namedRule = { name, signer: settings.signer, ...rule };
+        verdict = await this.#authorize(visit.coatcheck, request, namedRule);
       }
     } catch (error) {
       const refusal = error instanceof SessionRefusal ? error : unavailable(error);
@@ -154,7 +154,7 @@ export class Decider {
   async #authorize(
     coatcheck: RequestSession,
     { action }: ProxyRequest,
-    { name, isOptional, demands, attributes, audience, signer }: NamedRule,
+    { name, isOptional, requirements, attributes, audience, signer }: NamedRule,
   ): Promise<Verdict> {
     if (action === "logout") {
       await coatcheck.logout();
@@ -162,9 +162,9 @@ export class Decider {
     }
     if (isOptional && coatcheck.session === undefined) return {};
     if (action === "show" || audience === undefined || signer === undefined) {
-      return { identity: identityOf(await coatcheck.require(demands), attributes) };
+      return { identity: identityOf(await coatcheck.require(requirements), attributes) };
     }
-    const { session, ...times } = await this.#requireLease(coatcheck, demands);
+    const { session, ...times } = await this.#requireLease(coatcheck, requirements);
     const identity = identityOf(session, attributes);
     return {
       identity,
@@ -178,12 +178,12 @@ export class Decider {
    */
   async #requireLease(
     coatcheck: RequestSession,
-    demands: EdgeRule["demands"],
+    requirements: EdgeRule["requirements"],
     mayWait = true,
   ): Promise<{ session: Session; issuedAtMs: number; expiresAtMs: number }> {
     const { clock } = this.#context;
     const issuedAtMs = clock.wallMs();
-    const session = await coatcheck.require(demands);
+    const session = await coatcheck.require(requirements);
     const { validation } = coatcheck;
     if (validation.kind !== "valid")
       throw unavailable("the session's validation result changed before the assertion was signed");
@@ -192,7 +192,7 @@ export class Decider {
     // transit, so wait and validate again.
     if (mayWait && source === "cache" && holdsForMs < Math.min(SHORT_LEASE_MS, ageMs / 8)) {
       await new Promise<void>((resolve) => clock.setTimer(holdsForMs + 2, resolve));
-      return await this.#requireLease(coatcheck, demands, false);
+      return await this.#requireLease(coatcheck, requirements, false);
     }
     if (holdsForMs === 0)
       throw unavailable(

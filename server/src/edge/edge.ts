@@ -66,7 +66,7 @@ export async function startEdge(options: EdgeOptions): Promise<Edge> {
   refuseExposure(options);
   const certificates = options.tls && new CertificateFiles(options.tls, log);
   const metrics = createExposition();
-  const settings = followFile({
+  const settings = watchSettings({
     ...options,
     authority: { meterProvider: metrics.provider, ...options.authority },
   });
@@ -175,37 +175,37 @@ function cannotListen(protocol: Protocol, { host, port }: ListenAddress): string
 }
 
 /** Loads the YAML file. Each reload builds a new gate, and all gates share one SDK client. */
-function followFile(options: EdgeOptions): Reloadable<GatedSettings> {
+function watchSettings(options: EdgeOptions): Reloadable<GatedSettings> {
   const { configurationPath: path, authority, log, clock } = options;
   // Not `systemClock`: its timers would let the process exit while the SDK retries a last report.
   const shared = { ...(clock && { clock }), logger: loggerOf(log) };
   return openLiveFile({
     path,
     log,
-    build(text, before, follow) {
-      const read = readSettings(text, (named) => {
-        const found = resolve(dirname(path), named);
-        follow(found);
-        return found;
+    build(text, previous, watchFile) {
+      const settings = readSettings(text, (configuredPath) => {
+        const absolutePath = resolve(dirname(path), configuredPath);
+        watchFile(absolutePath);
+        return absolutePath;
       });
-      if (before !== undefined && !isDeepStrictEqual(read.client, before.client)) {
+      if (previous !== undefined && !isDeepStrictEqual(settings.client, previous.client)) {
         throw new ConfigurationFileError(
           "the set of tenants or cache_entries_max has changed; restart the edge to apply this change",
         );
       }
       try {
         const sessions =
-          before?.sessions ??
+          previous?.sessions ??
           createSessionClient({
             ...shared,
             ...authority,
-            ...read.client,
+            ...settings.client,
             clientName: "coatcheck-edge",
           });
         return {
-          ...read,
+          ...settings,
           sessions,
-          gate: new SessionGate(sessions, { ...shared, ...read.gateOptions }),
+          gate: new SessionGate(sessions, { ...shared, ...settings.gateOptions }),
         };
       } catch (error) {
         throw error instanceof InvalidArgumentError
@@ -217,7 +217,7 @@ function followFile(options: EdgeOptions): Reloadable<GatedSettings> {
 }
 
 function loggerOf(log: Log): Logger {
-  function at(level: "info" | "warn"): Logger["info"] {
+  function logAt(level: "info" | "warn"): Logger["info"] {
     return (message, fields = {}) => {
       log[level](
         Object.fromEntries(
@@ -227,7 +227,7 @@ function loggerOf(log: Log): Logger {
       );
     };
   }
-  return { info: at("info"), warn: at("warn") };
+  return { info: logAt("info"), warn: logAt("warn") };
 }
 
 function toLogValue(value: unknown): string | number | boolean {

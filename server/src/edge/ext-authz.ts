@@ -137,7 +137,7 @@ function toResponse(decision: Decision, requestHeaders: StringMap): object {
     ([name, value]) => value !== (requestHeaders[name] ?? ""),
   );
   const injected = { ...identityHeaders(identity, assertion), ...Object.fromEntries(stripped) };
-  const named = new Set([
+  const managedHeaders = new Set([
     ...Object.keys(injected),
     ...Object.keys(requestHeaders).filter((name) => IDENTITY_HEADER.test(name)),
   ]);
@@ -148,7 +148,7 @@ function toResponse(decision: Decision, requestHeaders: StringMap): object {
         .filter(([, value]) => value !== "")
         .map((header) => headerOption(header)),
       // Envoy removes headers after it sets them, so this list must not include the ones set above.
-      headersToRemove: [...named].filter((name) => (injected[name] ?? "") === ""),
+      headersToRemove: [...managedHeaders].filter((name) => (injected[name] ?? "") === ""),
       responseHeadersToAdd: responseHeaders,
     },
   };

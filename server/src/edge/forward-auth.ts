@@ -10,14 +10,14 @@ import type { Credentials } from "./strip-token.js";
  * headers, so each value is read from exactly one header, and never from a second as a fallback.
  */
 
-type Described = Pick<ProxyRequest, "header" | "ipAddress">;
+type ForwardedRequest = Pick<ProxyRequest, "header" | "ipAddress">;
 
 /** Describes a request that the proxy forwarded to one of the edge's own endpoints. */
 export function describeForwarded(
   headers: IncomingHttpHeaders,
   { addressHeader }: ProxySettings,
   host = (headers["x-forwarded-host"] ?? headers.host)?.toString(),
-): Described {
+): ForwardedRequest {
   function header(name: string): string | undefined {
     if (name === "host") return host;
     // A proxy drops `Upgrade` but forwards the other headers of a WebSocket handshake.
@@ -31,7 +31,7 @@ export function describeForwarded(
  * Describes the request that the proxy asks about. If `proxy.url_header` is set but holds no URL,
  * the host is unknown, so the request counts as incomplete, like one without a method.
  */
-export function describeChecked(
+export function describeOriginalRequest(
   headers: IncomingHttpHeaders,
   proxy: ProxySettings,
 ): Omit<ProxyRequest, "rule" | "action"> {

@@ -15,8 +15,8 @@ import { isPreflight, preflightHeaders } from "./cors.js";
 import type { Decider, Decision } from "./decider.js";
 import {
   credentialHeaders,
-  describeChecked,
   describeForwarded,
+  describeOriginalRequest,
   nginxHeaders,
 } from "./forward-auth.js";
 import { identityHeaders } from "./identity.js";
@@ -60,16 +60,16 @@ export function createHttpApi(context: ApiContext): RequestListener {
 
   async function dispatch(request: IncomingMessage): Promise<Reply> {
     const [path = ""] = (request.url ?? "").split("?", 1);
-    const [, start = path, rule = ""] = /^(\/v1\/[a-z]+\/)(.*)$/.exec(path) ?? [];
-    const body = await bodyOf(request, start);
+    const [, route = path, rule = ""] = /^(\/v1\/[a-z]+\/)(.*)$/.exec(path) ?? [];
+    const body = await bodyOf(request, route);
     if (body === undefined)
       return badRequest(413, `The request body must be at most ${BODY_BYTES_MAX} bytes`);
-    const [method = request.method, reply] = routes.get(start) ?? [];
+    const [method = request.method, reply] = routes.get(route) ?? [];
     if (reply === undefined)
       return badRequest(404, "Unknown path. GET /docs lists the edge's endpoints.");
     if (method === request.method) return await reply(request, rule, body);
     return (
-      preflightReply(context.decider, request, start) ?? {
+      preflightReply(context.decider, request, route) ?? {
         ...badRequest(405, `Use the method ${String(method)} for this path`),
         headers: { allow: method },
       }
@@ -97,22 +97,25 @@ export function createHttpApi(context: ApiContext): RequestListener {
 }
 
 function routesOf({ decider, publicKeys }: ApiContext): Record<string, Route> {
-  async function decideOwn(
+  async function decideForEndpoint(
     { method = "", headers }: IncomingMessage,
     rule: string,
     action: "show" | "logout",
   ): Promise<Decision> {
-    const described = describeForwarded(headers, decider.settings.proxy);
-    return await decider.decide({ rule, method, action, ...described });
+    const forwarded = describeForwarded(headers, decider.settings.proxy);
+    return await decider.decide({ rule, method, action, ...forwarded });
   }
 
   return {
     "/v1/auth/": [undefined, async (request, rule) => await authorize(decider, request, rule)],
-    "/v1/me/": ["GET", async (request, rule) => asJson(await decideOwn(request, rule, "show"))],
+    "/v1/me/": [
+      "GET",
+      async (request, rule) => asJson(await decideForEndpoint(request, rule, "show")),
+    ],
     "/v1/logout/": [
       "POST",
       async (request, rule) => {
-        const decision = await decideOwn(request, rule, "logout");
+        const decision = await decideForEndpoint(request, rule, "logout");
         return replyOf(decision, { status: 204, headers: decision.corsHeaders });
       },
     ],
@@ -147,18 +150,18 @@ function preflightReply(
 
 /** Answers a forward-auth request. Its query names the optional responses that the proxy handles. */
 async function authorize(decider: Decider, request: IncomingMessage, rule: string): Promise<Reply> {
-  const checked = describeChecked(request.headers, decider.settings.proxy);
+  const original = describeOriginalRequest(request.headers, decider.settings.proxy);
   // Traefik routes `GET x:http://host/payment` as `/`, but forwards everything after `x:` to the
   // service.
-  if (checked.target?.startsWith("/") === false)
+  if (original.target?.startsWith("/") === false)
     return badRequest(400, "X-Forwarded-Uri must begin with /");
-  const decision = await decider.decide({ rule, action: "pass", ...checked });
+  const decision = await decider.decide({ rule, action: "pass", ...original });
   const { identity, assertion, loginUrl } = decision;
   // Envoy appends the client's own path and query to `path=`.
   const flags = request.url?.split("?", 2)[1]?.split("path=", 1)[0]?.split("&") ?? [];
   const credentials =
     decision.credentials ??
-    (flags.includes("credentials") ? credentialsOf(checked.header) : undefined);
+    (flags.includes("credentials") ? credentialsOf(original.header) : undefined);
   const reply = replyOf(decision, {
     status: 200,
     headers: {
@@ -185,8 +188,8 @@ async function validate(decider: Decider, body: Buffer, rule: string): Promise<R
     ["authorization", `Bearer ${data.token}`],
     ["user-agent", data.user_agent],
   ]);
-  const described = { header: headers.get.bind(headers), ipAddress: data.ip_address ?? "" };
-  return asJson(await decider.decide({ ...described, rule, method: "GET", action: "pass" }));
+  const forwarded = { header: headers.get.bind(headers), ipAddress: data.ip_address ?? "" };
+  return asJson(await decider.decide({ ...forwarded, rule, method: "GET", action: "pass" }));
 }
 
 /**
@@ -223,10 +226,10 @@ function asJson(decision: Decision): Reply {
   return replyOf(decision, { status: 200, headers: corsHeaders, body: { session, assertion } });
 }
 
-function replyOf({ refusal, cookies, corsHeaders }: Decision, passed: Reply): Reply {
+function replyOf({ refusal, cookies, corsHeaders }: Decision, successReply: Reply): Reply {
   const reply =
     refusal === undefined
-      ? passed
+      ? successReply
       : { status: refusal.status, headers: { ...refusal.headers, ...corsHeaders }, body: refusal };
   return cookies.length === 0
     ? reply

@@ -20,7 +20,7 @@ interface Message extends Described {
   readonly content?: Readonly<Record<string, { readonly example: unknown }>>;
 }
 
-interface Contract {
+interface OpenApiDocument {
   readonly info: Described & { readonly title: string };
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
   readonly components: { readonly schemas: unknown };
@@ -34,10 +34,10 @@ pre { background: #8882; padding: .5rem; margin: .25rem 0; white-space: pre-wrap
 
 /** Turns the text of `openapi.yaml` into HTML. */
 export function renderOpenApi(text: string): string {
-  const { info, paths, components } = parse(text, { maxAliasCount: -1 }) as Contract;
+  const { info, paths, components } = parse(text, { maxAliasCount: -1 }) as OpenApiDocument;
   const operations = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(
-      ([method, one]) => tag("h2", `${method.toUpperCase()} ${path}`) + showOperation(one),
+      ([method, item]) => tag("h2", `${method.toUpperCase()} ${path}`) + renderOperation(item),
     ),
   );
   return [
@@ -53,23 +53,23 @@ export function renderOpenApi(text: string): string {
   ].join("\n");
 }
 
-function showOperation({
+function renderOperation({
   description,
   parameters = [],
   requestBody,
   responses,
 }: Operation): string {
-  const asked = parameters.map((one): [string, Message] => [`${one.name} (${one.in})`, one]);
-  if (requestBody !== undefined) asked.push(["body", requestBody]);
-  return tag("p", description) + showList([...asked, ...Object.entries(responses)]);
+  const inputs = parameters.map((item): [string, Message] => [`${item.name} (${item.in})`, item]);
+  if (requestBody !== undefined) inputs.push(["body", requestBody]);
+  return tag("p", description) + renderList([...inputs, ...Object.entries(responses)]);
 }
 
-function showList(messages: readonly (readonly [string, Message])[]): string {
+function renderList(messages: readonly (readonly [string, Message])[]): string {
   const items = messages.map(([name, { description, headers = {}, content = {} }]) => {
     const examples = Object.values(content).map(({ example }) =>
       tag("pre", JSON.stringify(example)),
     );
-    return `${tag("dt", name)}<dd>${tag("span", description)}${examples.join("")}${showList(Object.entries(headers))}</dd>`;
+    return `${tag("dt", name)}<dd>${tag("span", description)}${examples.join("")}${renderList(Object.entries(headers))}</dd>`;
   });
   return items.length === 0 ? "" : `<dl>${items.join("")}</dl>`;
 }

@@ -16,7 +16,7 @@ function textList(lengthMax: number): z.ZodArray<z.ZodString> {
 const headerName = z
   .string()
   .regex(/^[\da-z-]{1,64}$/i, { error: "one header name of 1 to 64 letters, digits or hyphens" })
-  .transform((given) => given.toLowerCase());
+  .transform((value) => value.toLowerCase());
 
 const loginUrl = z
   .string()
@@ -31,7 +31,7 @@ const loginUrl = z
     },
   );
 
-const demands = {
+const requirements = {
   min_aal: wholeNumber({ min: 1, max: 3 }).optional(),
   max_auth_age: duration({ min: 1_000, max: 400 * DAY_MS }).optional(),
   required_amr: textList(16).optional(),
@@ -41,7 +41,7 @@ const demands = {
 const rule = z
   .strictObject({
     session: z.enum(["user", "any", "optional"]).default("user"),
-    ...demands,
+    ...requirements,
     tenant: tenantId().optional(),
     attributes: textList(16).default([]),
     audience: text.optional(),
@@ -49,7 +49,8 @@ const rule = z
     strip_token: z.boolean().optional(),
   })
   .refine(
-    (given) => given.session !== "optional" || !Object.keys(demands).some((key) => key in given),
+    (value) =>
+      value.session !== "optional" || !Object.keys(requirements).some((key) => key in value),
     {
       error:
         "a rule without min_aal, max_auth_age, required_amr and clients, because it has session: optional",

@@ -15,7 +15,7 @@ import { TokenStripper } from "./strip-token.js";
 /** A named rule: the session that its routes require, and the data that their services receive. */
 export interface EdgeRule {
   readonly tenantId: string;
-  readonly demands: Rule;
+  readonly requirements: Rule;
   /** True if a request without a session passes. */
   readonly isOptional: boolean;
   readonly checksCsrf: boolean;
@@ -50,7 +50,7 @@ export interface EdgeSettings {
 }
 
 /** Resolves a path from the settings. It is called just before that file is read. */
-type Locate = (named: string) => string;
+type ResolvePath = (path: string) => string;
 
 /** The maximum size of a key or secret file, with a wide margin. */
 const SECRET_BYTES_MAX = 4_096;
@@ -67,7 +67,7 @@ const EXPRESS_SECRETS: SecretBounds = { countMax: 16, bytesMin: 1 };
 /**
  * Parses the edge's YAML and reads the files that it refers to. Throws a `ConfigurationFileError`.
  */
-export function readSettings(text: string, locate: Locate): EdgeSettings {
+export function readSettings(text: string, resolvePath: ResolvePath): EdgeSettings {
   const file = parseYaml(text, edgeSchema);
   const { assertions, login, cache_entries_max: cacheEntriesMax } = file;
   const rules = new Map(
@@ -81,8 +81,10 @@ export function readSettings(text: string, locate: Locate): EdgeSettings {
     }
   }
   const tenants = new Set([file.tenant, ...[...rules.values()].map(({ tenantId }) => tenantId)]);
-  const keys = readFiles(locate, "assertions.key_files", assertions?.key_files ?? []).map(toKey);
-  const gateOptions = toGateOptions(file, locate);
+  const keys = readFiles(resolvePath, "assertions.key_files", assertions?.key_files ?? []).map(
+    toKey,
+  );
+  const gateOptions = toGateOptions(file, resolvePath);
   return {
     rules,
     gateOptions,
@@ -106,10 +108,10 @@ function toProxySettings({ proxy, rules }: EdgeFile): ProxySettings {
     );
   }
   // ingress-nginx sets both headers, and passes on the client's own X-Forwarded-Host.
-  const implied = methodHeader === "x-original-method" ? "x-original-url" : undefined;
+  const defaultUrlHeader = methodHeader === "x-original-method" ? "x-original-url" : undefined;
   return {
     methodHeader,
-    urlHeader: proxy.url_header ?? implied,
+    urlHeader: proxy.url_header ?? defaultUrlHeader,
     addressHeader: proxy.address_header,
     defaultRule,
   };
@@ -124,7 +126,7 @@ function toCorsOrigins({ cors, csrf }: EdgeFile): CorsOrigins {
 function toRule(rule: EdgeFile["rules"][string], file: EdgeFile): EdgeRule {
   return {
     tenantId: rule.tenant ?? file.tenant,
-    demands: {
+    requirements: {
       allowAnonymous: rule.session !== "user",
       ...(rule.min_aal !== undefined && { minAal: rule.min_aal }),
       ...(rule.max_auth_age !== undefined && { maxAuthAgeMs: rule.max_auth_age }),
@@ -140,21 +142,21 @@ function toRule(rule: EdgeFile["rules"][string], file: EdgeFile): EdgeRule {
 }
 
 function toGateOptions(
-  { cookie, csrf, express_session: old }: EdgeFile,
-  locate: Locate,
+  { cookie, csrf, express_session: expressSession }: EdgeFile,
+  resolvePath: ResolvePath,
 ): GateOptions<EdgeRule> {
   const secrets =
     csrf.secret_files &&
-    secretsOf(readFiles(locate, "csrf.secret_files", csrf.secret_files), CSRF_SECRETS);
-  const imported = old && {
+    secretsOf(readFiles(resolvePath, "csrf.secret_files", csrf.secret_files), CSRF_SECRETS);
+  const imported = expressSession && {
     ...expressSessionCookie(
       secretsOf(
-        readFiles(locate, "express_session.secret_files", old.secret_files),
+        readFiles(resolvePath, "express_session.secret_files", expressSession.secret_files),
         EXPRESS_SECRETS,
       ),
     ),
-    name: old.name,
-    ...(old.domain !== undefined && { domain: old.domain }),
+    name: expressSession.name,
+    ...(expressSession.domain !== undefined && { domain: expressSession.domain }),
   };
   return {
     tenantId: (rule) => rule.tenantId,
@@ -180,10 +182,10 @@ function toGateOptions(
 /**
  * Reads secret files. Errors omit the path, because the secret itself may have been pasted there.
  */
-function readFiles(locate: Locate, key: string, paths: readonly string[]): Buffer[] {
+function readFiles(resolvePath: ResolvePath, key: string, paths: readonly string[]): Buffer[] {
   return paths.map((path, index) => {
     try {
-      const bytes = readSmallFile(locate(path), SECRET_BYTES_MAX);
+      const bytes = readSmallFile(resolvePath(path), SECRET_BYTES_MAX);
       if (decodeText(bytes).trim() !== "") return bytes;
       throw new ConfigurationFileError(`${key}[${index}]: the file is empty`);
     } catch (error) {

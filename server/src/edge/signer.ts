@@ -24,7 +24,7 @@ export class Signer {
   readonly #issuer: string;
   readonly #key: KeyObject;
   /** Caches one assertion per session, rule and lease, until the session leaves the SDK's cache. */
-  readonly #signed = new WeakMap<
+  readonly #cache = new WeakMap<
     Session,
     Map<string, { expiresAtMs: number; jwt: Promise<string> }>
   >();
@@ -55,8 +55,8 @@ export class Signer {
   /** Returns the JWT for a session that has just been found valid. */
   async sign(session: Session, input: AssertionInput): Promise<string> {
     const { rule, expiresAtMs } = input;
-    if (!this.#signed.has(session)) this.#signed.set(session, new Map());
-    const byRule = this.#signed.get(session);
+    if (!this.#cache.has(session)) this.#cache.set(session, new Map());
+    const byRule = this.#cache.get(session);
     const cached = byRule?.get(rule);
     if (cached !== undefined && Math.abs(cached.expiresAtMs - expiresAtMs) < SAME_LEASE_MS)
       return await cached.jwt;
@@ -71,10 +71,10 @@ export class Signer {
     issuedAtMs,
     expiresAtMs,
   }: AssertionInput): Promise<string> {
-    const [published] = await this.publicKeys;
+    const [publicKey] = await this.publicKeys;
     const times = { iat: Math.floor(issuedAtMs / 1_000), exp: Math.floor(expiresAtMs) / 1_000 };
     return await new SignJWT({ iss: this.#issuer, aud: audience, ...times, ...identity })
-      .setProtectedHeader({ alg: "EdDSA", typ: ASSERTION_TYPE, kid: published?.kid ?? "" })
+      .setProtectedHeader({ alg: "EdDSA", typ: ASSERTION_TYPE, kid: publicKey?.kid ?? "" })
       .sign(this.#key);
   }
 }

@@ -16,7 +16,7 @@ const suite = suiteDeployment();
 const folder = suite.folder();
 
 /** Runs a command in this process, and returns the message of its error. */
-async function refusalOf(...args: string[]): Promise<string> {
+async function errorOf(...args: string[]): Promise<string> {
   const program = createProgram();
   for (const command of program.commands)
     command.configureOutput({ writeErr: () => undefined, outputError: () => undefined });
@@ -27,7 +27,7 @@ describe("coatcheck init", () => {
   const directory = join(folder, "setup");
   let run: CliResult;
 
-  function inSetup(program: string, ...args: string[]): string {
+  function runInSetup(program: string, ...args: string[]): string {
     return execFileSync(program, args, { cwd: directory, encoding: "utf8", stdio: "pipe" });
   }
 
@@ -55,9 +55,9 @@ describe("coatcheck init", () => {
     const blocks = ["issue()", "issue billing", "issue authority"].map((text) =>
       docsCodeBlock("certificates.md", text),
     );
-    inSetup("cp", "-r", ".", copy);
+    runInSetup("cp", "-r", ".", copy);
 
-    inSetup("sh", "-ec", [`cd "${copy}"`, ...blocks].join("\n"));
+    runInSetup("sh", "-ec", [`cd "${copy}"`, ...blocks].join("\n"));
 
     const inTwoMonths = String(Math.round(Date.now() / 1000) + 60 * 86_400);
     const verify = ["verify", "-x509_strict", "-CAfile", `${copy}/certificates/ca.pem`];
@@ -67,17 +67,17 @@ describe("coatcheck init", () => {
       ["authority", "-purpose=sslserver", "-verify_ip=::1"],
     ]) {
       const path = `${copy}/certificates/${String(name)}.pem`;
-      expect(inSetup("openssl", ...verify, "-attime", inTwoMonths, ...checks, path)).toContain(
+      expect(runInSetup("openssl", ...verify, "-attime", inTwoMonths, ...checks, path)).toContain(
         "OK",
       );
     }
-    expect(inSetup("openssl", ...verify, "certificates/login.pem")).toContain("OK");
+    expect(runInSetup("openssl", ...verify, "certificates/login.pem")).toContain("OK");
   });
 
   it("issues strictly valid certificates, each for one purpose", () => {
     function verify(purpose: string, name: string): string {
       const strict = ["verify", "-x509_strict", "-CAfile", "certificates/ca.pem"];
-      return inSetup("openssl", ...strict, "-purpose", purpose, `certificates/${name}.pem`);
+      return runInSetup("openssl", ...strict, "-purpose", purpose, `certificates/${name}.pem`);
     }
 
     expect(verify("sslserver", "authority")).toContain("OK");
@@ -97,23 +97,27 @@ describe("coatcheck init", () => {
   });
 
   it("keeps every secret from git, from other users and from its output", () => {
-    inSetup("git", "init", "--quiet");
-    const tracked = inSetup("git", "ls-files", "--others", "--exclude-standard").trim().split("\n");
-    const readable = [...tracked, "secrets/users.acl"].map((path) => inSetup("cat", path)).join("");
+    runInSetup("git", "init", "--quiet");
+    const tracked = runInSetup("git", "ls-files", "--others", "--exclude-standard")
+      .trim()
+      .split("\n");
+    const readable = [...tracked, "secrets/users.acl"]
+      .map((path) => runInSetup("cat", path))
+      .join("");
     const secrets = readdirSync(join(directory, "secrets")).map((name) => `secrets/${name}`);
 
     expect(tracked).toContain("coatcheck.yaml");
     expect(tracked.filter((path) => /^(secrets|data)\//.test(path))).toEqual([]);
     expect(readable + run.stdout).not.toContain("PRIVATE KEY");
     for (const user of ["coatcheck", "admin"]) {
-      const password = inSetup("cat", `secrets/redis-${user}.password`).trim();
+      const password = runInSetup("cat", `secrets/redis-${user}.password`).trim();
       expect(readable + run.stdout).not.toContain(password);
     }
     expect(secrets.filter((path) => (statSync(join(directory, path)).mode & 0o77) > 0)).toEqual([]);
   });
 
   it("refuses to run twice", async () => {
-    expect(await refusalOf("init", directory)).toMatch(/already contains secrets, data/);
+    expect(await errorOf("init", directory)).toMatch(/already contains secrets, data/);
   });
 
   it.each([
@@ -128,7 +132,7 @@ describe("coatcheck init", () => {
     ["new\nline", "--days 1", "control character"],
     ["back\\slash", "--days 1", "backslash"],
   ])("writes nothing to %j with %s", async (name, flags, message) => {
-    expect(await refusalOf("init", join(folder, name), ...flags.split(" "))).toContain(message);
+    expect(await errorOf("init", join(folder, name), ...flags.split(" "))).toContain(message);
     expect(existsSync(join(folder, name))).toBe(false);
   });
 });
@@ -147,9 +151,9 @@ describe("coatcheck --env", () => {
     expect([fromFile.code, fromOption.code]).toEqual([0, 3]);
   });
 
-  it("accepts export, and warns of each shell habit by its line and without its value", async () => {
+  it("accepts export, and warns of shell syntax with the line number but not the value", async () => {
     const authority = await deployment.startAuthority();
-    const habits = [
+    const shellSyntaxLines = [
       ["A=/hunter2 # note", "comment"],
       ['A="hunter2" # note', "comment"],
       ["A= # hunter2", "comment"],
@@ -168,15 +172,15 @@ describe("coatcheck --env", () => {
       ["A= hunter2", "spaces"],
     ];
     const literal = ["A=a#b c~ it's 5$", 'A="a # b;" ', "A='$HOME \\'", "A=C:\\data", "export="];
-    const lines = [...habits.map(([line]) => line), ...literal];
+    const lines = [...shellSyntaxLines.map(([line]) => line), ...literal];
     writeFileSync(path, [...lines, `export COATCHECK_TARGET=${authority.address}`].join("\r\n"));
 
     const { code, stderr } = await runCli(["stats", "--env", path]);
 
     expect(code, stderr).toBe(0);
     const warnings = stderr.trimEnd().split("\n");
-    expect(warnings).toHaveLength(habits.length);
-    for (const [index, [, word]] of habits.entries()) {
+    expect(warnings).toHaveLength(shellSyntaxLines.length);
+    for (const [index, [, word]] of shellSyntaxLines.entries()) {
       expect(warnings[index]?.split(`, line ${index + 1}: `)[1]).toContain(word);
     }
     expect(stderr).not.toContain("hunter2");
@@ -222,8 +226,8 @@ describe("coatcheck --env", () => {
   it("names a malformed line or a missing file, and shows no secret", async () => {
     writeFileSync(path, "# A comment\nCOATCHECK_SERVICE_KEY: hunter2\n");
 
-    const malformed = await refusalOf("--env", path, "config");
-    const missing = await refusalOf("--env", "COATCHECK_SERVICE_KEY=hunter2", "config");
+    const malformed = await errorOf("--env", path, "config");
+    const missing = await errorOf("--env", "COATCHECK_SERVICE_KEY=hunter2", "config");
 
     expect(malformed).toContain("line 2 must be NAME=value");
     expect(missing).toContain("ENOENT");
@@ -251,7 +255,7 @@ describe("coatcheck sessions create", () => {
   it("gives up after --wait, and refuses an empty subject", async () => {
     const create = ["--target", `127.0.0.1:${await freePort()}`, "sessions", "create", "acme"];
 
-    expect(await refusalOf(...create, "ada", "--wait", "0")).toContain("connection-refused");
-    expect(await refusalOf(...create, "")).toContain("The subject must not be empty");
+    expect(await errorOf(...create, "ada", "--wait", "0")).toContain("connection-refused");
+    expect(await errorOf(...create, "")).toContain("The subject must not be empty");
   });
 });

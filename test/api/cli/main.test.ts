@@ -63,8 +63,8 @@ describe("npm start", () => {
     const codes = new Set<string>();
     const load = (async () => {
       while (!stopped.signal.aborted) {
-        const told = await failure(api.validate(token)).catch(() => undefined);
-        if (told !== undefined) codes.add(told.code);
+        const error = await failure(api.validate(token)).catch(() => undefined);
+        if (error !== undefined) codes.add(error.code);
       }
     })();
 

@@ -136,14 +136,14 @@ describe("a command-line option", () => {
     ["2026-12-03", "2026-12-03T00:00:00.000Z"],
     ["2026-12-03 00:00", "2026-12-02T15:00:00.000Z"],
     ["Thu, 24 Dec 2026 10:00:00 GMT", "2026-12-24T10:00:00.000Z"],
-  ])("with the date %j is echoed to stderr as a UTC timestamp", async (given, understood) => {
+  ])("with the date %j is echoed to stderr as a UTC timestamp", async (input, echoed) => {
     const env = { TZ: "Asia/Tokyo" };
 
-    const audit = await coatcheck(["audit", "--since", given], env);
-    const find = await coatcheck(["sessions", "find", "--created-before", given], env);
+    const audit = await coatcheck(["audit", "--since", input], env);
+    const find = await coatcheck(["sessions", "find", "--created-before", input], env);
 
-    expect(audit).toMatchObject({ code: 0, stderr: `--since is ${understood}\n` });
-    expect(find.stderr).toContain(`--created-before is ${understood}\n`);
+    expect(audit).toMatchObject({ code: 0, stderr: `--since is ${echoed}\n` });
+    expect(find.stderr).toContain(`--created-before is ${echoed}\n`);
   });
 
   it("that takes a date explains the default time zone in --help", async () => {

@@ -100,7 +100,7 @@ describe("coatcheck watch --checkpoint", () => {
     folder = deployment.folder();
   });
 
-  it("prints what it missed while it was dead, with the target as fields", async () => {
+  it("prints the events that it missed while it was down, with the target as fields", async () => {
     const path = join(folder, "checkpoint");
     const args = ["--json", "watch", "--tenant", tenantId, "--checkpoint", path, "--limit", "1"];
     const killed = start(...args);
@@ -136,13 +136,13 @@ describe("coatcheck watch --checkpoint", () => {
 
 describe("coatcheck watch across an authority restart", () => {
   const listen = { host: "127.0.0.1", port: 0 };
-  let replica: Authority;
+  let instance: Authority;
 
   async function restart(createStore: CreateStore): Promise<void> {
-    await replica.close();
-    replica = await deployment.startAuthority({
+    await instance.close();
+    instance = await deployment.startAuthority({
       createStore,
-      listen: { ...listen, port: replica.port },
+      listen: { ...listen, port: instance.port },
     });
   }
 
@@ -151,36 +151,36 @@ describe("coatcheck watch across an authority restart", () => {
   }
 
   it("resumes from its last position, and prints the events that it missed", async () => {
-    const kept = await openStore();
-    replica = await deployment.startAuthority({ createStore: () => kept.store, listen });
-    const other = await deployment.startAuthority({ createStore: () => kept.store, listen });
-    const watching = startAt(replica.address, "watch", "--limit", "1");
+    const sharedStore = await openStore();
+    instance = await deployment.startAuthority({ createStore: () => sharedStore.store, listen });
+    const other = await deployment.startAuthority({ createStore: () => sharedStore.store, listen });
+    const watching = startAt(instance.address, "watch", "--limit", "1");
     await watching.waitForLine(/watching/);
 
-    await replica.close();
+    await instance.close();
     await watching.waitForLine(/^disconnected: UNAVAILABLE.*; trying again$/);
     await revokeAt(other.address);
-    await restart(() => kept.store);
+    await restart(() => sharedStore.store);
 
     expect(await watching.exited).toMatchObject({ code: 0 });
     const [, , again, event] = watching.stdout.trimEnd().split("\n");
     expect(again).toBe("connected again");
     expect(event).toMatch(new RegExp(`revoked  ${tenantId}  subject alice$`));
     await other.close();
-    await kept.close();
+    await sharedStore.close();
   });
 
   it("prints a reset if the authority restarts with different data", async () => {
-    replica = await deployment.startAuthority({ listen });
-    const watching = startAt(replica.address, "--json", "watch", "--limit", "2");
-    await eventually(() => replica.stats().watchers === 1);
+    instance = await deployment.startAuthority({ listen });
+    const watching = startAt(instance.address, "--json", "watch", "--limit", "2");
+    await eventually(() => instance.stats().watchers === 1);
     // The command reconnects only after its first message, and the watcher count rises before that.
-    await revokeAt(replica.address);
+    await revokeAt(instance.address);
     await watching.waitForLine(/"kind":"revoked"/);
 
     await restart(storeUnderTest.create);
-    await eventually(() => replica.stats().watchers === 1);
-    await revokeAt(replica.address);
+    await eventually(() => instance.stats().watchers === 1);
+    await revokeAt(instance.address);
 
     expect(await watching.exited).toMatchObject({ code: 0 });
     const kinds = watching.stdout

@@ -63,15 +63,15 @@ describe("coatcheck sessions", () => {
   });
 
   it("revokes a subject's sessions except the one in --except", async () => {
-    const spared = await create();
+    const exempt = await create();
     const ended = await create();
 
-    const reply = await json("sessions", "revoke-subject", tenantId, "alice", "--except", spared);
+    const reply = await json("sessions", "revoke-subject", tenantId, "alice", "--except", exempt);
     const table = await coatcheck("sessions", "list", tenantId, "alice");
 
     expect(reply).toMatchObject({ subject: "alice", revoked_estimate: 1 });
     expect(table.stdout).toContain("SESSION_ID");
-    expect(table.stdout).toContain(spared);
+    expect(table.stdout).toContain(exempt);
     expect(table.stdout).not.toContain(ended);
   });
 
@@ -80,9 +80,12 @@ describe("coatcheck sessions", () => {
       "Mozilla/5.0 (iPhone; CPU iPhone OS 17_4 like Mac OS X) AppleWebKit/605.1.15 " +
       "(KHTML, like Gecko) Version/17.4 Mobile/15E148 Safari/604.1";
     const created = { tenantId, subject: "alice" };
-    const seen = { id: "", name: "", ipAddress: "203.0.113.7", userAgent: phone };
-    const { session } = await api.create({ ...created, device: seen });
-    await api.create({ ...created, device: { ...seen, userAgent: `\u001b[2J${"x".repeat(500)}` } });
+    const phoneDevice = { id: "", name: "", ipAddress: "203.0.113.7", userAgent: phone };
+    const { session } = await api.create({ ...created, device: phoneDevice });
+    await api.create({
+      ...created,
+      device: { ...phoneDevice, userAgent: `\u001b[2J${"x".repeat(500)}` },
+    });
     await create("bob");
 
     const [list, found, got] = await Promise.all([
@@ -132,9 +135,8 @@ describe("coatcheck sessions", () => {
 describe("coatcheck sessions find, revoke-listed and revoke-tenant", () => {
   const YES = ["--yes", "--note", "ticket 9"] as const;
 
-  /** Runs a command with `answer` on its standard input. */
-  async function answered(answer: string, ...args: readonly string[]): Promise<CliResult> {
-    return await runCli(args, { COATCHECK_TARGET: authority.address }, `${answer}\n`);
+  async function runWithInput(input: string, ...args: readonly string[]): Promise<CliResult> {
+    return await runCli(args, { COATCHECK_TARGET: authority.address }, `${input}\n`);
   }
 
   it("finds sessions, and revokes only the listed ones", async () => {
@@ -146,9 +148,9 @@ describe("coatcheck sessions find, revoke-listed and revoke-tenant", () => {
     expect(await json("sessions", "find", ...filter)).toMatchObject([{ session_id: found }]);
     const { stdout: ids } = await coatcheck("sessions", "find", ...filter, "--ids");
     const listed = ["sessions", "revoke-listed", "-"] as const;
-    const unanswered = await answered(ids, ...listed);
-    const { stdout } = await answered(ids, "--json", ...listed, ...YES);
-    const again = await answered(ids, "--json", ...listed, ...YES);
+    const unanswered = await runWithInput(ids, ...listed);
+    const { stdout } = await runWithInput(ids, "--json", ...listed, ...YES);
+    const again = await runWithInput(ids, "--json", ...listed, ...YES);
 
     expect(ids).toBe(`${found}\n`);
     expect(unanswered).toMatchObject({ code: 2, stdout: "" });
@@ -178,9 +180,9 @@ describe("coatcheck sessions find, revoke-listed and revoke-tenant", () => {
     const command = ["--json", "sessions", "revoke-tenant", tenantId] as const;
 
     const silent = await coatcheck(...command);
-    const wrong = await answered("3", ...command);
+    const wrong = await runWithInput("3", ...command);
     expect(await json("sessions", "list", tenantId, "alice")).toHaveLength(1);
-    const right = await answered("2", ...command);
+    const right = await runWithInput("2", ...command);
 
     expect(silent).toMatchObject({ code: 1, stdout: "" });
     expect(wrong).toMatchObject({ code: 1, stdout: "" });
@@ -230,18 +232,18 @@ describe("coatcheck stats and incident", () => {
   it("turns incident mode on, shows it, and turns it off", async () => {
     const set = await json("incident", "set", "--lasts", "10m", "--max-staleness", "1s");
     const during = await json("stats");
-    const shown = await json("incident");
+    const incident = await json("incident");
     const end = await json("incident", "end");
     const after = await json("incident");
-    const told = await json("audit", "--limit", "2");
+    const auditEvents = await json("audit", "--limit", "2");
 
-    expect(told).toMatchObject([
+    expect(auditEvents).toMatchObject([
       { method: "SetIncidentMode", reason_admin: "ended" },
       { method: "SetIncidentMode", reason_admin: "max_staleness 1000 ms for 600 s" },
     ]);
     expect(set).toMatchObject({ running: true, effective_within_ms: 3503 });
     expect(during).toMatchObject({ max_staleness_ms: 1000, incident: true });
-    expect(shown).toEqual({
+    expect(incident).toEqual({
       running: true,
       max_staleness_ms: 1000,
       stop_caching: false,

@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { subjectsOf } from "#server/cli/probe/issuer.js";
+import { subjectPerPartition } from "#server/cli/probe/issuer.js";
 import { PROBE_INSTRUMENTS } from "#server/cli/probe/probe-metrics.js";
 import { credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -60,9 +60,8 @@ function start(targets: readonly string[], ...options: readonly string[]): Child
   return child;
 }
 
-/** Counts the active sessions that this test's probe has created. */
-async function left(): Promise<number> {
-  const subjects = subjectsOf(TENANT, subject);
+async function countActiveSessions(): Promise<number> {
+  const subjects = subjectPerPartition(TENANT, subject);
   const pages = await Promise.all(
     subjects.map((name) => auditor.list({ tenantId: TENANT, subject: name })),
   );
@@ -86,10 +85,10 @@ describe("coatcheck probe", () => {
     const summary = child.stdout.trimEnd().split("\n").at(-1) ?? "";
     expect(JSON.parse(summary)).toMatchObject({ exceeded: 0, latency_ms: {} });
     expectMetrics(text);
-    const said = child.stdout + child.stderr + text;
-    expect(said).not.toMatch(/ccr?1_/);
-    expect(said).not.toContain(PROBE.key);
-    expect(await left()).toBe(0);
+    const output = child.stdout + child.stderr + text;
+    expect(output).not.toMatch(/ccr?1_/);
+    expect(output).not.toContain(PROBE.key);
+    expect(await countActiveSessions()).toBe(0);
   });
 
   it("exits with 1 if a cache accepts a revoked session for longer than the staleness bound", async () => {
@@ -104,7 +103,7 @@ describe("coatcheck probe", () => {
     expect(child.stderr).toMatch(
       /^A cache accepted a revoked session for longer than the staleness bound in 1 of \d+ rounds\.\n$/,
     );
-    expect(await left()).toBe(0);
+    expect(await countActiveSessions()).toBe(0);
   });
 
   it("reports unmeasured rounds and exits with 3 if the authority is unreachable", async () => {
@@ -122,15 +121,15 @@ describe("coatcheck probe", () => {
     await child.waitForLine(/ within bound /, START_MS);
     // The next create request arrives, but its response does not reach the probe.
     proxy.stall("server-to-client");
-    await eventually(async () => (await left()) > 0);
+    await eventually(async () => (await countActiveSessions()) > 0);
     proxy.cut();
     await child.waitForLine(/ not measured .* cannot create a session/);
     proxy.heal();
-    const told = child.stdout.length;
-    await eventually(() => child.stdout.slice(told).includes(" within bound "));
+    const outputLength = child.stdout.length;
+    await eventually(() => child.stdout.slice(outputLength).includes(" within bound "));
 
     expect(await child.kill("SIGTERM")).toEqual({ code: 0, signal: null });
-    expect(await left()).toBe(0);
+    expect(await countActiveSessions()).toBe(0);
   });
 });
 

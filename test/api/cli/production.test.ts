@@ -26,7 +26,7 @@ async function start(env: Record<string, string> = {}): Promise<{ child: Child; 
 async function statusOf(client: Client, path: string): Promise<string> {
   const options = { deadline: Date.now() + 20_000 };
   return await new Promise((resolve) => {
-    const call = client.makeBidiStreamRequest(path, asIs, asIs, new Metadata(), options);
+    const call = client.makeBidiStreamRequest(path, identity, identity, new Metadata(), options);
     call.on("data", () => undefined);
     call.on("error", (error: ServiceError) => {
       resolve(status[error.code]);
@@ -120,6 +120,6 @@ describe("an authority process with default settings", () => {
   });
 });
 
-function asIs(bytes: Buffer): Buffer {
+function identity(bytes: Buffer): Buffer {
   return bytes;
 }

@@ -12,15 +12,15 @@ export const KEYS = { support: newServiceKey(), shop: newServiceKey() };
 /** The name in the client certificate of the console's caller. */
 export const SUPPORT_URI = "spiffe://example.org/support";
 
-type Rights = Pick<TestCaller, "roles" | "tenants">;
+type Permissions = Pick<TestCaller, "roles" | "tenants">;
 
 /** An authority with the callers `support` and `shop`. */
 interface ConsoleAuthority {
   readonly authority: Authority;
   /** Starts an SDK as the caller `shop`. */
-  service(clientName: string, more?: object): SessionClient;
-  /** Replaces the rights of `support`. */
-  grant(rights: Rights): void;
+  service(clientName: string, overrides?: object): SessionClient;
+  /** Replaces the permissions of `support`. */
+  grant(permissions: Permissions): void;
 }
 
 /** Starts an authority for the current test. `support` begins as an admin of all tenants. */
@@ -33,18 +33,23 @@ export async function startConsoleAuthority(
   });
   return {
     authority,
-    service: (clientName, more) =>
-      deployment.sdk(authority, { serviceKey: KEYS.shop, clientName, deadlineMs: 30_000, ...more }),
-    grant: (rights) => {
-      authority.reconfigure(configuration(rights));
+    service: (clientName, overrides) =>
+      deployment.sdk(authority, {
+        serviceKey: KEYS.shop,
+        clientName,
+        deadlineMs: 30_000,
+        ...overrides,
+      }),
+    grant: (permissions) => {
+      authority.reconfigure(configuration(permissions));
     },
   };
 }
 
-function configuration(rights: Rights): object {
+function configuration(permissions: Permissions): object {
   return {
     ...callersSection([
-      { name: "support", ...rights, key: KEYS.support, uris: [SUPPORT_URI] },
+      { name: "support", ...permissions, key: KEYS.support, uris: [SUPPORT_URI] },
       { name: "shop", roles: ["issuer", "validator", "revoker"], tenants: "*", key: KEYS.shop },
     ]),
     policies: {
@@ -54,7 +59,6 @@ function configuration(rights: Rights): object {
   };
 }
 
-/** A running `coatcheck console`. */
 export interface RunningConsole {
   readonly child: Child;
   readonly link: string;

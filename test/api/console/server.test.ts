@@ -14,13 +14,13 @@ import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { KEYS, type RunningConsole, startConsole, startConsoleAuthority } from "./deployment.js";
 
-interface Sent {
+interface SendOptions {
   readonly method?: string;
   readonly headers?: OutgoingHttpHeaders;
   readonly body?: string;
 }
 
-async function send(port: number, path: string, { body, ...sent }: Sent = {}) {
+async function send(port: number, path: string, { body, ...sent }: SendOptions = {}) {
   const outgoing = request({
     host: "127.0.0.1",
     port,
@@ -58,7 +58,7 @@ describe("the console's server", () => {
     const { port, secret, headers, shop } = await start();
     const { session } = await shop.create({ subject: "ada" });
     const body = JSON.stringify(REVOKE);
-    const refused: [number, Sent][] = [
+    const refused: [number, SendOptions][] = [
       [401, {}],
       [401, { headers: { authorization: `Bearer ${secret}` } }],
       [401, { headers: { cookie: headers.authorization } }],
@@ -109,7 +109,7 @@ describe("the console's server", () => {
     const rebound = { method: "GET", headers: { host: "example.org" } };
     expect((await send(port, "/", rebound)).status).toBe(403);
 
-    // A connection that is let in gets a response, if only a timeout.
+    // An accepted connection always gets a response, at least a timeout.
     const sockets = Array.from({ length: 70 }, () => connect(port, "127.0.0.1"));
     const firstToEnd = await Promise.race(sockets.map((socket) => text(socket).catch(() => "")));
     for (const socket of sockets) socket.destroy();

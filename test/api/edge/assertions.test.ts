@@ -14,7 +14,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { listeningPort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { BOUND_MS, ISSUER, startWorld, verdict, type World } from "./deployment.js";
+import { BOUND_MS, ISSUER, outcomeOf, startWorld, type World } from "./deployment.js";
 
 function verifierOf({ url }: Pick<World, "url">, options: Partial<VerifierOptions> = {}) {
   return createAssertionVerifier({
@@ -25,12 +25,18 @@ function verifierOf({ url }: Pick<World, "url">, options: Partial<VerifierOption
   });
 }
 
-function at(wallMs: number): Pick<VerifierOptions, "clock"> {
+function clockAt(wallMs: number): Pick<VerifierOptions, "clock"> {
   return { clock: { ...systemClock, wallMs: () => wallMs } };
 }
 
-async function mint({ ask }: World, token: string, rule = "orders"): Promise<string> {
-  return (await ask(rule, token)).headers.get("x-session-assertion") ?? expect.fail("refused");
+async function fetchAssertion(
+  { forwardAuth }: World,
+  token: string,
+  rule = "orders",
+): Promise<string> {
+  return (
+    (await forwardAuth(rule, token)).headers.get("x-session-assertion") ?? expect.fail("refused")
+  );
 }
 
 function expiryOf(assertion: string): number {
@@ -45,20 +51,22 @@ describe("a signed assertion from the edge (S-63)", () => {
   ])(
     "is rejected for a revoked session after the staleness bound plus the clock tolerance: $entry cache entry, $clockToleranceMs ms",
     async ({ ageMs, clockToleranceMs }) => {
-      const world = await startWorld();
-      const token = await world.logIn();
-      await world.ask("user", token);
-      world.line.cut();
-      await world.sessions.revoke({ token });
+      const setup = await startWorld();
+      const token = await setup.logIn();
+      await setup.forwardAuth("user", token);
+      setup.line.cut();
+      await setup.sessions.revoke({ token });
       const refusedAtMs = Date.now() + BOUND_MS + clockToleranceMs;
-      world.clock.shiftMs += ageMs;
+      setup.clock.shiftMs += ageMs;
 
-      const assertion = await mint(world, token);
+      const assertion = await fetchAssertion(setup, token);
 
-      expect(await verifierOf(world, { clock: world.clock })(assertion)).toMatchObject({
+      expect(await verifierOf(setup, { clock: setup.clock })(assertion)).toMatchObject({
         claims: { sub: "ada", sid: token.slice(4, 28) },
       });
-      expect(await verifierOf(world, { ...at(refusedAtMs), clockToleranceMs })(assertion)).toEqual({
+      expect(
+        await verifierOf(setup, { ...clockAt(refusedAtMs), clockToleranceMs })(assertion),
+      ).toEqual({
         kind: "invalid",
         outcome: "expired",
       });
@@ -68,22 +76,22 @@ describe("a signed assertion from the edge (S-63)", () => {
   it.for([{ cache_entries_max: 100 }, { cache_entries_max: 0 }])(
     "expires no later than its session, with the edge setting %j",
     async (keys) => {
-      const world = await startWorld(keys);
-      const { token, session } = await world.sessions.create({
+      const setup = await startWorld(keys);
+      const { token, session } = await setup.sessions.create({
         subject: "ada",
         absoluteTimeoutMs: 20_000,
       });
 
-      expect(expiryOf(await mint(world, token.reveal()))).toBeLessThanOrEqual(
+      expect(expiryOf(await fetchAssertion(setup, token.reveal()))).toBeLessThanOrEqual(
         session.absoluteExpiresAtMs,
       );
     },
   );
 
   it("is not issued if the validation result may not be cached", async () => {
-    const { ask, logIn, authority, clock, complaints } = await startWorld();
+    const { forwardAuth, logIn, authority, clock, loggedCauses } = await startWorld();
     const token = await logIn();
-    expect(await verdict(ask("orders", token))).toBe("200 ada");
+    expect(await outcomeOf(forwardAuth("orders", token))).toBe("200 ada");
 
     await runCli([
       "--target",
@@ -98,31 +106,31 @@ describe("a signed assertion from the edge (S-63)", () => {
     // The authority may grant one more lease before it learns that incident mode is on.
     await eventually(async () => {
       clock.shiftMs += BOUND_MS;
-      return (await verdict(ask("orders", token))) === "503 unavailable";
+      return (await outcomeOf(forwardAuth("orders", token))) === "503 unavailable";
     });
-    expect(complaints).toContainEqual(
+    expect(loggedCauses).toContainEqual(
       expect.stringContaining("validation result is not cacheable"),
     );
-    expect(await verdict(ask("user", token))).toBe("200 ada");
+    expect(await outcomeOf(forwardAuth("user", token))).toBe("200 ada");
   });
 
   it("is issued per rule, and is reissued with a later expiry if the lease is about to end", async () => {
-    const world = await startWorld({
+    const setup = await startWorld({
       rules: { orders: { audience: "orders" }, mail: { audience: "mail" } },
     });
-    const token = await world.logIn();
-    const endMs = expiryOf(await mint(world, token));
-    expect(decodeJwt(await mint(world, token, "mail")).aud).toBe("mail");
+    const token = await setup.logIn();
+    const endMs = expiryOf(await fetchAssertion(setup, token));
+    expect(decodeJwt(await fetchAssertion(setup, token, "mail")).aud).toBe("mail");
 
-    world.clock.shiftMs = endMs - 200 - Date.now();
+    setup.clock.shiftMs = endMs - 200 - Date.now();
 
-    expect(expiryOf(await mint(world, token))).toBeGreaterThan(endMs + 1_000);
+    expect(expiryOf(await fetchAssertion(setup, token))).toBeGreaterThan(endMs + 1_000);
   });
 
   it("is signed once per lease and reused, then signed again for the next lease", async () => {
     const { session } = await (await startWorld()).sessions.create({ subject: "ada" });
     const signer = new Signer(ISSUER, [generateKeyPairSync("ed25519").privateKey]);
-    const statement = {
+    const input = {
       rule: "orders",
       audience: "orders",
       identity: identityOf(session, []),
@@ -130,21 +138,21 @@ describe("a signed assertion from the edge (S-63)", () => {
     };
 
     const signed = [3_000, 3_001, 4_000, 2_000].map((expiresAtMs) =>
-      signer.sign(session, { ...statement, expiresAtMs }),
+      signer.sign(session, { ...input, expiresAtMs }),
     );
 
     expect((await Promise.all(signed)).map(expiryOf)).toEqual([3_000, 3_000, 4_000, 2_000]);
   });
 
   it("stays verifiable while the signing key is rotated under load, until its key is removed", async () => {
-    const world = await startWorld();
-    const token = await world.logIn();
-    const verify = verifierOf(world, { keysMaxAgeMs: 100 });
-    const old = await mint(world, token);
+    const setup = await startWorld();
+    const token = await setup.logIn();
+    const verify = verifierOf(setup, { keysMaxAgeMs: 100 });
+    const old = await fetchAssertion(setup, token);
     const seen = { kinds: new Set<string>(), keys: new Set<unknown>(), calls: 0, isOver: false };
     const load = Array.from({ length: 8 }, async () => {
       while (!seen.isOver) {
-        const assertion = await mint(world, token);
+        const assertion = await fetchAssertion(setup, token);
         seen.kinds.add((await verify(assertion)).kind);
         seen.keys.add(decodeProtectedHeader(assertion).kid);
         seen.calls += 1;
@@ -152,7 +160,7 @@ describe("a signed assertion from the edge (S-63)", () => {
     });
 
     for (const files of [["a.pem", "b.pem"], ["b.pem", "a.pem"], ["b.pem"]]) {
-      world.configure({ assertions: { issuer: ISSUER, key_files: files } });
+      setup.configure({ assertions: { issuer: ISSUER, key_files: files } });
       // The JWT library expires its cached keys by the system clock, so real time has to pass.
       const [sinceMs, calls] = [Date.now(), seen.calls];
       await eventually(() => seen.calls > calls + 200 && Date.now() > sinceMs + 500);
@@ -167,24 +175,24 @@ describe("a signed assertion from the edge (S-63)", () => {
 
 describe("the assertion verifier (S-63)", () => {
   it("rejects a JWT with alg none, an HMAC signature, no expiry, or the wrong audience, issuer, type or key", async () => {
-    const world = await startWorld();
-    const genuine = await mint(world, await world.logIn());
-    const own = createPrivateKey(readFileSync(join(world.folder, "a.pem")));
-    const other = createPrivateKey(readFileSync(join(world.folder, "b.pem")));
+    const setup = await startWorld();
+    const genuine = await fetchAssertion(setup, await setup.logIn());
+    const signingKey = createPrivateKey(readFileSync(join(setup.folder, "a.pem")));
+    const other = createPrivateKey(readFileSync(join(setup.folder, "b.pem")));
     const published = Buffer.from(
-      createPublicKey(own).export({ format: "jwk" }).x ?? "",
+      createPublicKey(signingKey).export({ format: "jwk" }).x ?? "",
       "base64url",
     );
     async function sign(
       claims: object,
       header = {},
-      key: typeof own | Buffer = own,
+      key: typeof signingKey | Buffer = signingKey,
     ): Promise<string> {
       return await new SignJWT(Object.assign(decodeJwt(genuine), claims))
         .setProtectedHeader({ ...decodeProtectedHeader(genuine), alg: "EdDSA", ...header })
         .sign(key);
     }
-    const verify = verifierOf(world);
+    const verify = verifierOf(setup);
     const forged = {
       none: new UnsecuredJWT(decodeJwt(genuine)).encode(),
       hmac: await sign({}, { alg: "HS256" }, published),
@@ -199,25 +207,26 @@ describe("the assertion verifier (S-63)", () => {
     for (const [what, assertion] of Object.entries(forged)) {
       expect(await verify(assertion), what).toEqual({ kind: "invalid", outcome: "refused" });
     }
-    expect(await (await fetch(`${world.url}/.well-known/jwks.json`)).text()).not.toContain('"d"');
+    expect(await (await fetch(`${setup.url}/.well-known/jwks.json`)).text()).not.toContain('"d"');
   });
 
   it("checks expiry to the millisecond, and returns unavailable if it has no keys or its clock is behind", async () => {
-    const world = await startWorld();
-    const assertion = await mint(world, await world.logIn());
+    const setup = await startWorld();
+    const assertion = await fetchAssertion(setup, await setup.logIn());
     const endMs = expiryOf(assertion);
 
-    expect((await verifierOf(world, at(endMs - 1))(assertion)).kind).toBe("valid");
-    expect((await verifierOf(world, at(endMs + 1))(assertion)).kind).toBe("invalid");
+    expect((await verifierOf(setup, clockAt(endMs - 1))(assertion)).kind).toBe("valid");
+    expect((await verifierOf(setup, clockAt(endMs + 1))(assertion)).kind).toBe("invalid");
     expect(
-      (await verifierOf(world, { ...at(endMs + 999), clockToleranceMs: 1_000 })(assertion)).kind,
+      (await verifierOf(setup, { ...clockAt(endMs + 999), clockToleranceMs: 1_000 })(assertion))
+        .kind,
     ).toBe("valid");
-    expect(await verifierOf(world, at(endMs - 2 * BOUND_MS))(assertion)).toEqual({
+    expect(await verifierOf(setup, clockAt(endMs - 2 * BOUND_MS))(assertion)).toEqual({
       kind: "unavailable",
       reason: "clock",
     });
-    await world.edge.close();
-    expect(await verifierOf(world)(assertion)).toEqual({ kind: "unavailable", reason: "keys" });
+    await setup.edge.close();
+    expect(await verifierOf(setup)(assertion)).toEqual({ kind: "unavailable", reason: "keys" });
   });
 
   it("fetches an unavailable key set at most once per second, however many assertions arrive", async () => {

@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { ISSUER, startWorld, verdict } from "./deployment.js";
+import { ISSUER, outcomeOf, startWorld } from "./deployment.js";
 
 describe("the edge's configuration file", () => {
   it.for<[object, string]>([
@@ -35,40 +35,42 @@ describe("the edge's configuration file", () => {
     [{ login: { url: "javascript:alert(1)" } }, "a path such as /login"],
     [{ login: { url: "/login\r\nx: y" } }, "a path such as /login"],
     [{ login: { url: "/login", return_parameter: "a&b" } }, "login.return_parameter"],
-  ])("is rejected with a message that names the mistake: %j", async ([keys, told]) => {
-    await expect(startWorld(keys)).rejects.toThrow(told);
+  ])("is rejected with a message that names the mistake: %j", async ([keys, message]) => {
+    await expect(startWorld(keys)).rejects.toThrow(message);
   });
 
   it("picks up a signing key file that is replaced in place or created later", async () => {
     const { url, folder, edge, configure } = await startWorld();
-    async function published(): Promise<string> {
+    async function publishedKeys(): Promise<string> {
       return await (await fetch(`${url}/.well-known/jwks.json`)).text();
     }
-    const first = await published();
+    const first = await publishedKeys();
 
     configure({ assertions: { issuer: ISSUER, key_files: ["late.pem"] } });
     copyFileSync(join(folder, "b.pem"), join(folder, "late.pem"));
     edge.reload();
-    expect(await published()).not.toBe(first);
+    expect(await publishedKeys()).not.toBe(first);
 
     // The key is replaced twice, because the first reload could still be caused by the earlier
     // change to the configuration file.
     for (const name of ["a.pem", "b.pem"]) {
-      const before = await published();
+      const before = await publishedKeys();
       copyFileSync(join(folder, name), join(folder, "late.pem"));
-      await eventually(async () => (await published()) !== before);
+      await eventually(async () => (await publishedKeys()) !== before);
     }
   });
 
   it("is reloaded when it changes, but a change that needs a restart is logged and not applied", async () => {
-    const { ask, logIn, configure, complaints } = await startWorld();
+    const { forwardAuth, logIn, configure, loggedCauses } = await startWorld();
     const token = await logIn();
 
     configure({ rules: { user: { min_aal: 2 } } });
     configure({ tenant: "globex" });
 
-    expect(await verdict(ask("user", token))).toBe("403 insufficient-aal");
-    expect(complaints).toEqual([expect.stringContaining("restart the edge to apply this change")]);
+    expect(await outcomeOf(forwardAuth("user", token))).toBe("403 insufficient-aal");
+    expect(loggedCauses).toEqual([
+      expect.stringContaining("restart the edge to apply this change"),
+    ]);
   });
 });
 
@@ -113,7 +115,7 @@ describe("an edge", () => {
 
     process.kill(child.pid, "SIGHUP");
 
-    expect(await verdict(fetch(`http://${address}/v1/me/user`))).toBe("401 no-token");
+    expect(await outcomeOf(fetch(`http://${address}/v1/me/user`))).toBe("401 no-token");
     await child.kill("SIGTERM");
     expect((await child.exited).code).toBe(0);
   });

@@ -12,7 +12,7 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 
-/** The bound L, long enough for a busy machine. Time is shifted, and nobody waits for it. */
+/** The bound L, long enough for a busy machine. Tests shift the clock instead of waiting. */
 export const BOUND_MS = 30_000;
 export const ISSUER = "https://shop.example";
 
@@ -26,7 +26,7 @@ const FILE = {
   assertions: { issuer: ISSUER, key_files: ["a.pem"] },
 };
 
-/** An authority, and an edge whose line to it can be cut. All end with the test. */
+/** An authority, and an edge that reaches it through a TCP proxy. All stop after the test. */
 export interface World {
   readonly authority: Instance;
   readonly edge: Edge;
@@ -38,13 +38,13 @@ export interface World {
   /** The client of another service. */
   readonly sessions: SessionClient;
   /** The `why` of each warning and error in the edge's log. */
-  readonly complaints: readonly unknown[];
-  /** Writes the file with these keys changed, and has it read. */
-  readonly configure: (keys: object) => void;
+  readonly loggedCauses: readonly unknown[];
+  /** Rewrites the edge's file with these overrides, and reloads it. */
+  readonly configure: (overrides: object) => void;
   /** Creates a session, and returns its token. */
   readonly logIn: (options?: CreateOptions) => Promise<string>;
-  /** Asks as a proxy does, for a GET with this cookie. */
-  readonly ask: (
+  /** Checks a GET that has this token in its cookie. */
+  readonly forwardAuth: (
     rule: string,
     token?: string,
     headers?: Record<string, string>,
@@ -52,7 +52,7 @@ export interface World {
 }
 
 export async function startWorld(
-  keys: object = {},
+  overrides: object = {},
   options: Partial<EdgeOptions> = {},
 ): Promise<World> {
   const folder = deployment.folder();
@@ -64,7 +64,7 @@ export async function startWorld(
     );
   }
   writeFileSync(join(folder, "empty"), "");
-  writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...keys }));
+  writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...overrides }));
   const authority = await deployment.startAuthority({
     maxStalenessMs: BOUND_MS,
     limits: { missesPerSessionMax: 3 },
@@ -76,17 +76,17 @@ export async function startWorld(
   const line = await deployment.startProxy(authority);
   const sessions = deployment.sdk(authority, { deadlineMs: 30_000, clientName: "login" });
   const clock = new ShiftedClock();
-  const complaints: unknown[] = [];
-  const any = { host: "127.0.0.1", port: 0 };
+  const loggedCauses: unknown[] = [];
+  const anyPort = { host: "127.0.0.1", port: 0 };
   const edge = deployment.use(
     await startEdge({
       configurationPath,
       authority: { credentials: "plaintext", deadlineMs: 30_000, target: line.address },
-      listen: { http: any, metrics: any },
+      listen: { http: anyPort, metrics: anyPort },
       log: {
         ...silentLog,
-        warn: ({ why }) => complaints.push(why),
-        error: ({ why }) => complaints.push(why),
+        warn: ({ why }) => loggedCauses.push(why),
+        error: ({ why }) => loggedCauses.push(why),
       },
       clock,
       ...options,
@@ -95,13 +95,14 @@ export async function startWorld(
   const url = `http://${edge.addresses.http ?? ""}`;
   await eventually(async () => (await scrape(edge)).includes('state{state="fresh"} 1'));
   return {
-    ...{ authority, edge, url, folder, line, clock, sessions, complaints },
-    configure(changed) {
-      writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...changed }));
+    ...{ authority, edge, url, folder, line, clock, sessions, loggedCauses },
+    configure(newOverrides) {
+      writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...newOverrides }));
       edge.reload();
     },
-    logIn: async (created = { subject: "ada" }) => (await sessions.create(created)).token.reveal(),
-    ask: (rule, token = "", headers = {}) =>
+    logIn: async (createOptions = { subject: "ada" }) =>
+      (await sessions.create(createOptions)).token.reveal(),
+    forwardAuth: (rule, token = "", headers = {}) =>
       fetch(`${url}/v1/auth/${rule}`, {
         headers: { "x-forwarded-method": "GET", cookie: `__Host-session=${token}`, ...headers },
       }),
@@ -113,8 +114,8 @@ export async function scrape({ addresses }: Edge): Promise<string> {
 }
 
 /** Returns the status, and the subject or the code of the refusal: `200 ada`, `401 revoked`. */
-export async function verdict(asked: Promise<Response>): Promise<string> {
-  const response = await asked;
+export async function outcomeOf(request: Promise<Response>): Promise<string> {
+  const response = await request;
   const code = /"code":"([a-z-]+)"/.exec(await response.text())?.[1];
   return `${response.status} ${code ?? response.headers.get("x-session-subject") ?? ""}`.trim();
 }

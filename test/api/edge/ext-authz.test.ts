@@ -8,7 +8,7 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { startWorld } from "./deployment.js";
 
-interface Checked {
+interface CheckResponse {
   readonly status: { readonly code: number };
   readonly okResponse?: {
     readonly headers: object[];
@@ -23,12 +23,12 @@ const contract = loadSync("envoy/service/auth/v3/external_auth.proto", {
   defaults: true,
 });
 const { Check } = contract["envoy.service.auth.v3.Authorization"] as {
-  Check: MethodDefinition<object, Checked>;
+  Check: MethodDefinition<object, CheckResponse>;
 };
 
 async function start() {
-  const any = { host: "127.0.0.1", port: 0 };
-  const { edge, logIn } = await startWorld({}, { listen: { grpc: any, metrics: any } });
+  const anyPort = { host: "127.0.0.1", port: 0 };
+  const { edge, logIn } = await startWorld({}, { listen: { grpc: anyPort, metrics: anyPort } });
   const client = deployment.use(
     new Client(edge.addresses.grpc ?? "", credentials.createInsecure()),
   );
@@ -36,7 +36,7 @@ async function start() {
     (
       contextExtensions: object,
       headers: object,
-      done: (error: unknown, checked?: Checked) => void,
+      done: (error: unknown, checked?: CheckResponse) => void,
     ) => {
       const attributes = { contextExtensions, request: { http: { method: "POST", headers } } };
       client.makeUnaryRequest(
@@ -57,15 +57,15 @@ describe("ext_authz", () => {
     const forged = { "x-session-subject": "root", x_session_id: "1", "x-session-role": "admin" };
 
     const user = (await check({ rule: "public" }, { ...forged, cookie }))?.okResponse;
-    const nobody = (await check({ rule: "public" }, forged))?.okResponse;
+    const anonymous = (await check({ rule: "public" }, forged))?.okResponse;
 
     expect(user?.headers).toContainEqual({
       header: { key: "x-session-subject", value: "ada" },
       appendAction: 2,
     });
     expect(user?.headersToRemove).not.toContain("x-session-subject");
-    expect(nobody?.headers).toEqual([]);
-    expect(nobody?.headersToRemove).toEqual(expect.arrayContaining(Object.keys(forged)));
+    expect(anonymous?.headers).toEqual([]);
+    expect(anonymous?.headersToRemove).toEqual(expect.arrayContaining(Object.keys(forged)));
   });
 
   it("overrides a service's CDN caching headers if it sets a cookie", async () => {
@@ -95,7 +95,7 @@ describe("ext_authz", () => {
     });
   });
 
-  it("refuses by the status that Envoy goes by, also where no rule is named", async () => {
+  it("refuses with the gRPC status that Envoy acts on, even if no rule is named", async () => {
     const { check, cookie } = await start();
     const rows = [
       [{ rule: "user" }, {}, status.UNAUTHENTICATED, 401],

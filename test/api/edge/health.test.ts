@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { bearer, callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { scrape, startWorld, verdict } from "./deployment.js";
+import { outcomeOf, scrape, startWorld } from "./deployment.js";
 
 const KEY = newServiceKey();
 const ANY = { host: "127.0.0.1", port: 0 };
@@ -19,7 +19,7 @@ async function get(address: string | undefined, path: string): Promise<string> {
 }
 
 /** Starts an edge with a service key, and an authority with a short bound, so that Syncs are frequent. */
-async function startKeyed() {
+async function startWithServiceKey() {
   const roles = ["validator", "admin"];
   const file = deployment.configurationFile(
     callersSection([{ name: "edge", roles, tenants: "*", key: KEY }]),
@@ -36,19 +36,19 @@ async function startKeyed() {
     credentials: "plaintext",
     serviceKeyFile: keyPath,
   } as const;
-  const world = await startWorld({}, { listen, authority: connection });
+  const setup = await startWorld({}, { listen, authority: connection });
   async function untilReadiness(expected: RegExp): Promise<void> {
     await eventually(async () => {
-      expect(await get(world.edge.addresses.health, "/readyz")).toMatch(expected);
+      expect(await get(setup.edge.addresses.health, "/readyz")).toMatch(expected);
       return true;
     });
   }
-  return { ...world, authority, line, keyPath, untilReadiness };
+  return { ...setup, authority, line, keyPath, untilReadiness };
 }
 
 describe("the edge's health endpoints", () => {
   it("report an unreachable authority on /readyz only, until it is back", async () => {
-    const { edge, line, untilReadiness } = await startKeyed();
+    const { edge, line, untilReadiness } = await startWithServiceKey();
     const { http, health } = edge.addresses;
     expect(await get(http, "/readyz")).toBe("200 ok");
 
@@ -63,7 +63,7 @@ describe("the edge's health endpoints", () => {
   });
 
   it("report a refused service key, until its file is corrected", async () => {
-    const { keyPath, untilReadiness } = await startKeyed();
+    const { keyPath, untilReadiness } = await startWithServiceKey();
 
     writeFileSync(keyPath, newServiceKey());
     await untilReadiness(/^503 cannot validate sessions: caller-unknown/);
@@ -73,7 +73,7 @@ describe("the edge's health endpoints", () => {
   });
 
   it("stay ready while incident mode has stopped caching", async () => {
-    const { edge, authority, clock, untilReadiness } = await startKeyed();
+    const { edge, authority, clock, untilReadiness } = await startWithServiceKey();
     const admin = deployment.use(
       new AdminServiceClient(authority.address, credentials.createInsecure()),
     );
@@ -94,10 +94,10 @@ describe("the edge's health endpoints", () => {
   });
 
   it("report a drain while a request in flight finishes", async () => {
-    const { edge, line, ask, logIn } = await startWorld({}, { listen });
+    const { edge, line, forwardAuth, logIn } = await startWorld({}, { listen });
     const token = await logIn();
     line.stall("both");
-    const asked = verdict(ask("user", token));
+    const request = outcomeOf(forwardAuth("user", token));
     await eventually(async () => /in_flight\S* 1/.test(await scrape(edge)));
 
     const closed = edge.close();
@@ -105,7 +105,7 @@ describe("the edge's health endpoints", () => {
     expect(await get(edge.addresses.health, "/readyz")).toBe("503 shutting down");
     expect(await get(edge.addresses.health, "/livez")).toBe("200 ok");
     line.heal();
-    expect(await asked).toBe("200 ada");
+    expect(await request).toBe("200 ada");
     await closed;
   });
 

@@ -2,7 +2,7 @@ import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, it } from "vitest";
 
 import { eventually } from "../../kit/time/eventually.js";
-import { BOUND_MS, scrape, startWorld, verdict } from "./deployment.js";
+import { BOUND_MS, outcomeOf, scrape, startWorld } from "./deployment.js";
 
 function identityIn({ headers }: Response): Record<string, string> {
   return Object.fromEntries([...headers].filter(([name]) => name.startsWith("x-session-")));
@@ -10,15 +10,15 @@ function identityIn({ headers }: Response): Record<string, string> {
 
 describe("forward-auth", () => {
   it("always returns the same identity headers, escaped, and empty without a session (S-62)", async () => {
-    const { ask, logIn } = await startWorld();
+    const { forwardAuth, logIn } = await startWorld();
     const token = await logIn({
       ...{ subject: " adä%{x}", clientId: "web", actor: "help@desk", aal: 2, amr: ["pwd", "otp"] },
       ...{ authenticatedAtMs: 1_700_000_000_900, attributes: { locale: "de&x=1", cart: "hat" } },
     });
 
-    const told = identityIn(await ask("user", token));
+    const identity = identityIn(await forwardAuth("user", token));
 
-    expect(told).toEqual({
+    expect(identity).toEqual({
       "x-session-id": token.slice(4, 28),
       "x-session-subject": "%20ad%C3%A4%25%7Bx%7D",
       "x-session-tenant": "acme",
@@ -30,8 +30,8 @@ describe("forward-auth", () => {
       "x-session-attributes": "locale=de%26x%3D1",
       "x-session-assertion": "",
     });
-    expect(identityIn(await ask("public", "", told))).toEqual(
-      Object.fromEntries(Object.keys(told).map((name) => [name, ""])),
+    expect(identityIn(await forwardAuth("public", "", identity))).toEqual(
+      Object.fromEntries(Object.keys(identity).map((name) => [name, ""])),
     );
   });
 
@@ -45,7 +45,7 @@ describe("forward-auth", () => {
       },
       ...{ otp: { required_amr: ["otp"] }, tv: { clients: ["tv"] }, other: { tenant: "globex" } },
     };
-    const { ask, logIn } = await startWorld({ rules });
+    const { forwardAuth, logIn } = await startWorld({ rules });
     const [weak, visitor] = [await logIn(), await logIn({ anonymous: true })];
     const good = await logIn({
       subject: "bob",
@@ -55,29 +55,31 @@ describe("forward-auth", () => {
       authenticatedAtMs: Date.now(),
     });
 
-    expect(await verdict(ask("user"))).toBe("401 no-token");
-    expect(await verdict(ask("user", visitor))).toBe("401 anonymous");
-    expect(await verdict(ask("cart", visitor))).toBe("200");
-    expect(await verdict(ask("cart"))).toBe("401 no-token");
-    expect(await verdict(ask("strong?/v1/auth/user", weak))).toBe("403 insufficient-aal");
-    expect(await verdict(ask("recent", weak))).toBe("403 authentication-too-old");
-    expect(await verdict(ask("otp", weak))).toBe("403 insufficient-aal");
-    expect(await verdict(ask("tv", weak))).toBe("403 wrong-client");
-    expect(await verdict(ask("other", good))).toBe("401 not-found");
+    expect(await outcomeOf(forwardAuth("user"))).toBe("401 no-token");
+    expect(await outcomeOf(forwardAuth("user", visitor))).toBe("401 anonymous");
+    expect(await outcomeOf(forwardAuth("cart", visitor))).toBe("200");
+    expect(await outcomeOf(forwardAuth("cart"))).toBe("401 no-token");
+    expect(await outcomeOf(forwardAuth("strong?/v1/auth/user", weak))).toBe("403 insufficient-aal");
+    expect(await outcomeOf(forwardAuth("recent", weak))).toBe("403 authentication-too-old");
+    expect(await outcomeOf(forwardAuth("otp", weak))).toBe("403 insufficient-aal");
+    expect(await outcomeOf(forwardAuth("tv", weak))).toBe("403 wrong-client");
+    expect(await outcomeOf(forwardAuth("other", good))).toBe("401 not-found");
     for (const rule of ["strong", "recent", "otp", "tv"]) {
-      expect(await verdict(ask(rule, good))).toBe("200 bob");
+      expect(await outcomeOf(forwardAuth(rule, good))).toBe("200 bob");
     }
   });
 
   it("responds with 503 to an unknown rule or a missing method, and logs each cause once", async () => {
-    const { ask, logIn, complaints, edge } = await startWorld();
+    const { forwardAuth, logIn, loggedCauses, edge } = await startWorld();
     const token = await logIn();
 
-    expect(await verdict(ask("constructor", token))).toBe("503 unavailable");
-    expect(await verdict(ask("", token))).toBe("503 unavailable");
-    expect(await verdict(ask("user", token, { "x-forwarded-method": "" }))).toBe("503 unavailable");
+    expect(await outcomeOf(forwardAuth("constructor", token))).toBe("503 unavailable");
+    expect(await outcomeOf(forwardAuth("", token))).toBe("503 unavailable");
+    expect(await outcomeOf(forwardAuth("user", token, { "x-forwarded-method": "" }))).toBe(
+      "503 unavailable",
+    );
 
-    expect(complaints).toEqual([
+    expect(loggedCauses).toEqual([
       "the proxy requested a rule that is not in the edge's configuration file",
       "the proxy did not name a rule, and proxy.default_rule is not set",
       "the proxy did not send the X-Forwarded-Method header",
@@ -88,23 +90,23 @@ describe("forward-auth", () => {
   });
 
   it("rejects an X-Forwarded-Uri that does not begin with a slash", async () => {
-    const { ask } = await startWorld();
+    const { forwardAuth } = await startWorld();
 
-    expect(await verdict(ask("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
-    expect(await verdict(ask("public", "", { "x-forwarded-uri": "http://a/payment" }))).toBe(
-      "400 bad-request",
-    );
+    expect(await outcomeOf(forwardAuth("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
+    expect(
+      await outcomeOf(forwardAuth("public", "", { "x-forwarded-uri": "http://a/payment" })),
+    ).toBe("400 bad-request");
   });
 
   it("rejects a revoked session and clears its cookie, also in the headers for nginx", async () => {
-    const { ask, logIn, sessions } = await startWorld();
+    const { forwardAuth, logIn, sessions } = await startWorld();
     const token = await logIn();
-    expect(await verdict(ask("user", token))).toBe("200 ada");
+    expect(await outcomeOf(forwardAuth("user", token))).toBe("200 ada");
 
     await sessions.revokeSubject("ada", { reasonUser: "Tschüß 👋" });
-    await eventually(async () => (await verdict(ask("public", token))) === "200");
+    await eventually(async () => (await outcomeOf(forwardAuth("public", token))) === "200");
 
-    const { headers } = await ask("user", token);
+    const { headers } = await forwardAuth("user", token);
     expect(headers.get("set-cookie")).toContain("__Host-session=; Max-Age=0");
     expect(headers.get("x-coatcheck-cookie-1")).toBe(headers.get("set-cookie"));
     expect(JSON.parse(headers.get("x-coatcheck-refusal") ?? "")).toEqual({
@@ -114,37 +116,37 @@ describe("forward-auth", () => {
   });
 
   it("keeps public routes accessible to a browser whose cookie names an unknown session", async () => {
-    const { ask } = await startWorld();
+    const { forwardAuth } = await startWorld();
     let token = await (await startWorld()).logIn();
 
     // This loop makes more requests than the authority's misses_per_session_max allows.
     for (let asked = 0; asked < 8; asked += 1) {
-      const { status, headers } = await ask("public", token);
+      const { status, headers } = await forwardAuth("public", token);
       expect(status).toBe(200);
       if (headers.get("set-cookie")?.startsWith("__Host-session=;") === true) token = "";
     }
   });
 
   it("serves cached sessions during an outage, and responds with 503 after the staleness bound", async () => {
-    const { ask, logIn, line, clock } = await startWorld();
+    const { forwardAuth, logIn, line, clock } = await startWorld();
     const token = await logIn();
-    await ask("user", token);
+    await forwardAuth("user", token);
     line.cut();
-    expect(await verdict(ask("user", token))).toBe("200 ada");
+    expect(await outcomeOf(forwardAuth("user", token))).toBe("200 ada");
 
     clock.shiftMs += BOUND_MS;
 
-    const { status, headers } = await ask("public", token);
+    const { status, headers } = await forwardAuth("public", token);
     expect([status, headers.get("retry-after"), headers.get("set-cookie")]).toEqual([
       503,
       "1",
       null,
     ]);
-    expect(await verdict(ask("public"))).toBe("200");
+    expect(await outcomeOf(forwardAuth("public"))).toBe("200");
   });
 
   it("checks the client's method, host, WebSocket handshake and address, not the proxy's", async () => {
-    const { ask, logIn } = await startWorld({ rules: { user: {}, hook: { csrf: false } } });
+    const { forwardAuth, logIn } = await startWorld({ rules: { user: {}, hook: { csrf: false } } });
     const token = await logIn();
     const bound = await logIn({
       subject: "bob",
@@ -154,39 +156,43 @@ describe("forward-auth", () => {
     const post = { "x-forwarded-method": "POST", "x-forwarded-host": "shop.example" };
     const origin = "https://evil.example";
 
-    expect(await verdict(ask("user", token, { ...post, origin }))).toBe("403 cross-origin");
-    expect(await verdict(ask("user", token, { "sec-websocket-version": "13", origin }))).toBe(
+    expect(await outcomeOf(forwardAuth("user", token, { ...post, origin }))).toBe(
       "403 cross-origin",
     );
-    expect(await verdict(ask("user", token, { ...post, origin: "https://shop.example" }))).toBe(
-      "200 ada",
-    );
-    expect(await verdict(ask("hook", token, { ...post, origin }))).toBe("200 ada");
-    expect(await verdict(ask("user", bound, { "x-forwarded-for": "10.0.0.1, 192.0.2.1" }))).toBe(
-      "200 bob",
-    );
-    expect(await verdict(ask("user", bound, { "x-forwarded-for": "192.0.2.1, 10.0.0.1" }))).toBe(
-      "401 binding-mismatch",
-    );
+    expect(
+      await outcomeOf(forwardAuth("user", token, { "sec-websocket-version": "13", origin })),
+    ).toBe("403 cross-origin");
+    expect(
+      await outcomeOf(forwardAuth("user", token, { ...post, origin: "https://shop.example" })),
+    ).toBe("200 ada");
+    expect(await outcomeOf(forwardAuth("hook", token, { ...post, origin }))).toBe("200 ada");
+    expect(
+      await outcomeOf(forwardAuth("user", bound, { "x-forwarded-for": "10.0.0.1, 192.0.2.1" })),
+    ).toBe("200 bob");
+    expect(
+      await outcomeOf(forwardAuth("user", bound, { "x-forwarded-for": "192.0.2.1, 10.0.0.1" })),
+    ).toBe("401 binding-mismatch");
   });
 
   it("rotates tokens and requires CSRF tokens, as the web adapters do", async () => {
-    const { ask, logIn, clock } = await startWorld({
+    const { forwardAuth, logIn, clock } = await startWorld({
       cookie: { rotate_every: "1m" },
       csrf: { secret_files: ["b.pem"] },
     });
     const token = await logIn();
-    await ask("user", token);
+    await forwardAuth("user", token);
     clock.shiftMs += 60_000;
 
-    const { headers } = await ask("orders", token);
+    const { headers } = await forwardAuth("orders", token);
 
     const [next, csrf = ""] = headers.getSetCookie().map((cookie) => cookie.split(/[=;]/)[1]);
     const post = { "x-forwarded-method": "POST" };
     expect(next).not.toBe(token);
     expect(headers.get("x-session-assertion")).toMatch(/^ey/);
-    expect(await verdict(ask("user", next, post))).toBe("403 csrf-token");
-    expect(await verdict(ask("user", next, { ...post, "x-csrf-token": csrf }))).toBe("200 ada");
+    expect(await outcomeOf(forwardAuth("user", next, post))).toBe("403 csrf-token");
+    expect(await outcomeOf(forwardAuth("user", next, { ...post, "x-csrf-token": csrf }))).toBe(
+      "200 ada",
+    );
   });
 });
 
@@ -199,9 +205,9 @@ describe("the edge's JSON endpoints", () => {
     }
 
     expect(await (await validate(body)).text()).toMatch(/"sub":"ada".*"assertion":"ey/);
-    expect(await verdict(validate('{"token":"cc1_"}'))).toBe("401 malformed");
+    expect(await outcomeOf(validate('{"token":"cc1_"}'))).toBe("401 malformed");
     for (const wrong of ["", "null", '{"token":1}', body + " ".repeat(20_000)]) {
-      expect(await verdict(validate(wrong))).toBe("400 bad-request");
+      expect(await outcomeOf(validate(wrong))).toBe("400 bad-request");
     }
     expect(await (await validate("null")).text()).toContain("at most 16384 bytes (received 4)");
   });
@@ -211,10 +217,10 @@ describe("the edge's JSON endpoints", () => {
     const token = await logIn();
     const headers = { cookie: `__Host-session=${token}` };
     const logout = `${url}/v1/logout/user`;
-    expect(await verdict(fetch(logout, { headers }))).toBe("405 bad-request");
+    expect(await outcomeOf(fetch(logout, { headers }))).toBe("405 bad-request");
     expect(await (await fetch(logout)).text()).toContain("Use the method POST");
     expect(
-      await verdict(
+      await outcomeOf(
         fetch(logout, { method: "POST", headers: { ...headers, origin: "https://evil.example" } }),
       ),
     ).toBe("403 cross-origin");
@@ -240,7 +246,7 @@ describe("the edge's JSON endpoints", () => {
   });
 
   it("serves a valid OpenAPI document whose paths exist, and a page that lists every header", async () => {
-    const { url, ask } = await startWorld();
+    const { url, forwardAuth } = await startWorld();
     const validator = new Validator();
     const page = await (await fetch(`${url}/docs`)).text();
 
@@ -258,7 +264,7 @@ describe("the edge's JSON endpoints", () => {
       }
     }
     expect(page.match(/x-session-[a-z-]+/g)?.sort()).toEqual(
-      Object.keys(identityIn(await ask("public"))),
+      Object.keys(identityIn(await forwardAuth("public"))),
     );
   });
 });

@@ -3,13 +3,13 @@ import { connect } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
-import { startWorld, verdict } from "./deployment.js";
+import { outcomeOf, startWorld } from "./deployment.js";
 
 const GIGABYTE = "content-length: 1000000000";
 const CHUNKED = "transfer-encoding: chunked";
 const ROUTES = ["/v1/validate/user", "/v1/logout/user", "/v1/auth/user", "/healthz", "/none"];
 
-/** Sends a request whose body never ends, and returns all that arrives until the edge hangs up. */
+/** Sends a request whose body never ends, and returns the response once the edge disconnects. */
 async function send(
   address: string | undefined,
   head: readonly string[],
@@ -19,7 +19,7 @@ async function send(
   let received = "";
   socket.on("data", (data) => (received += String(data)));
   socket.write(`${[...head, "host: edge"].join("\r\n")}\r\n\r\n${body}`);
-  // Hanging up on an unread body is a reset.
+  // Closing a connection with an unread body causes a TCP reset.
   await once(socket, "close").catch(() => undefined);
   return received;
 }
@@ -40,7 +40,7 @@ describe("a large request body", () => {
     expect(replies.map((reply) => reply.slice(0, 12))).toEqual(Array(6).fill("HTTP/1.1 413"));
   });
 
-  it("does not keep a proxy that passes on an upload's length from its decision", async () => {
+  it("still gets a decision if a proxy forwards only its Content-Length", async () => {
     const { edge, logIn } = await startWorld();
     const head = [`authorization: Bearer ${await logIn()}`, "x-forwarded-method: POST", GIGABYTE];
 
@@ -58,6 +58,6 @@ describe("a large request body", () => {
 
     const reply = fetch(`${url}/v1/validate/user`, { method: "POST", body: Buffer.alloc(30e6) });
 
-    expect(await verdict(reply)).toBe("413 bad-request");
+    expect(await outcomeOf(reply)).toBe("413 bad-request");
   });
 });

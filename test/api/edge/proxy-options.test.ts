@@ -4,7 +4,7 @@ import { get } from "node:http";
 
 import { describe, expect, it } from "vitest";
 
-import { startWorld, verdict } from "./deployment.js";
+import { outcomeOf, startWorld } from "./deployment.js";
 
 const APP = "https://app.example";
 const CORS = { cors: true, csrf: { trusted_origins: [APP] } };
@@ -17,12 +17,12 @@ const NAVIGATION = { "sec-fetch-mode": "navigate", "x-forwarded-uri": "/orders?p
 
 describe("cors", () => {
   it("passes only a preflight from a trusted origin, and never with an identity", async () => {
-    const { ask, logIn, configure } = await startWorld({ csrf: CORS.csrf });
-    expect(await verdict(ask("orders", "", PREFLIGHT))).toBe("401 no-token");
+    const { forwardAuth, logIn, configure } = await startWorld({ csrf: CORS.csrf });
+    expect(await outcomeOf(forwardAuth("orders", "", PREFLIGHT))).toBe("401 no-token");
 
     configure(CORS);
 
-    const { status, headers } = await ask("orders", await logIn(), PREFLIGHT);
+    const { status, headers } = await forwardAuth("orders", await logIn(), PREFLIGHT);
     expect(status).toBe(200);
     expect(
       [...headers].filter(([name, value]) => name.includes("x-session") && value !== ""),
@@ -34,9 +34,11 @@ describe("cors", () => {
       { "x-forwarded-method": "GET" },
       { "sec-websocket-version": "13" },
     ]) {
-      expect(await verdict(ask("orders", "", { ...PREFLIGHT, ...changed }))).toBe("401 no-token");
+      expect(await outcomeOf(forwardAuth("orders", "", { ...PREFLIGHT, ...changed }))).toBe(
+        "401 no-token",
+      );
     }
-    expect(await verdict(ask("unknown", "", PREFLIGHT))).toBe("503 unavailable");
+    expect(await outcomeOf(forwardAuth("unknown", "", PREFLIGHT))).toBe("503 unavailable");
   });
 
   it("answers a preflight itself only for me and logout", async () => {
@@ -55,53 +57,63 @@ describe("cors", () => {
 
 describe("proxy", () => {
   it("reads the method and the URL from the named headers alone", async () => {
-    const { ask, logIn } = await startWorld({ proxy: { method_header: "X-Original-Method" } });
+    const { forwardAuth, logIn } = await startWorld({
+      proxy: { method_header: "X-Original-Method" },
+    });
     const token = await logIn();
     const url = { "x-original-url": "https://shop.example/" };
     const post = { "x-original-method": "POST" };
     const forged = { origin: "https://evil.example", "x-forwarded-host": "evil.example" };
 
-    expect(await verdict(ask("user", token, url))).toBe("503 unavailable");
-    expect(await verdict(ask("user", token, post))).toBe("503 unavailable");
-    expect(await verdict(ask("user", token, { ...url, ...post, ...forged }))).toBe(
+    expect(await outcomeOf(forwardAuth("user", token, url))).toBe("503 unavailable");
+    expect(await outcomeOf(forwardAuth("user", token, post))).toBe("503 unavailable");
+    expect(await outcomeOf(forwardAuth("user", token, { ...url, ...post, ...forged }))).toBe(
       "403 cross-origin",
     );
     expect(
-      await verdict(ask("user", token, { ...url, ...post, origin: "https://shop.example" })),
+      await outcomeOf(
+        forwardAuth("user", token, { ...url, ...post, origin: "https://shop.example" }),
+      ),
     ).toBe("200 ada");
   });
 
   it("uses the default rule if the proxy names none, but not for an unknown one", async () => {
-    const { ask, logIn } = await startWorld({ proxy: { default_rule: "orders" } });
+    const { forwardAuth, logIn } = await startWorld({ proxy: { default_rule: "orders" } });
     const token = await logIn();
 
-    expect((await ask("", token)).headers.get("x-session-assertion")).toMatch(/^eyJ/);
-    expect(await verdict(ask(""))).toBe("401 no-token");
-    expect(await verdict(ask("unknown", token))).toBe("503 unavailable");
+    expect((await forwardAuth("", token)).headers.get("x-session-assertion")).toMatch(/^eyJ/);
+    expect(await outcomeOf(forwardAuth(""))).toBe("401 no-token");
+    expect(await outcomeOf(forwardAuth("unknown", token))).toBe("503 unavailable");
   });
 
   it("responds with 503 and keeps the cookie if a bound address is unknown", async () => {
-    const { ask, logIn, url } = await startWorld({ proxy: { address_header: "X-Real-IP" } });
+    const { forwardAuth, logIn, url } = await startWorld({
+      proxy: { address_header: "X-Real-IP" },
+    });
     const device = { ipAddress: "2001:db8::1", userAgent: "Firefox" };
     const token = await logIn({ subject: "bob", policy: "bound", device });
 
     for (const headers of [{ "x-forwarded-for": device.ipAddress }, { "x-real-ip": "unix:" }]) {
       for (const rule of ["user", "public"]) {
-        const response = await ask(rule, token, headers);
+        const response = await forwardAuth(rule, token, headers);
         expect([response.status, response.headers.getSetCookie()]).toEqual([503, []]);
       }
     }
-    expect(await verdict(ask("user", token, { "x-real-ip": "[2001:db8::1]:443" }))).toBe("200 bob");
-    expect(await verdict(ask("user", await logIn()))).toBe("200 ada");
+    expect(await outcomeOf(forwardAuth("user", token, { "x-real-ip": "[2001:db8::1]:443" }))).toBe(
+      "200 bob",
+    );
+    expect(await outcomeOf(forwardAuth("user", await logIn()))).toBe("200 ada");
     expect(
-      await verdict(ask("user", await logIn({ subject: "eve", policy: "browser", device }))),
+      await outcomeOf(
+        forwardAuth("user", await logIn({ subject: "eve", policy: "browser", device })),
+      ),
     ).toBe("401 binding-mismatch");
     const post = { method: "POST", headers: { cookie: `__Host-session=${token}` } };
     const body = JSON.stringify({ token });
-    expect(await verdict(fetch(`${url}/v1/validate/user`, { ...post, body }))).toBe(
+    expect(await outcomeOf(fetch(`${url}/v1/validate/user`, { ...post, body }))).toBe(
       "401 binding-mismatch",
     );
-    expect(await verdict(fetch(`${url}/v1/logout/user`, post))).toBe("204");
+    expect(await outcomeOf(fetch(`${url}/v1/logout/user`, post))).toBe("204");
   });
 });
 
@@ -166,17 +178,21 @@ describe("login", () => {
 
 describe("strip_token", () => {
   it("follows the cookie's name, and can differ by rule", async () => {
-    const { ask, logIn } = await startWorld({
+    const { forwardAuth, logIn } = await startWorld({
       strip_token: true,
       cookie: { name: "__Host-a.b" },
       rules: { user: {}, account: { strip_token: false } },
     });
     const cookie = `__Host-a.b=${await logIn()}; __Host-aXb=1; __Secure-a.b-recovery=2; c=3,4`;
 
-    expect((await ask("user", "", { cookie })).headers.get("cookie")).toBe("__Host-aXb=1; c=3,4");
-    expect((await ask("account", "", { cookie })).headers.has("x-coatcheck-credentials")).toBe(
-      false,
+    expect((await forwardAuth("user", "", { cookie })).headers.get("cookie")).toBe(
+      "__Host-aXb=1; c=3,4",
     );
-    expect((await ask("account?credentials", "", { cookie })).headers.get("cookie")).toBe(cookie);
+    expect(
+      (await forwardAuth("account", "", { cookie })).headers.has("x-coatcheck-credentials"),
+    ).toBe(false);
+    expect((await forwardAuth("account?credentials", "", { cookie })).headers.get("cookie")).toBe(
+      cookie,
+    );
   });
 });

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { BOUND_MS, startWorld, verdict } from "./deployment.js";
+import { BOUND_MS, outcomeOf, startWorld } from "./deployment.js";
 
 it("responds with 503 to a logout and logs a hint if the edge lacks the revoker role", async () => {
   const serviceKey = newServiceKey();
@@ -30,6 +30,6 @@ it("responds with 503 to a logout and logs a hint if the edge lacks the revoker 
 
   const logout = fetch(`${url}/v1/logout/user`, { method: "POST", headers });
 
-  expect(await verdict(logout)).toBe("503 unavailable");
+  expect(await outcomeOf(logout)).toBe("503 unavailable");
   expect(hints).toContainEqual(expect.stringContaining("logout also needs the role revoker"));
 });

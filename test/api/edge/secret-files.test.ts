@@ -23,7 +23,7 @@ describe("the secret files of an edge", () => {
     expect(read(CSRF, `\ufeff${SECRET} \r\n\r\n`).gateOptions.csrf?.secrets).toEqual([SECRET]);
   });
 
-  it("are decoded from UTF-16, and what was signed with the undecoded bytes stays valid", () => {
+  it("are decoded from UTF-16, and signatures made with the undecoded bytes stay valid", () => {
     const bytes = Buffer.from(`\ufeff${SECRET}\r\n`, "utf16le");
 
     expect(read(CSRF, bytes).gateOptions.csrf?.secrets).toEqual([SECRET, String(bytes)]);

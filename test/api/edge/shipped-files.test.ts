@@ -1,4 +1,4 @@
-// `npm run test:proxies` shows what these lines do. This keeps them where no proxy is installed.
+// `npm run test:proxies` tests the effect of these lines. This check needs no installed proxy.
 
 import { readFileSync } from "node:fs";
 

@@ -65,12 +65,15 @@ describe("an edge with TLS", () => {
   });
 
   it("serves only clients of the client CA, except on the health port (S-62)", async () => {
-    const own = ca.issue(SERVER);
-    const { edge } = await startWorld({}, { listen, tls: { ...own, clientCaPath: ca.path } });
+    const edgeCertificate = ca.issue(SERVER);
+    const { edge } = await startWorld(
+      {},
+      { listen, tls: { ...edgeCertificate, clientCaPath: ca.path } },
+    );
     const { http, grpc, health = "" } = edge.addresses;
     const other = ca.selfSigned({ names: "DNS:proxy" });
 
-    expect(await overHttps(http, proxy)).toBe(serialOf(own));
+    expect(await overHttps(http, proxy)).toBe(serialOf(edgeCertificate));
     expect(await overGrpc(grpc, proxy)).toBe(status.OK);
     for (const identity of [undefined, other]) {
       expect(await overHttps(http, identity)).toBe("refused");
@@ -84,15 +87,15 @@ describe("an edge with TLS", () => {
     const { edge } = await startWorld({}, { listen, tls: first });
     const agent = new Agent({ keepAlive: true });
     onTestFinished(agent.destroy.bind(agent));
-    const seen = new Set([await overHttps(edge.addresses.http, { agent })]);
+    const serials = new Set([await overHttps(edge.addresses.http, { agent })]);
 
     copyFileSync(second.certPath, first.certPath);
     copyFileSync(second.keyPath, first.keyPath);
 
     await eventually(
-      async () => seen.add(await overHttps(edge.addresses.http, { agent })).size > 1,
+      async () => serials.add(await overHttps(edge.addresses.http, { agent })).size > 1,
     );
-    expect([...seen]).toEqual([serialOf(first), serialOf(second)]);
+    expect([...serials]).toEqual([serialOf(first), serialOf(second)]);
   });
 
   it("is not ready once its certificate has expired", async () => {
@@ -107,20 +110,20 @@ describe("an edge with TLS", () => {
   it("may listen on other addresses with a client CA, which then protects the metrics too", async () => {
     // This spelling of 127.0.0.1 does not count as loopback.
     const exposed = { host: "127.1", port: 0 };
-    const own = ca.issue(SERVER);
+    const edgeCertificate = ca.issue(SERVER);
     const { folder, line } = await startWorld();
     const edge = deployment.use(
       await startEdge({
         configurationPath: join(folder, "edge.yaml"),
         authority: { target: line.address, credentials: "plaintext" },
         listen: { http: exposed, metrics: exposed, health: exposed },
-        tls: { ...own, clientCaPath: ca.path },
+        tls: { ...edgeCertificate, clientCaPath: ca.path },
         log: silentLog,
       }),
     );
 
     for (const address of [edge.addresses.http, edge.addresses.metrics]) {
-      expect(await overHttps(address, proxy)).toBe(serialOf(own));
+      expect(await overHttps(address, proxy)).toBe(serialOf(edgeCertificate));
       expect(await overHttps(address)).toBe("refused");
     }
   });

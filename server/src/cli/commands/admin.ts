@@ -10,7 +10,7 @@ import {
 import type { Command } from "commander";
 
 import { runBulk } from "../common/bulk.js";
-import { call, type Operator, type Runner } from "../common/connection.js";
+import { call, type CommandContext, type Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { durationMs, enumName, instantText, revisionText, type Row } from "../common/print.js";
 import { parseCount } from "./audit.js";
@@ -54,9 +54,9 @@ export function addAdminCommands(program: Command, run: Runner): void {
       "show statistics for this tenant only; covers today unless --days is set",
     )
     .action(async ({ days, tenant }: { readonly days?: number; readonly tenant?: string }) => {
-      await run(async (operator) => {
-        if (days === undefined && tenant === undefined) await printStats(operator);
-        else await printPeriod(operator, { days: days ?? 1, tenantId: tenant ?? "" });
+      await run(async (context) => {
+        if (days === undefined && tenant === undefined) await printStats(context);
+        else await printPeriod(context, { days: days ?? 1, tenantId: tenant ?? "" });
       });
     });
   program
@@ -66,8 +66,8 @@ export function addAdminCommands(program: Command, run: Runner): void {
     )
     .option("--once", "run only one cleanup round, even if more work remains")
     .action(async ({ once = false }: { readonly once?: boolean }) => {
-      await run(async (operator) => {
-        await reap(operator, once);
+      await run(async (context) => {
+        await reap(context, once);
       });
     });
   program
@@ -80,7 +80,7 @@ export function addAdminCommands(program: Command, run: Runner): void {
     });
 }
 
-async function printStats({ connection, print }: Operator): Promise<void> {
+async function printStats({ connection, print }: CommandContext): Promise<void> {
   const getStats = connection.admin.getStats.bind(connection.admin);
   const stats = await call(connection, getStats, GetStatsRequest.create());
   const outcomes: Record<string, number> = {};
@@ -104,7 +104,7 @@ async function printStats({ connection, print }: Operator): Promise<void> {
 }
 
 async function printPeriod(
-  { connection, print }: Operator,
+  { connection, print }: CommandContext,
   request: GetStatsRequest,
 ): Promise<void> {
   const getStats = connection.admin.getStats.bind(connection.admin);
@@ -161,7 +161,7 @@ function viewPeriod(stats: PeriodStats): Row {
   };
 }
 
-async function reap({ connection, print }: Operator, isOnce: boolean): Promise<void> {
+async function reap({ connection, print }: CommandContext, isOnce: boolean): Promise<void> {
   const reapSessions = connection.admin.reapSessions.bind(connection.admin);
   let removed = 0;
   let more = true;
@@ -179,7 +179,7 @@ async function reap({ connection, print }: Operator, isOnce: boolean): Promise<v
   });
 }
 
-async function printWatchers({ connection, print }: Operator): Promise<void> {
+async function printWatchers({ connection, print }: CommandContext): Promise<void> {
   const list = connection.admin.listWatchers.bind(connection.admin);
   const watchers: Watcher[] = [];
   let pageToken = "";

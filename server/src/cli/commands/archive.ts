@@ -8,7 +8,7 @@ import { buildSettings } from "../../configuration/settings.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { paragraphs } from "../common/help.js";
 import { standardInputLines } from "../common/input.js";
-import { readOrRefuse } from "./config.js";
+import { readConfiguration } from "./config.js";
 
 /** Adds `archive decrypt`, which needs the encryption keys but no authority or Redis. */
 export function addArchiveCommands(program: Command): void {
@@ -30,26 +30,26 @@ export function addArchiveCommands(program: Command): void {
 }
 
 async function decrypt(path: string): Promise<void> {
-  const { keyring } = buildSettings(readOrRefuse(path), undefined);
-  let [number, unopened, firstUnopened] = [0, 0, 0];
+  const { keyring } = buildSettings(readConfiguration(path), undefined);
+  let [lineNumber, failures, firstFailedLine] = [0, 0, 0];
   async function* lines(): AsyncGenerator<string> {
     for await (const line of standardInputLines()) {
-      number += 1;
+      lineNumber += 1;
       if (line.trim() === "") continue;
-      const plain = decryptLine(keyring, line);
-      if (plain === undefined) {
-        unopened += 1;
-        firstUnopened ||= number;
+      const decrypted = decryptLine(keyring, line);
+      if (decrypted === undefined) {
+        failures += 1;
+        firstFailedLine ||= lineNumber;
       }
-      yield `${printableJson(plain ?? line)}\n`;
+      yield `${printableJson(decrypted ?? line)}\n`;
     }
   }
   await pipeline(lines, process.stdout, { end: false });
-  if (unopened > 0) {
+  if (failures > 0) {
     throw new CommandError(
       EXIT.failed,
-      `Could not decrypt ${unopened} of ${number} lines, which were printed unchanged. ` +
-        `The first is line ${firstUnopened}. Such a line is damaged, or its key is missing from ${path}.`,
+      `Could not decrypt ${failures} of ${lineNumber} lines, which were printed unchanged. ` +
+        `The first is line ${firstFailedLine}. Such a line is damaged, or its key is missing from ${path}.`,
     );
   }
 }

@@ -8,8 +8,8 @@ import { status } from "@grpc/grpc-js";
 import { type Command, InvalidArgumentError } from "commander";
 
 import { millisToDuration, millisToTimestamp } from "../../session/codec/convert.js";
-import { echoInstant, INSTANT_HELP, parseMoment } from "../common/arguments.js";
-import { call, type Operator, type Runner } from "../common/connection.js";
+import { echoInstant, INSTANT_HELP, parseTimeArgument } from "../common/arguments.js";
+import { call, type CommandContext, type Runner } from "../common/connection.js";
 import { enumName, instantText, revisionText, type Row } from "../common/print.js";
 
 /** An absolute time, or a maximum age that the authority measures on the store's clock. */
@@ -41,13 +41,16 @@ export function addAuditCommand(program: Command, run: Runner): void {
     .option("--limit <count>", "maximum number of entries to show", parseCount, 50)
     .addHelpText("after", INSTANT_HELP)
     .action(async (options: AuditOptions) => {
-      await run(async (operator) => {
-        await printEvents(operator, options);
+      await run(async (context) => {
+        await printEvents(context, options);
       });
     });
 }
 
-async function printEvents({ connection, print }: Operator, options: AuditOptions): Promise<void> {
+async function printEvents(
+  { connection, print }: CommandContext,
+  options: AuditOptions,
+): Promise<void> {
   const list = connection.admin.listAuditEvents.bind(connection.admin);
   const rows: Row[] = [];
   let pageToken = "";
@@ -84,7 +87,7 @@ function columnsOf({ tenant, subject, session }: AuditOptions): readonly string[
 export function viewEvent(event: AuditEvent): Row {
   const reason =
     event.reason === RevocationReason.UNSPECIFIED ? "" : enumName(RevocationReason, event.reason);
-  const answered = status[event.statusCode] ?? String(event.statusCode);
+  const statusName = status[event.statusCode] ?? String(event.statusCode);
   return {
     at: instantText(event.at),
     event_id: event.eventId,
@@ -101,13 +104,13 @@ export function viewEvent(event: AuditEvent): Row {
         : enumName(InitiatingEntity, event.initiatingEntity),
     reason_admin: event.reasonAdmin,
     revision: revisionText(event.revision),
-    status: answered,
-    result: event.statusCode === 0 && reason !== "" ? reason : answered,
+    status: statusName,
+    result: event.statusCode === 0 && reason !== "" ? reason : statusName,
   };
 }
 
 function parseSince(text: string): Since {
-  const moment = parseMoment(text);
+  const moment = parseTimeArgument(text);
   if ("agoMs" in moment) return { since: undefined, maxAge: millisToDuration(moment.agoMs) };
   echoInstant("--since", moment.atMs);
   return { since: millisToTimestamp(moment.atMs), maxAge: undefined };

@@ -22,36 +22,36 @@ export function addConfigurationCommands(program: Command, printer: () => Printe
     .action((path: string, options: { readonly strict?: boolean }) => {
       const { file, text } = readWithText(path);
       const { policies, tenants, callers = [] } = file;
-      const doubts = warningsOf(file, text);
+      const warnings = warningsOf(file, text);
       printer().one({
         file: path,
         policies: Object.keys(policies).length,
         tenants: tenants.length,
         callers: callers.length,
-        doubts,
+        doubts: warnings,
         notices: noticesOf(file),
       });
-      if (doubts.length > 0 && options.strict === true) {
+      if (warnings.length > 0 && options.strict === true) {
         throw new CommandError(
           EXIT.failed,
-          `The check of ${path} failed, because --strict treats warnings as errors (found ${doubts.length}).`,
+          `The check of ${path} failed, because --strict treats warnings as errors (found ${warnings.length}).`,
         );
       }
     });
 }
 
 /** Reads a configuration file as the authority does. Throws a `CommandError` if it is invalid. */
-export function readOrRefuse(path: string): ConfigurationFile {
+export function readConfiguration(path: string): ConfigurationFile {
   return readWithText(path).file;
 }
 
-interface ReadFile {
+interface ParsedFile {
   readonly file: ConfigurationFile;
   readonly text: string;
 }
 
-function readWithText(path: string): ReadFile {
-  function build(text: string): ReadFile {
+function readWithText(path: string): ParsedFile {
+  function build(text: string): ParsedFile {
     const file = parseConfigurationFile(text);
     limitsOf(buildSettings(file, undefined));
     return { file, text };

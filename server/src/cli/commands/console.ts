@@ -20,7 +20,7 @@ interface Globals {
   readonly print: Printer;
 }
 
-interface Launch extends Globals, Pick<ConsoleOptions, "port" | "tenant" | "sampleUsers"> {
+interface LaunchOptions extends Globals, Pick<ConsoleOptions, "port" | "tenant" | "sampleUsers"> {
   readonly serviceKey: string | undefined;
 }
 
@@ -42,7 +42,10 @@ export function addConsoleCommand(program: Command, globals: () => Globals): voi
     });
 }
 
-async function runDemo(common: Pick<Launch, "port" | "print">, stop: AbortSignal): Promise<void> {
+async function runDemo(
+  common: Pick<LaunchOptions, "port" | "print">,
+  stop: AbortSignal,
+): Promise<void> {
   common.print.note("Starting a demo with sample data in memory. It uses no other authority.");
   // The console's modules are imported lazily, so that other commands do not load them.
   const { startDemo } = await import("../../console/demo.js");
@@ -56,11 +59,14 @@ async function runDemo(common: Pick<Launch, "port" | "print">, stop: AbortSignal
   }
 }
 
-async function run({ print, serviceKey, ...launch }: Launch, stop: AbortSignal): Promise<void> {
+async function run(
+  { print, serviceKey, ...launch }: LaunchOptions,
+  stop: AbortSignal,
+): Promise<void> {
   const { startConsole } = await import("../../console/console.js");
   const { addressOf } = await import("../../console/instances.js");
   const distinct = new Map(
-    launch.authorities.flatMap(splitList).map((one) => [addressOf(one), one]),
+    launch.authorities.flatMap(splitList).map((authority) => [addressOf(authority), authority]),
   );
   const authorities = [...distinct.values()].map((options) => ({
     watch: sdkOptions(options, serviceKey),
@@ -73,7 +79,9 @@ async function run({ print, serviceKey, ...launch }: Launch, stop: AbortSignal):
     intro = "The link was used. To open the console in another browser, use this one:";
   }
   try {
-    const running = await startConsole({ ...launch, authorities, onLink }).catch(explain);
+    const running = await startConsole({ ...launch, authorities, onLink }).catch(
+      rethrowListenError,
+    );
     if (!stop.aborted) await once(stop, "abort");
     await running.close();
   } finally {
@@ -89,7 +97,7 @@ function splitList(options: ConnectionOptions): ConnectionOptions[] {
   return addresses.map((address) => ({ ...options, target: scheme + address }));
 }
 
-function explain(error: unknown): never {
+function rethrowListenError(error: unknown): never {
   if (!(error instanceof Error) || !("syscall" in error) || error.syscall !== "listen") throw error;
   throw new CommandError(
     EXIT.usage,

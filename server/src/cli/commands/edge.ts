@@ -101,8 +101,10 @@ async function run(
   stopOnUncaught(log, () => process.exit(EXIT.failed));
   process.on("SIGHUP", edge.reload.bind(edge));
   await untilStopped(async (stop) => {
-    const served = Object.entries(edge.addresses).map((pair) => pair.join(" "));
-    console.log(`The edge for the authority at ${connection.target} listens: ${served.join(", ")}`);
+    const addresses = Object.entries(edge.addresses).map((pair) => pair.join(" "));
+    console.log(
+      `The edge for the authority at ${connection.target} listens: ${addresses.join(", ")}`,
+    );
     await once(stop, "abort");
   });
   await edge.close();

@@ -5,7 +5,7 @@ import { readRedisLogin } from "../../configuration/environment/redis-login.js";
 import { redisCredentials } from "../../configuration/redis-credentials.js";
 import { parseRedisUrl } from "../../store/redis/connection/redis-url.js";
 import { CommandError, EXIT } from "../common/exit.js";
-import { ForeignRedis, inTermsOfFlags } from "../import/foreign-redis.js";
+import { ForeignRedis, replaceVariablesWithFlags } from "../import/foreign-redis.js";
 
 /** The options of `import` that say how to connect to the source Redis. */
 export interface SourceOptions {
@@ -36,7 +36,7 @@ export function withConnectionOptions(command: Command): Command {
 }
 
 /** Creates the client for the source Redis. Throws a `CommandError` if an option is unusable. */
-export function sourceOf(options: SourceOptions): ForeignRedis {
+export function createSourceRedis(options: SourceOptions): ForeignRedis {
   try {
     const target = parseRedisUrl(options.from);
     if ((target.password ?? "") !== "") {
@@ -60,7 +60,7 @@ export function sourceOf(options: SourceOptions): ForeignRedis {
     };
     return new ForeignRedis(target, redisCredentials(files, silentLog));
   } catch (error) {
-    return refuse(inTermsOfFlags(error instanceof Error ? error.message : ""));
+    return refuse(replaceVariablesWithFlags(error instanceof Error ? error.message : ""));
   }
 }
 

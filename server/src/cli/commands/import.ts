@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
 import { runBulk } from "../common/bulk.js";
-import { call, type Operator, type Runner } from "../common/connection.js";
+import { call, type CommandContext, type Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { paragraphs } from "../common/help.js";
 import type { Printer, Row } from "../common/print.js";
@@ -11,11 +11,11 @@ import { Checkpoint, CheckpointError, type Progress } from "../import/checkpoint
 import { type ForeignPage, ForeignRedisError } from "../import/foreign-redis.js";
 import { FORMATS } from "../import/formats.js";
 import { Importer, ImportStoppedError } from "../import/importer.js";
-import { FACTS, type Mapping } from "../import/mapping.js";
+import { MAPPABLE_FIELDS, type Mapping } from "../import/mapping.js";
 import { findUnusedMarkers, MistypedPathError } from "../import/marker-paths.js";
 import { parseCount } from "./audit.js";
-import { sourceOf, type SourceOptions, withConnectionOptions } from "./import-source.js";
-import { parseName } from "./sessions-bulk.js";
+import { createSourceRedis, type SourceOptions, withConnectionOptions } from "./import-source.js";
+import { parseNonEmpty } from "./sessions-bulk.js";
 
 interface ImportOptions extends Mapping, SourceOptions {
   readonly prefix?: string;
@@ -25,11 +25,11 @@ interface ImportOptions extends Mapping, SourceOptions {
   readonly compare?: boolean;
 }
 
-interface Job extends ImportOptions {
+interface ImportJob extends ImportOptions {
   readonly tenantId: string;
 }
 
-interface PageHandlers {
+interface ImportContext {
   readonly importer: Importer;
   readonly checkpoint: Checkpoint | undefined;
   readonly bar: ProgressBar;
@@ -55,7 +55,7 @@ export function addImportCommand(program: Command, run: Runner): void {
     .option(
       "--origin <origin>",
       "origin label to set on imported sessions; use a different label for each source store",
-      parseName,
+      parseNonEmpty,
       "import",
     )
     .option(
@@ -84,8 +84,8 @@ export function addImportCommand(program: Command, run: Runner): void {
       ),
     )
     .action(async (tenantId: string, options: ImportOptions) => {
-      await run(async (operator) => {
-        await importSessions(operator, { ...options, tenantId }).catch(explain);
+      await run(async (context) => {
+        await importSessions(context, { ...options, tenantId }).catch(rethrowAsCommandError);
       });
     });
 }
@@ -104,8 +104,8 @@ function withSourceOptions(command: Command): Command {
     )
     .option(
       "--map <field=path>",
-      `read a session field from this path; repeatable; the fields are ${FACTS.join(", ")}`,
-      parseFact,
+      `read a session field from this path; repeatable; the fields are ${MAPPABLE_FIELDS.join(", ")}`,
+      parseFieldMapping,
     )
     .option(
       "--attribute <name=path>",
@@ -134,51 +134,51 @@ function withSourceOptions(command: Command): Command {
     );
 }
 
-async function importSessions(operator: Operator, job: Job): Promise<void> {
-  const { connection, print } = operator;
+async function importSessions(context: CommandContext, job: ImportJob): Promise<void> {
+  const { connection, print } = context;
   if (job.format !== "spring" && (job.loginClass ?? job.requireRole) !== undefined) {
     throw new CommandError(EXIT.usage, "--login-class and --require-role need --format spring");
   }
   const isComparing = job.compare === true;
   const request = { tenantId: job.tenantId, dryRun: isComparing || job.dryRun === true };
   const method = connection.sessions.importSessions.bind(connection.sessions);
-  const onlyHere = isComparing ? await findImported(operator, job) : new Set<string>();
-  const liveHere = onlyHere.size;
+  const unmatchedIds = isComparing ? await findImported(context, job) : new Set<string>();
+  const activeImportedCount = unmatchedIds.size;
   async function send(items: ForeignSession[]) {
     const { results } = await call(connection, method, { ...request, items });
-    for (const { sessionId } of results) onlyHere.delete(sessionId);
+    for (const { sessionId } of results) unmatchedIds.delete(sessionId);
     return results;
   }
   // The checkpoint ignores the rate, so that an import can resume at a different rate.
   const checkpoint =
     job.checkpoint === undefined ? undefined : new Checkpoint(job.checkpoint, { ...job, rate: 0 });
   const importer = new Importer({ mapping: job, rate: job.rate, send }, checkpoint?.read());
-  const source = sourceOf(job);
+  const source = createSourceRedis(job);
   const { type, prefix } = FORMATS[job.format];
-  const wanted = { type, prefix: job.prefix ?? prefix };
+  const keyFilter = { type, prefix: job.prefix ?? prefix };
   let steps: AsyncGenerator<void> | undefined;
   try {
     const bar = new ProgressBar(await source.open());
-    const unusedPaths = await findUnusedMarkers(source.walk(wanted, {}), job);
+    const unusedPaths = await findUnusedMarkers(source.walk(keyFilter, {}), job);
     checkpoint?.write(importer.progress);
-    const pages = source.walk(wanted, importer.progress.cursors);
+    const pages = source.walk(keyFilter, importer.progress.cursors);
     steps = importPages(pages, { importer, checkpoint, bar });
     let isComplete = false;
     await runBulk({
       step: async () => {
-        isComplete = (await steps?.next().catch(explain))?.done === true;
+        isComplete = (await steps?.next().catch(rethrowAsCommandError))?.done === true;
         return !isComplete;
       },
       report: () => {
         if (!isComplete) bar.end();
         // In an incomplete run, only_here would list sessions that were not compared yet.
-        const compared = isComparing && isComplete;
+        const hasCompared = isComparing && isComplete;
         report(print, importer.progress, {
           attributes_in_no_session: Object.keys(job.attribute ?? {}).filter(
             (name) => isComplete && !importer.progress.attributes.includes(name),
           ),
           paths_in_no_session: unusedPaths,
-          ...(compared ? { live_here: liveHere, only_here: [...onlyHere] } : {}),
+          ...(hasCompared ? { live_here: activeImportedCount, only_here: [...unmatchedIds] } : {}),
           ...(isComplete ? {} : { incomplete: true }),
         });
         for (const path of unusedPaths) {
@@ -191,16 +191,16 @@ async function importSessions(operator: Operator, job: Job): Promise<void> {
     await steps?.return(undefined);
     source.close();
   }
-  failUnlessClean(importer.progress, isComparing ? onlyHere : undefined);
+  failUnlessClean(importer.progress, isComparing ? unmatchedIds : undefined);
 }
 
 /** Yields after each request and each page. */
 async function* importPages(
   pages: AsyncIterable<ForeignPage>,
-  { importer, checkpoint, bar }: PageHandlers,
+  { importer, checkpoint, bar }: ImportContext,
 ): AsyncGenerator<void> {
   for await (const page of pages) {
-    yield* importer.take(page);
+    yield* importer.importPage(page);
     if (page.cursors === undefined) continue;
     checkpoint?.write(importer.progress);
     bar.show(importer.progress.keys);
@@ -213,7 +213,7 @@ async function* importPages(
 function report(print: Printer, progress: Progress, findings: Row): void {
   const { counts, refusals, shortened, zoneless } = progress;
   print.one({
-    found: foundIn(progress),
+    found: totalFound(progress),
     ...counts,
     shortened,
     refusals: Object.entries(refusals).map(([reason, count]) => `${count}: ${reason}`),
@@ -232,17 +232,17 @@ function report(print: Printer, progress: Progress, findings: Row): void {
   }
 }
 
-function foundIn({ counts }: Progress): number {
+function totalFound({ counts }: Progress): number {
   return Object.values(counts).reduce((sum, count) => sum + count, 0);
 }
 
 /**
  * Throws a `CommandError` if no session had a subject, any was refused, or the stores differ.
  *
- * @param onlyHere the imported sessions without a match in the source; only set for `--compare`.
+ * @param unmatchedIds the imported sessions without a match in the source; only set for `--compare`.
  */
-function failUnlessClean(progress: Progress, onlyHere: ReadonlySet<string> | undefined): void {
-  const found = foundIn(progress);
+function failUnlessClean(progress: Progress, unmatchedIds: ReadonlySet<string> | undefined): void {
+  const found = totalFound(progress);
   const { refused = 0, missing = 0, anonymous = 0 } = progress.counts;
   if (found === anonymous) {
     throw new CommandError(
@@ -256,19 +256,19 @@ function failUnlessClean(progress: Progress, onlyHere: ReadonlySet<string> | und
       `${refused} of ${found} source sessions cannot be imported. The report lists the reasons under "refusals".`,
     );
   }
-  if (onlyHere !== undefined && missing + onlyHere.size > 0) {
+  if (unmatchedIds !== undefined && missing + unmatchedIds.size > 0) {
     throw new CommandError(
       EXIT.failed,
       `The stores differ: ${missing} source sessions are missing from Coatcheck, and ` +
-        `${onlyHere.size} imported sessions are still active but were not matched in the source (see "only_here").`,
+        `${unmatchedIds.size} imported sessions are still active but were not matched in the source (see "only_here").`,
     );
   }
 }
 
 /** Returns the ids of the tenant's active sessions that have this import's origin. */
 async function findImported(
-  { connection }: Operator,
-  { tenantId, origin }: Job,
+  { connection }: CommandContext,
+  { tenantId, origin }: ImportJob,
 ): Promise<Set<string>> {
   const search = connection.admin.findSessions.bind(connection.admin);
   const request = FindSessionsRequest.create({
@@ -290,7 +290,7 @@ async function findImported(
   return ids;
 }
 
-function explain(error: unknown): never {
+function rethrowAsCommandError(error: unknown): never {
   if (error instanceof CheckpointError) throw new CommandError(EXIT.usage, error.message);
   if (error instanceof MistypedPathError) throw new CommandError(EXIT.usage, error.message);
   if (error instanceof ForeignRedisError) throw new CommandError(EXIT.unavailable, error.message);
@@ -298,27 +298,28 @@ function explain(error: unknown): never {
   throw error;
 }
 
-function parsePath(text: string, before: Paths | undefined): Paths {
+function parsePath(text: string, previous: Paths | undefined): Paths {
   const [, name, path] = /^([^=]+)(?:=(.+))?$/.exec(text) ?? [];
   if (name === undefined) throw new InvalidArgumentError("It must look like name=path.");
-  return { ...before, [name]: path ?? name };
+  return { ...previous, [name]: path ?? name };
 }
 
-function parseFact(text: string, before: Paths | undefined): Paths {
-  if (FACTS.some((fact) => text.startsWith(`${fact}=`))) return parsePath(text, before);
+function parseFieldMapping(text: string, previous: Paths | undefined): Paths {
+  if (MAPPABLE_FIELDS.some((field) => text.startsWith(`${field}=`)))
+    return parsePath(text, previous);
   throw new InvalidArgumentError(
-    `It must look like field=path, and the field must be one of ${FACTS.join(", ")}.`,
+    `It must look like field=path, and the field must be one of ${MAPPABLE_FIELDS.join(", ")}.`,
   );
 }
 
-function parseList(text: string, before: string | readonly string[] = []): readonly string[] {
+function parseList(text: string, previous: string | readonly string[] = []): readonly string[] {
   if (text === "") throw new InvalidArgumentError("It must not be empty.");
-  return [before, text].flat();
+  return [previous, text].flat();
 }
 
 /** A single path stays a string, because existing checkpoints hold a hash of the options. */
-function parseUnless(text: string, before: Mapping["unless"]): string | readonly string[] {
-  const paths = parseList(text, before);
+function parseUnless(text: string, previous: Mapping["unless"]): string | readonly string[] {
+  const paths = parseList(text, previous);
   return paths.length === 1 ? text : paths;
 }
 

@@ -7,10 +7,10 @@ import { type Command, InvalidArgumentError } from "commander";
 
 import { parseDuration } from "../../base/duration.js";
 import { millisToDuration } from "../../session/codec/convert.js";
-import { call, type Operator, type Runner } from "../common/connection.js";
+import { call, type CommandContext, type Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { durationMs, instantText } from "../common/print.js";
-import { causeFields, viewReach, withCause } from "./sessions.js";
+import { causeFields, viewPropagation, withCauseOptions } from "./sessions.js";
 
 /** The options of `incident set`. Durations are in ms. */
 interface IncidentOptions {
@@ -47,17 +47,17 @@ export function addIncidentCommands(program: Command, run: Runner): void {
     .option("--stop-caching", "turn off SDK caches, so that every validation calls the authority")
     .option("--stop-creating", "reject requests to create sessions, which blocks new logins")
     .action(async (options: IncidentOptions) => {
-      requireMeasure(options);
-      await run(async (operator) => {
-        await setIncident(operator, options);
+      requireRestriction(options);
+      await run(async (context) => {
+        await setIncident(context, options);
       });
     });
   incident
     .command("end")
     .description("turn off incident mode now")
     .action(async () => {
-      await run(async (operator) => {
-        await setIncident(operator, { lasts: 0 });
+      await run(async (context) => {
+        await setIncident(context, { lasts: 0 });
       });
     });
   addRevokeAll(incident, run);
@@ -67,7 +67,7 @@ export function addIncidentCommands(program: Command, run: Runner): void {
  * Rejects incident mode without any restriction. The authority would reject it too, but its error
  * names request fields instead of options.
  */
-function requireMeasure({ maxStaleness, stopCaching, stopCreating }: IncidentOptions): void {
+function requireRestriction({ maxStaleness, stopCaching, stopCreating }: IncidentOptions): void {
   if (maxStaleness === undefined && stopCaching !== true && stopCreating !== true) {
     throw new CommandError(
       EXIT.usage,
@@ -78,7 +78,7 @@ function requireMeasure({ maxStaleness, stopCaching, stopCreating }: IncidentOpt
 }
 
 function addRevokeAll(incident: Command, run: Runner): void {
-  withCause(
+  withCauseOptions(
     incident
       .command("revoke-all")
       .description("revoke every session of every tenant, which logs out all users")
@@ -98,7 +98,7 @@ function addRevokeAll(incident: Command, run: Runner): void {
       const reply = await call(connection, revokeAll, request);
       print.one({
         partitions: reply.revisions.length,
-        ...viewReach(reply),
+        ...viewPropagation(reply),
       });
     });
   });
@@ -108,7 +108,7 @@ function addRevokeAll(incident: Command, run: Runner): void {
  * Prints the incident mode of one authority instance. Other instances may see a change slightly
  * earlier or later.
  */
-async function printIncident({ connection, print }: Operator): Promise<void> {
+async function printIncident({ connection, print }: CommandContext): Promise<void> {
   const getStats = connection.admin.getStats.bind(connection.admin);
   const { incident } = await call(connection, getStats, GetStatsRequest.create());
   print.one({
@@ -121,7 +121,7 @@ async function printIncident({ connection, print }: Operator): Promise<void> {
 }
 
 async function setIncident(
-  { connection, print }: Operator,
+  { connection, print }: CommandContext,
   options: IncidentOptions,
 ): Promise<void> {
   const request = SetIncidentModeRequest.create({

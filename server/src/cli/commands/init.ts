@@ -49,14 +49,24 @@ export function addInitCommand(program: Command, printer: () => Printer): void {
       `HTTP health ports, one for each instance; by default its gRPC port plus ${HEALTH_PORT_OFFSET}`,
       portsArgument,
     )
-    .option("--redis-port <port>", "port of Redis", (text) => count(text, PORT_MAX), 7379)
+    .option(
+      "--redis-port <port>",
+      "port of Redis",
+      (text) => parseWholeNumber(text, PORT_MAX),
+      7379,
+    )
     .option(
       "--host <name>",
       "further host name or IP address for the authority's certificate; you can repeat this option",
-      (text, before: readonly string[]) => [...before, hostArgument(text)],
+      (text, previous: readonly string[]) => [...previous, hostArgument(text)],
       [],
     )
-    .option("--days <number>", "days until the certificates expire", (t) => count(t, DAYS_MAX), 90)
+    .option(
+      "--days <number>",
+      "days until the certificates expire",
+      (t) => parseWholeNumber(t, DAYS_MAX),
+      90,
+    )
     .action(async (directory: string, _options: unknown, command: Command) => {
       await init(directory, command.optsWithGlobals<InitFlags>(), printer());
     });
@@ -98,12 +108,12 @@ async function init(directory: string, flags: InitFlags, print: Printer): Promis
   for (const warning of await busyPortWarnings(setup)) process.stderr.write(`${warning}\n`);
 }
 
-function toSetup(given: string, flags: InitFlags): SetupOptions {
+function toSetup(directoryArgument: string, flags: InitFlags): SetupOptions {
   const { tenant, ports, redisPort, host: hosts, days } = flags;
-  const directory = resolve(given);
+  const directory = resolve(directoryArgument);
   // systemd treats a backslash as an escape and Docker does not, so no spelling suits both.
   if (
-    given === "" ||
+    directoryArgument === "" ||
     printable(directory) !== directory ||
     (sep === "/" && directory.includes("\\"))
   ) {
@@ -120,13 +130,13 @@ function toSetup(given: string, flags: InitFlags): SetupOptions {
       `--health-ports must list one port up to ${PORT_MAX} for each port in --ports.`,
     );
   }
-  const repeated = [...ports, ...healthPorts, redisPort].find(
+  const duplicatePort = [...ports, ...healthPorts, redisPort].find(
     (port, index, all) => all.indexOf(port) !== index,
   );
-  if (repeated !== undefined) {
+  if (duplicatePort !== undefined) {
     throw new CommandError(
       EXIT.usage,
-      `Port ${repeated} would be used twice. Change --ports, --health-ports or --redis-port.`,
+      `Port ${duplicatePort} would be used twice. Change --ports, --health-ports or --redis-port.`,
     );
   }
   const instances = ports.map((port, index) => ({ port, healthPort: healthPorts[index] ?? 0 }));
@@ -135,14 +145,14 @@ function toSetup(given: string, flags: InitFlags): SetupOptions {
   return { directory, tenant, instances, redisPort, hosts, expiresAt };
 }
 
-function count(text: string, max: number): number {
+function parseWholeNumber(text: string, max: number): number {
   const number = /^\d+$/.test(text.trim()) ? Number(text) : NaN;
   if (number >= 1 && number <= max) return number;
   throw new InvalidArgumentError(`Use whole numbers from 1 to ${max}.`);
 }
 
 function portsArgument(text: string): readonly number[] {
-  return text.split(",").map((port) => count(port, PORT_MAX));
+  return text.split(",").map((port) => parseWholeNumber(port, PORT_MAX));
 }
 
 function tenantArgument(text: string): string {

@@ -86,7 +86,7 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
     clientName: PROBE,
   }));
   // The SDK is imported lazily, so that other commands do not load it.
-  const { isWrongOption, runProbe } = await import("../probe/run-probe.js");
+  const { isInvalidOption, runProbe } = await import("../probe/run-probe.js");
   const run = {
     ...options,
     services,
@@ -114,16 +114,16 @@ async function probe(options: ProbeOptions, { authorities, print }: ProbeSetting
       );
     }
   } catch (error) {
-    if (!isWrongOption(error)) throw error;
+    if (!isInvalidOption(error)) throw error;
     throw new CommandError(EXIT.usage, error.message);
   }
 }
 
-function countUpTo(most: number): (text: string) => number {
+function countUpTo(max: number): (text: string) => number {
   return (text) => {
     const count = /^\d{1,9}$/.test(text) ? Number(text) : NaN;
-    if (count >= 1 && count <= most) return count;
-    const range = most === Infinity ? "of at least 1" : `from 1 to ${most}`;
+    if (count >= 1 && count <= max) return count;
+    const range = max === Infinity ? "of at least 1" : `from 1 to ${max}`;
     throw new InvalidArgumentError(`It must be a whole number ${range}.`);
   };
 }

@@ -56,7 +56,11 @@ export function addRestoreCommand(program: Command, printer: () => Printer): voi
       if ((flags.revokeAll === true) !== (flags.confirm === CONFIRMATION)) {
         throw new CommandError(EXIT.usage, `To log out all users, run: ${REVOKE_ALL}`);
       }
-      printer().one(await withRedisSettings((settings) => restore(settings, flags).catch(explain)));
+      printer().one(
+        await withRedisSettings((settings) =>
+          restore(settings, flags).catch(rethrowAsCommandError),
+        ),
+      );
     });
 }
 
@@ -91,7 +95,7 @@ function storeOptions(settings: RedisSettings): RestoreOptions {
   };
 }
 
-function explain(error: unknown): never {
+function rethrowAsCommandError(error: unknown): never {
   if (error instanceof RestoreError && error.isIncomplete) {
     throw new CommandError(
       EXIT.failed,
@@ -106,6 +110,6 @@ function explain(error: unknown): never {
   if (error instanceof StoreUnavailableError) {
     throw new CommandError(EXIT.unavailable, `${error.message}. Run the command again.`);
   }
-  const isMistake = error instanceof ConfigurationFileError || error instanceof DatabaseError;
-  throw isMistake ? new CommandError(EXIT.usage, error.message) : error;
+  const isUsageError = error instanceof ConfigurationFileError || error instanceof DatabaseError;
+  throw isUsageError ? new CommandError(EXIT.usage, error.message) : error;
 }

@@ -11,21 +11,21 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { systemClock } from "../../base/clock.js";
 import { millisToTimestamp } from "../../session/codec/convert.js";
 import { matchesFilter } from "../../session/codec/search-filter.js";
-import { echoInstant, INSTANT_HELP, parseMoment } from "../common/arguments.js";
+import { echoInstant, INSTANT_HELP, parseTimeArgument } from "../common/arguments.js";
 import { runBulk, showProgress } from "../common/bulk.js";
-import { call, type Operator, type Runner } from "../common/connection.js";
+import { call, type CommandContext, type Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { confirmCount } from "../common/input.js";
 import { readSessionIds } from "../common/session-list.js";
 import { parseCount } from "./audit.js";
 import {
+  acceptAnySpelling,
   causeFields,
   type CauseOptions,
   DETAIL_COLUMNS,
-  inAnySpelling,
-  viewReach,
+  viewPropagation,
   viewSession,
-  withCause,
+  withCauseOptions,
 } from "./sessions.js";
 
 /*
@@ -67,7 +67,7 @@ interface ReencryptOptions {
 }
 
 /** The number of pages between two progress lines, which is a few seconds of work. */
-const PAGES_A_LINE = 200;
+const PAGES_PER_PROGRESS_LINE = 200;
 
 const STATES = ["active", "revoked", "expired", "any"];
 
@@ -82,7 +82,7 @@ const CREATED_BEFORE = [
 
 const YES = ["--yes", "skip the prompt that asks you to type the number of sessions"] as const;
 
-export function addManySessionCommands(sessions: Command, run: Runner): void {
+export function addBulkSessionCommands(sessions: Command, run: Runner): void {
   addFind(sessions, run);
   addBulkRevocations(sessions, run);
 }
@@ -91,29 +91,29 @@ function addFind(sessions: Command, run: Runner): void {
   sessions
     .command("find")
     .description("search for sessions that match all given filters; scans every stored session")
-    .option("--tenant <tenant>", "include only sessions of this tenant", parseName, "")
+    .option("--tenant <tenant>", "include only sessions of this tenant", parseNonEmpty, "")
     .option(
       "--subject <subject>",
       "include only sessions of this subject (user); much faster with --tenant",
-      parseName,
+      parseNonEmpty,
       "",
     )
-    .option("--client <client-id>", "include only sessions with this client id", parseName, "")
-    .option("--device <device-id>", "include only sessions with this device id", parseName, "")
+    .option("--client <client-id>", "include only sessions with this client id", parseNonEmpty, "")
+    .option("--device <device-id>", "include only sessions with this device id", parseNonEmpty, "")
     .option(
       "--address <ip>",
       "include only sessions whose device has this IP address",
-      parseName,
+      parseNonEmpty,
       "",
     )
     .option(
       "--origin <origin>",
       "include only sessions with this origin, the label of the service or import that created them",
-      parseName,
+      parseNonEmpty,
       "",
     )
     .addOption(
-      inAnySpelling(
+      acceptAnySpelling(
         new Option("--state <state>", "include only sessions in this state")
           .choices(STATES)
           .default("active"),
@@ -124,14 +124,14 @@ function addFind(sessions: Command, run: Runner): void {
     .option("--limit <count>", "stop searching after about this many matches", parseCount, 1000)
     .option("--ids", "print only the session ids, one per line, as input for revoke-listed")
     .action(async (options: FindOptions) => {
-      await run(async (operator) => {
-        await find(operator, options);
+      await run(async (context) => {
+        await find(context, options);
       });
     });
 }
 
 function addBulkRevocations(sessions: Command, run: Runner): void {
-  withCause(
+  withCauseOptions(
     sessions
       .command("revoke-listed")
       .description("revoke the sessions whose ids are listed in a file")
@@ -139,28 +139,28 @@ function addBulkRevocations(sessions: Command, run: Runner): void {
       .option(
         "--tenant <tenant>",
         "revoke only sessions of this tenant; other ids count as not found",
-        parseName,
+        parseNonEmpty,
         "",
       )
       .option(...YES),
   ).action(async (file: string, options: ListedOptions) => {
-    await run(async (operator) => {
-      await revokeListed(operator, file, options);
+    await run(async (context) => {
+      await revokeListed(context, file, options);
     });
   });
-  withCause(
+  withCauseOptions(
     sessions
       .command("revoke-tenant")
       .description("revoke all sessions of a tenant")
       .argument("<tenant>", "id of the tenant")
-      .option("--client <client-id>", "revoke only sessions with this client id", parseName, "")
+      .option("--client <client-id>", "revoke only sessions with this client id", parseNonEmpty, "")
       .option(...CREATED_BEFORE)
       .addHelpText("after", INSTANT_HELP)
       .option("--dry-run", "count the matching sessions without revoking them")
       .option(...YES),
   ).action(async (tenantId: string, options: TenantOptions) => {
-    await run(async (operator) => {
-      await revokeTenant(operator, tenantId, options);
+    await run(async (context) => {
+      await revokeTenant(context, tenantId, options);
     });
   });
 }
@@ -174,7 +174,7 @@ export function addReencryptCommand(sessions: Command, run: Runner): void {
     .option(
       "--to <key-id>",
       "id of the key to encrypt with; must equal write_key in the authority's configuration",
-      parseName,
+      parseNonEmpty,
     )
     .option(
       "--decrypt",
@@ -183,21 +183,21 @@ export function addReencryptCommand(sessions: Command, run: Runner): void {
     .option(
       "--resume <place>",
       "continue an interrupted run from the last --resume value that it printed",
-      parseName,
+      parseNonEmpty,
       "",
     )
     .action(async (options: ReencryptOptions) => {
       if ((options.to === undefined) === (options.decrypt === undefined)) {
         throw new CommandError(EXIT.usage, "Pass either --to <key-id> or --decrypt, but not both.");
       }
-      await run(async (operator) => {
-        await reencrypt(operator, options);
+      await run(async (context) => {
+        await reencrypt(context, options);
       });
     });
 }
 
 async function reencrypt(
-  { connection, print }: Operator,
+  { connection, print }: CommandContext,
   options: ReencryptOptions,
 ): Promise<void> {
   const rewrite = connection.admin.reencryptSessions.bind(connection.admin);
@@ -213,7 +213,7 @@ async function reencrypt(
       total.contended += page.contended;
       pageToken = page.nextPageToken;
       // These lines stay on the screen, so that the cursor is known even after SIGKILL.
-      if (pageToken !== "" && pages % PAGES_A_LINE === 0) {
+      if (pageToken !== "" && pages % PAGES_PER_PROGRESS_LINE === 0) {
         const left = `${page.partitionsLeft} of 16 partitions left`;
         process.stderr.write(
           `${total.rewritten} sessions rewritten, ${left}; if interrupted, continue with --resume ${pageToken}\n`,
@@ -238,7 +238,7 @@ async function reencrypt(
   }
 }
 
-async function find({ connection, print }: Operator, options: FindOptions): Promise<void> {
+async function find({ connection, print }: CommandContext, options: FindOptions): Promise<void> {
   const search = connection.admin.findSessions.bind(connection.admin);
   const states: Readonly<Record<string, SessionState>> = SessionState;
   const found = new Map<string, Session>();
@@ -302,7 +302,7 @@ function columnsOf({ tenant, subject, client, state }: FindOptions): readonly st
 }
 
 async function revokeTenant(
-  { connection, print }: Operator,
+  { connection, print }: CommandContext,
   tenantId: string,
   options: TenantOptions,
 ): Promise<void> {
@@ -332,12 +332,12 @@ async function revokeTenant(
     tenant_id: tenantId,
     revoked_estimate: Number(reply.matchedEstimate),
     partitions: reply.revisions.length,
-    ...viewReach(reply),
+    ...viewPropagation(reply),
   });
 }
 
 async function revokeListed(
-  { connection, print }: Operator,
+  { connection, print }: CommandContext,
   file: string,
   options: ListedOptions,
 ): Promise<void> {
@@ -353,28 +353,31 @@ async function revokeListed(
   const { reason, reasonUser, reasonAdmin, propagation, requestId } = causeFields(options);
   const cause = { reason, reasonUser, reasonAdmin, propagation, requestId };
   const total = { revoked: 0, already_revoked: 0, not_found: 0 };
-  let reach = {};
-  let done = 0;
+  let propagationFields = {};
+  let processedCount = 0;
   await runBulk({
     step: async () => {
-      const batch = sessionIds.slice(done, done + BATCH_MAX);
+      const batch = sessionIds.slice(processedCount, processedCount + BATCH_MAX);
       if (batch.length === 0) return false;
       const request = { tenantId: options.tenant, sessionIds: batch, ...cause };
       const reply = await call(connection, revoke, BatchRevokeSessionsRequest.create(request));
       total.revoked += reply.revoked;
       total.already_revoked += reply.alreadyRevoked;
       total.not_found += reply.notFound;
-      reach = viewReach(reply);
-      done += batch.length;
-      showProgress(`${done} of ${sessionIds.length} session ids processed`, done);
-      return done < sessionIds.length;
+      propagationFields = viewPropagation(reply);
+      processedCount += batch.length;
+      showProgress(
+        `${processedCount} of ${sessionIds.length} session ids processed`,
+        processedCount,
+      );
+      return processedCount < sessionIds.length;
     },
     report: () => {
-      const remaining = sessionIds.length - done;
-      print.one({ ...total, ...(remaining > 0 && { remaining }), ...reach });
+      const remaining = sessionIds.length - processedCount;
+      print.one({ ...total, ...(remaining > 0 && { remaining }), ...propagationFields });
     },
     howToFinish: () =>
-      `${done} of ${sessionIds.length} session ids were processed. It is safe to run the command again.`,
+      `${processedCount} of ${sessionIds.length} session ids were processed. It is safe to run the command again.`,
   });
 }
 
@@ -382,13 +385,13 @@ async function revokeListed(
  * Rejects an empty value, such as an unset shell variable, which as a filter would match all
  * sessions.
  */
-export function parseName(text: string): string {
+export function parseNonEmpty(text: string): string {
   if (text === "") throw new InvalidArgumentError("It must not be empty.");
   return text;
 }
 
 function parseCreatedBefore(text: string): Timestamp {
-  const moment = parseMoment(text);
+  const moment = parseTimeArgument(text);
   const atMs =
     "agoMs" in moment ? Math.max(0, Math.floor(systemClock.wallMs()) - moment.agoMs) : moment.atMs;
   echoInstant("--created-before", atMs);

@@ -2,8 +2,8 @@ import {
   GetSessionRequest,
   InitiatingEntity,
   ListSessionsRequest,
-  RevocationReason,
   Propagation,
+  RevocationReason,
   RevokeSessionRequest,
   type RevokeSessionResponse,
   RevokeSubjectSessionsRequest,
@@ -75,16 +75,16 @@ export function addSessionCommands(program: Command, run: Runner): Command {
     .option("--device <device-id>", "list only sessions with this device id", "")
     .action(async (tenantId: string, subject: string, { device }: { readonly device: string }) => {
       await run(async ({ connection, print }) => {
-        const found: Row[] = [];
+        const rows: Row[] = [];
         let pageToken = "";
         do {
           const request = { tenantId, subject, deviceId: device, pageSize: PAGE_SIZE, pageToken };
           const list = connection.sessions.listSessions.bind(connection.sessions);
           const page = await call(connection, list, ListSessionsRequest.create(request));
-          found.push(...page.sessions.map(viewSession));
+          rows.push(...page.sessions.map(viewSession));
           pageToken = page.nextPageToken;
         } while (pageToken !== "");
-        print.list(COLUMNS, found, { columns: ["session_id"], details: DETAIL_COLUMNS });
+        print.list(COLUMNS, rows, { columns: ["session_id"], details: DETAIL_COLUMNS });
       });
     });
   sessions
@@ -113,13 +113,13 @@ export function addSessionCommands(program: Command, run: Runner): Command {
 }
 
 function addRevoke(sessions: Command, run: Runner): void {
-  withCause(
+  withCauseOptions(
     sessions
       .command("revoke")
       .description("revoke one session")
       .argument(...SESSION_ID),
-  ).action(async (given: string, options: CauseOptions) => {
-    const sessionId = given.trim();
+  ).action(async (text: string, options: CauseOptions) => {
+    const sessionId = text.trim();
     await run(async ({ connection, print }) => {
       const revoke = connection.sessions.revokeSession.bind(connection.sessions);
       const request = RevokeSessionRequest.create({
@@ -137,14 +137,14 @@ function addRevoke(sessions: Command, run: Runner): void {
           : { recovered_session_id: reply.recoveredSessionId }),
         already_revoked: reply.alreadyRevoked,
         revision: revisionText(reply.revision),
-        ...viewReach(reply),
+        ...viewPropagation(reply),
       });
     });
   });
 }
 
 function addRevokeSubject(sessions: Command, run: Runner): void {
-  withCause(
+  withCauseOptions(
     sessions
       .command("revoke-subject")
       .description("revoke all sessions of a subject, which logs that user out everywhere")
@@ -168,7 +168,7 @@ function addRevokeSubject(sessions: Command, run: Runner): void {
         subject,
         revoked_estimate: Number(reply.revokedCountEstimate),
         revision: revisionText(reply.revision),
-        ...viewReach(reply),
+        ...viewPropagation(reply),
       });
     });
   });
@@ -180,7 +180,7 @@ function scopeOf({ except, device }: SubjectOptions): RevokeSubjectSessionsReque
 }
 
 /** Adds the options that state the cause of a revocation. */
-export function withCause(command: Command): Command {
+export function withCauseOptions(command: Command): Command {
   const reason = new Option("--reason <reason>", "reason to record for the revocation")
     .choices(REASONS)
     .default("admin");
@@ -192,8 +192,8 @@ export function withCause(command: Command): Command {
     .choices(STAGES)
     .default("committed");
   return command
-    .addOption(inAnySpelling(reason))
-    .addOption(inAnySpelling(until))
+    .addOption(acceptAnySpelling(reason))
+    .addOption(acceptAnySpelling(until))
     .option("--note <text>", "explanation to record in the audit trail", "")
     .option("--message <text>", "explanation that services can show to the logged-out user", "")
     .option("--request-id <id>", "idempotency key; pass the same id when you retry the command");
@@ -202,11 +202,11 @@ export function withCause(command: Command): Command {
 /**
  * Accepts a choice in its protobuf spelling (`USER_LOGOUT`) or its SDK spelling (`user-logout`).
  */
-export function inAnySpelling(option: Option): Option {
-  const choose = option.parseArg;
+export function acceptAnySpelling(option: Option): Option {
+  const parseChoice = option.parseArg;
   return option.argParser(
-    (given: string, before: string) =>
-      choose?.(given.trim().toLowerCase().replaceAll("-", "_"), before) ?? given,
+    (text: string, previous: string) =>
+      parseChoice?.(text.trim().toLowerCase().replaceAll("-", "_"), previous) ?? text,
   );
 }
 
@@ -236,7 +236,7 @@ export function causeFields(
  * Returns the output fields for a revocation's propagation. If `effective_within_ms` is missing,
  * there is no bound on how long a cache may accept the session.
  */
-export function viewReach({
+export function viewPropagation({
   achieved,
   effectiveWithin,
 }: Pick<RevokeSessionResponse, "achieved" | "effectiveWithin">): Row {

@@ -10,12 +10,12 @@ import type { Command } from "commander";
 import { randomBase62 } from "../../base/random.js";
 import { printable, printableJson } from "../../base/sanitize.js";
 import { runBulk, showProgress } from "../common/bulk.js";
-import { call, type Operator, type Runner } from "../common/connection.js";
+import { call, type CommandContext, type Runner } from "../common/connection.js";
 import { CommandError, EXIT } from "../common/exit.js";
 import { confirm } from "../common/input.js";
 import { instantText, revisionText, type Row } from "../common/print.js";
 import { viewEvent } from "./audit.js";
-import { viewReach, viewSession } from "./sessions.js";
+import { viewPropagation, viewSession } from "./sessions.js";
 
 interface Subject {
   readonly tenantId: string;
@@ -42,7 +42,7 @@ export function addSubjectCommands(program: Command, run: Runner): void {
     .argument(...TENANT)
     .argument(...SUBJECT)
     .action(async (tenantId: string, subject: string) => {
-      await run((operator) => exportSubject(operator, { tenantId, subject }));
+      await run((context) => exportSubject(context, { tenantId, subject }));
     });
   subjects
     .command("erase")
@@ -55,22 +55,22 @@ export function addSubjectCommands(program: Command, run: Runner): void {
     .option("--yes", "do not ask for confirmation")
     .action(async (tenantId: string, subject: string, { note, yes }: EraseOptions) => {
       if (yes !== true) {
-        const whose = printable(`${JSON.stringify(subject)} in ${JSON.stringify(tenantId)}`);
-        await confirm(`This will revoke and permanently delete the sessions of ${whose}.`, "erase");
+        const user = printable(`${JSON.stringify(subject)} in ${JSON.stringify(tenantId)}`);
+        await confirm(`This will revoke and permanently delete the sessions of ${user}.`, "erase");
       }
-      await run((operator) => eraseSubject(operator, { tenantId, subject }, note));
+      await run((context) => eraseSubject(context, { tenantId, subject }, note));
     });
 }
 
-async function exportSubject({ connection }: Operator, whose: Subject): Promise<void> {
+async function exportSubject({ connection }: CommandContext, user: Subject): Promise<void> {
   const read = connection.admin.exportSubject.bind(connection.admin);
   const sessions = new Map<string | undefined, ExportedSession>();
   const events: Row[] = [];
   let pageToken = "";
   try {
     do {
-      const page = await call(connection, read, { ...whose, pageToken });
-      for (const one of page.sessions) sessions.set(one.session?.sessionId, one);
+      const page = await call(connection, read, { ...user, pageToken });
+      for (const exported of page.sessions) sessions.set(exported.session?.sessionId, exported);
       events.push(...page.auditEvents.map(viewEvent));
       pageToken = page.nextPageToken;
       const progress = `${sessions.size} sessions and ${events.length} audit events read`;
@@ -80,8 +80,8 @@ async function exportSubject({ connection }: Operator, whose: Subject): Promise<
     showProgress("");
   }
   const document = {
-    tenant_id: whose.tenantId,
-    subject: whose.subject,
+    tenant_id: user.tenantId,
+    subject: user.subject,
     sessions: [...sessions.values()].map(viewExported),
     audit_events: events,
   };
@@ -129,12 +129,12 @@ function viewPersonalData({ device, provider, ...session }: Session): object {
 }
 
 async function eraseSubject(
-  { connection, print }: Operator,
-  whose: Subject,
+  { connection, print }: CommandContext,
+  user: Subject,
   reasonAdmin: string,
 ): Promise<void> {
   const request = EraseSubjectRequest.create({
-    ...{ ...whose, reasonAdmin, requestId: randomBase62(22), pageSize: ERASE_PAGE_SIZE },
+    ...{ ...user, reasonAdmin, requestId: randomBase62(22), pageSize: ERASE_PAGE_SIZE },
     // A failover to a Redis replica that lacks the deletions would bring the records back.
     propagation: Propagation.REPLICATED,
   });
@@ -151,11 +151,11 @@ async function eraseSubject(
     },
     report: () => {
       print.one({
-        subject: whose.subject,
+        subject: user.subject,
         ...total,
         ...(page.completeAt && {
           revision: revisionText(page.revision),
-          ...viewReach(page),
+          ...viewPropagation(page),
           complete_at: instantText(page.completeAt),
         }),
       });

@@ -15,7 +15,9 @@ export const INSTANT_HELP = paragraphs(
 const LATEST_MS = 253_402_300_799_999;
 
 /** Parses an option whose value is an absolute time or a duration before now. */
-export function parseMoment(text: string): { readonly agoMs: number } | { readonly atMs: number } {
+export function parseTimeArgument(
+  text: string,
+): { readonly agoMs: number } | { readonly atMs: number } {
   // A bare 0 can mean 1970 as well as now.
   const agoMs = text.trim() === "0" ? NaN : parseDuration(text.replace(/ ago$/i, ""));
   if (agoMs >= 0) return { agoMs };

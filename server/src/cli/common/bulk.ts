@@ -22,26 +22,29 @@ interface BulkWork {
  */
 export async function runBulk(work: BulkWork): Promise<void> {
   let steps = 0;
-  let early: CommandError | undefined;
+  let stopError: CommandError | undefined;
   try {
     await untilStopped(async (stop) => {
       for (; await work.step(); steps += 1) {
         if (!stop.aborted) continue;
-        early = new CommandError(EXIT.failed, `Interrupted. ${work.howToFinish()}`);
+        stopError = new CommandError(EXIT.failed, `Interrupted. ${work.howToFinish()}`);
         return;
       }
     });
   } catch (error) {
     showProgress("");
     // If the authority refused the first request, there is nothing to report.
-    const isKnown = error instanceof CommandError;
-    if (!isKnown || (steps === 0 && error.exitCode !== EXIT.unavailable)) throw error;
+    const isExpected = error instanceof CommandError;
+    if (!isExpected || (steps === 0 && error.exitCode !== EXIT.unavailable)) throw error;
     const caveat = "The totals omit the failed request, which may have been applied in part.";
-    early = new CommandError(error.exitCode, `${error.message}\n${caveat} ${work.howToFinish()}`);
+    stopError = new CommandError(
+      error.exitCode,
+      `${error.message}\n${caveat} ${work.howToFinish()}`,
+    );
   }
   showProgress("");
   work.report();
-  if (early !== undefined) throw early;
+  if (stopError !== undefined) throw stopError;
 }
 
 /**

@@ -42,11 +42,11 @@ export function failureToCommandError(
   const reason = failure ?? parts.reason;
   const label = reason === "" ? status[code] : `${status[code]} ${reason}`;
   const advice = adviceFor(failure, isPlaintext);
-  const why =
+  const cause =
     failure === undefined
-      ? inOneLine(details)
-      : `${describeConnectionFailure(failure, details)} (--target ${shownTarget(target)})${advice}`;
-  return new CommandError(exitCodeOf(code), `${label}: ${why}`);
+      ? toSingleLine(details)
+      : `${describeConnectionFailure(failure, details)} (--target ${redactTarget(target)})${advice}`;
+  return new CommandError(exitCodeOf(code), `${label}: ${cause}`);
 }
 
 function adviceFor(failure: ConnectionFailure | undefined, isPlaintext: boolean): string {
@@ -57,11 +57,11 @@ function adviceFor(failure: ConnectionFailure | undefined, isPlaintext: boolean)
 }
 
 /** Omits credentials, which a URL that was passed as the target by mistake can contain. */
-export function shownTarget(target: string): string {
+export function redactTarget(target: string): string {
   return target.replace(/^.*@/s, "[redacted]@").slice(0, 200);
 }
 
-function inOneLine(details: string): string {
+function toSingleLine(details: string): string {
   return details.replace(/\s+/g, " ").trim().replace(/\.$/, "");
 }
 

@@ -17,10 +17,10 @@ import { sleep, systemClock } from "../../base/clock.js";
 import { retryAfterMs, toCommandError } from "./call-error.js";
 import {
   type ConnectionOptions,
-  followServiceKey,
-  followTls,
   readServiceKey,
   usesTls,
+  watchServiceKey,
+  watchTlsFiles,
 } from "./credentials.js";
 import { COMMAND_DEADLINE_MS } from "./deadlines.js";
 import type { Printer } from "./print.js";
@@ -51,7 +51,7 @@ type UnaryMethod<Request, Response> = (
  * Reconnects within a second instead of grpc-js's two minutes, because an operator is waiting. HTTP
  * proxy variables are ignored, so that the service key never goes to an outbound proxy.
  */
-const CHANNEL = {
+const CHANNEL_OPTIONS = {
   "grpc.enable_http_proxy": 0,
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1000,
@@ -62,15 +62,19 @@ const CHANNEL = {
  * files and of the service key's file until they are closed.
  */
 export function connect(options: ConnectionOptions, serviceKey = readServiceKey()): Connection {
-  const tls = followTls(options);
-  const key = followServiceKey(options, serviceKey);
+  const tls = watchTlsFiles(options);
+  const key = watchServiceKey(options, serviceKey);
   const channel = {
-    ...CHANNEL,
+    ...CHANNEL_OPTIONS,
     interceptors: [explainExpiredCertificate(tls.certificate, systemClock)],
   };
   const { target } = options;
-  const sessions = new (onOwnGrpc(SessionServiceClient))(target, tls.credentials, channel);
-  const admin = new (onOwnGrpc(AdminServiceClient))(target, tls.credentials, channel);
+  const sessions = new (rebuildWithServerGrpc(SessionServiceClient))(
+    target,
+    tls.credentials,
+    channel,
+  );
+  const admin = new (rebuildWithServerGrpc(AdminServiceClient))(target, tls.credentials, channel);
   return {
     sessions,
     admin,
@@ -89,7 +93,7 @@ export function connect(options: ConnectionOptions, serviceKey = readServiceKey(
  * another grpc-js version, the generated class uses that copy, which rejects our credentials and
  * metadata.
  */
-function onOwnGrpc<Class extends { service: ServiceDefinition; serviceName: string }>(
+function rebuildWithServerGrpc<Class extends { service: ServiceDefinition; serviceName: string }>(
   generated: Class,
 ): Class {
   return makeGenericClientConstructor(generated.service, generated.serviceName) as unknown as Class;
@@ -106,7 +110,7 @@ export async function call<Request, Response>(
 ): Promise<Response> {
   const deadline = systemClock.wallMs() + COMMAND_DEADLINE_MS;
   for (;;) {
-    const { error, response } = await new Promise<Answer<Response>>((resolve) => {
+    const { error, response } = await new Promise<CallResult<Response>>((resolve) => {
       method(request, metadata, { deadline }, (failure, reply) => {
         resolve({ error: failure, response: reply });
       });
@@ -120,15 +124,15 @@ export async function call<Request, Response>(
   }
 }
 
-interface Answer<Response> {
+interface CallResult<Response> {
   readonly error: ServiceError | null;
   readonly response: Response;
 }
 
-export interface Operator {
+export interface CommandContext {
   readonly connection: Connection;
   readonly print: Printer;
 }
 
 /** Runs a CLI command with a connection to the authority, and then closes the connection. */
-export type Runner = (work: (operator: Operator) => Promise<void>) => Promise<void>;
+export type Runner = (work: (operator: CommandContext) => Promise<void>) => Promise<void>;

@@ -6,14 +6,14 @@ import { type ChannelCredentials, credentials, Metadata } from "@grpc/grpc-js";
 import { isLoopback } from "../../base/address.js";
 import type { Reloadable } from "../../base/reloadable.js";
 import { readServiceKeySource } from "../../configuration/environment/read-environment.js";
-import { followRenewals } from "../../configuration/renewal.js";
+import { watchCredentials } from "../../configuration/renewal.js";
 import {
   CertificateError,
   readCertificates,
   readIdentity,
   refuseExpired,
 } from "../../transport/certificate-files.js";
-import { shownTarget } from "./call-error.js";
+import { redactTarget } from "./call-error.js";
 import { CommandError, EXIT } from "./exit.js";
 import { readInput } from "./input.js";
 
@@ -82,7 +82,7 @@ export function readTransportSecurity(options: ConnectionOptions): Security {
   if (options.plaintext !== true && !hostsOf(options.target).every(isLoopback)) {
     throw new CommandError(
       EXIT.usage,
-      `Refusing to connect to ${shownTarget(options.target)} without TLS, because it is not a loopback address. ` +
+      `Refusing to connect to ${redactTarget(options.target)} without TLS, because it is not a loopback address. ` +
         "Pass --tls or --ca to use TLS, or --plaintext to connect without encryption.",
     );
   }
@@ -112,21 +112,21 @@ function readTls({ ca, cert, key }: ConnectionOptions): Pems {
 }
 
 /** The credentials of a channel, and the client certificate that they currently present. */
-interface LiveTls {
+interface ReloadableTls {
   readonly credentials: ChannelCredentials;
   readonly certificate: () => Buffer | undefined;
   readonly stop: () => void;
 }
 
 /** Creates channel credentials that follow renewals of the TLS files. */
-export function followTls(options: ConnectionOptions): LiveTls {
+export function watchTlsFiles(options: ConnectionOptions): ReloadableTls {
   const { ca, cert, key } = options;
   const security = readTransportSecurity(options);
   const isPlaintext = security === "plaintext";
   const initial = isPlaintext
     ? { pems: {}, channel: credentials.createInsecure() }
     : { pems: security, channel: sslCredentials(security) };
-  const files = followRenewals(initial, [ca, cert, key], () => {
+  const files = watchCredentials(initial, [ca, cert, key], () => {
     const pems = readTls(options);
     if (pems.certificateChain && cert !== undefined) refuseExpired(pems.certificateChain, cert);
     return { pems, channel: sslCredentials(pems) };
@@ -150,9 +150,9 @@ const KEY_FILE_BYTES_MAX = 64 * 1024;
 
 /** Reads the service key from its file or the environment. Returns undefined if there is none. */
 export function readServiceKey(): string | undefined {
-  const { path = "", key: given = "" } = readServiceKeySource();
+  const { path = "", key: inlineKey = "" } = readServiceKeySource();
   const name = path === "" ? "COATCHECK_SERVICE_KEY" : "the file in COATCHECK_SERVICE_KEY_FILE";
-  const key = (path === "" ? given : readInput(path, name, KEY_FILE_BYTES_MAX)).trim();
+  const key = (path === "" ? inlineKey : readInput(path, name, KEY_FILE_BYTES_MAX)).trim();
   // grpc-js would refuse such a key with an error that quotes it.
   if (/[^ -~]/.test(key)) {
     const cause = /[\r\n]/.test(key) ? "several lines" : "a control or non-ASCII character";
@@ -179,13 +179,13 @@ function fileOfKey(options: ConnectionOptions, key: string | undefined): string 
 }
 
 /** Creates call metadata that follows renewals of the service key's file. */
-export function followServiceKey(
+export function watchServiceKey(
   options: ConnectionOptions,
-  first: string | undefined,
+  initialKey: string | undefined,
 ): Reloadable<Metadata> {
   const metadata = new Metadata();
-  if (first !== undefined) metadata.set("authorization", `Bearer ${first}`);
-  return followRenewals(metadata, [fileOfKey(options, first)], () => {
+  if (initialKey !== undefined) metadata.set("authorization", `Bearer ${initialKey}`);
+  return watchCredentials(metadata, [fileOfKey(options, initialKey)], () => {
     const key = renewableKeyFile() === undefined ? undefined : readServiceKey();
     if (key === undefined || !/^\S{43,128}$/.test(key)) {
       throw new CommandError(

@@ -8,7 +8,7 @@ import { setVariables } from "../../configuration/environment/read-environment.j
 import { cleanValue } from "../../configuration/values.js";
 import { CommandError, EXIT } from "./exit.js";
 import { readInput } from "./input.js";
-import { findShellHabit } from "./shell-syntax.js";
+import { shellSyntaxWarning } from "./shell-syntax.js";
 
 const FILE_BYTES_MAX = 64 * 1024;
 
@@ -33,14 +33,18 @@ export function environmentFileOption(): Option {
   return new Option(
     "--env <file>",
     "read variables from a file of NAME=value lines; they override the environment, and you can repeat this option",
-  ).argParser((path, before: readonly LoadedFile[] | undefined) => {
+  ).argParser((path, previous: readonly LoadedFile[] | undefined) => {
     // With Docker, --env takes NAME=value, so the argument may be a secret.
     const name = nameOfSecretFile(path, "the file in --env");
     const variables = readEnvironmentFile(path, name);
     setVariables(variables);
-    const own = Object.keys(variables).filter((variable) => variable.startsWith("COATCHECK_"));
-    const isForClient = own.length > 0 && own.every((variable) => CLIENT_VARIABLE.test(variable));
-    return [...(before ?? []), { name, isForClient }];
+    const coatcheckVariables = Object.keys(variables).filter((variable) =>
+      variable.startsWith("COATCHECK_"),
+    );
+    const isForClient =
+      coatcheckVariables.length > 0 &&
+      coatcheckVariables.every((variable) => CLIENT_VARIABLE.test(variable));
+    return [...(previous ?? []), { name, isForClient }];
   });
 }
 
@@ -62,9 +66,9 @@ function readEnvironmentFile(path: string, file: string): Record<string, string>
       );
     }
     // The paths from `init` begin with the file's own directory, whose name can have any character.
-    const habit = findShellHabit(gap + value.replace(directory, sep));
-    if (habit !== undefined) {
-      process.stderr.write(`Warning: ${printable(file)}, line ${index + 1}: ${habit}\n`);
+    const warning = shellSyntaxWarning(gap + value.replace(directory, sep));
+    if (warning !== undefined) {
+      process.stderr.write(`Warning: ${printable(file)}, line ${index + 1}: ${warning}\n`);
     }
     return [[name, cleanValue(value)] as const];
   });

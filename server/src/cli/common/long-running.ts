@@ -8,7 +8,7 @@ import {
 } from "../../configuration/environment/read-environment.js";
 
 /** Under npm or npx, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
-const SAME_SIGNAL_MS = 1000;
+const SIGNAL_DEBOUNCE_MS = 1000;
 
 /** Runs `work` with a signal that aborts on SIGINT or SIGTERM. A second signal ends the process. */
 export async function untilStopped<Result>(
@@ -19,7 +19,7 @@ export async function untilStopped<Result>(
   function stop(signal: NodeJS.Signals): void {
     firstAtMs ??= systemClock.monotonicMs();
     stopping.abort();
-    if (systemClock.monotonicMs() - firstAtMs < SAME_SIGNAL_MS) return;
+    if (systemClock.monotonicMs() - firstAtMs < SIGNAL_DEBOUNCE_MS) return;
     process.off(signal, stop).kill(process.pid, signal);
   }
   process.on("SIGINT", stop).on("SIGTERM", stop);

@@ -33,7 +33,7 @@ export interface Printer {
   note(sentence: string): void;
 }
 
-const BARE = {
+const BORDERLESS = {
   chars: {
     top: "",
     "top-mid": "",
@@ -60,7 +60,7 @@ export function createPrinter(isJson: boolean): Printer {
 }
 
 /** Adapts a printer to a command that serves requests, which a slow reader must not stop. */
-export function queued(printer: Printer): Printer {
+export function nonBlockingPrinter(printer: Printer): Printer {
   stdout.onDropped = (lines) => {
     stderr.write(`Dropped ${lines} lines of output, because stdout did not accept them\n`);
   };
@@ -102,11 +102,13 @@ const tablePrinter: Printer = {
       console.log(render(tableOf(columns, rows, [])));
       return;
     }
-    const filled = compact.details.filter((name) => rows.some((row) => show(row[name]) !== "-"));
-    console.log(fitTerminal(compact.columns, rows, filled));
+    const nonEmptyDetails = compact.details.filter((name) =>
+      rows.some((row) => formatCell(row[name]) !== "-"),
+    );
+    console.log(fitTerminal(compact.columns, rows, nonEmptyDetails));
   },
   one: (row) => {
-    console.log(blockOf(row));
+    console.log(renderRecord(row));
   },
   line: (_row, text) => {
     console.log(printable(text));
@@ -125,16 +127,20 @@ function fitTerminal(
   rows: readonly Row[],
   details: readonly string[],
 ): string {
-  for (let shown = details.length; shown >= Math.min(DETAILS_MIN, details.length); shown -= 1) {
-    const table = tableOf(columns, rows, details.slice(0, shown));
+  for (
+    let detailCount = details.length;
+    detailCount >= Math.min(DETAILS_MIN, details.length);
+    detailCount -= 1
+  ) {
+    const table = tableOf(columns, rows, details.slice(0, detailCount));
     if (table.width > process.stdout.columns) continue;
-    const hidden = details.slice(shown).join(", ");
+    const hidden = details.slice(detailCount).join(", ");
     const hint = hidden === "" ? "" : `\nWiden the terminal or pass --json to see ${hidden}.`;
     return render(table) + hint;
   }
   return rows
     .map((row) =>
-      blockOf({
+      renderRecord({
         ...Object.fromEntries(columns.map((name) => [name, row[name]])),
         ...Object.fromEntries(details.map((name) => [name, shorten(row[name])])),
       }),
@@ -142,10 +148,10 @@ function fitTerminal(
     .join("\n\n");
 }
 
-function blockOf(row: Row): string {
-  const table = new Table(BARE);
+function renderRecord(row: Row): string {
+  const table = new Table(BORDERLESS);
   for (const [name, value] of Object.entries(row)) {
-    if (show(value) !== "-") table.push([name, show(value, "\n")]);
+    if (formatCell(value) !== "-") table.push([name, formatCell(value, "\n")]);
   }
   return render(table);
 }
@@ -156,10 +162,10 @@ function tableOf(
   details: readonly string[],
 ): Table.Table {
   const head = [...columns, ...details].map((column) => column.toUpperCase());
-  const table = new Table({ ...BARE, head });
+  const table = new Table({ ...BORDERLESS, head });
   for (const row of rows) {
     table.push([
-      ...columns.map((column) => show(row[column])),
+      ...columns.map((column) => formatCell(row[column])),
       ...details.map((column) => shorten(row[column])),
     ]);
   }
@@ -170,10 +176,10 @@ function tableOf(
 const LONG_DETAIL = /^(.{39}).{2,}$/u;
 
 function shorten(value: Cell): string {
-  return show(value).replace(LONG_DETAIL, "$1…");
+  return formatCell(value).replace(LONG_DETAIL, "$1…");
 }
 
-function show(value: Cell, separator = ", "): string {
+function formatCell(value: Cell, separator = ", "): string {
   if (value === undefined || value.toString() === "") return "-";
   if (typeof value === "boolean") return value ? "yes" : "no";
   if (typeof value === "object") return value.map(printable).join(separator);

@@ -44,11 +44,11 @@ export async function withRedisSettings<Result>(
     return await work({ ...settings, url, credentials });
   } catch (error) {
     if (error instanceof InspectionError) throw new CommandError(EXIT.unavailable, error.message);
-    const isMistake =
+    const isUsageError =
       error instanceof EnvironmentError ||
       error instanceof PasswordFileError ||
       error instanceof CertificateError;
-    throw isMistake ? new CommandError(EXIT.usage, error.message) : error;
+    throw isUsageError ? new CommandError(EXIT.usage, error.message) : error;
   }
 }
 

@@ -5,7 +5,7 @@ import { readInput, STDIN } from "./input.js";
 /** Enough for a million ids with quotes and CRLF. */
 const LIST_BYTES_MAX = 32 * 1024 * 1024;
 /** Checking stops after this many invalid lines. */
-const REPORTED_MAX = 10;
+const PROBLEMS_MAX = 10;
 
 /**
  * Matches a comment, a table border from an SQL client, an empty row, or a spreadsheet's `sep=`
@@ -34,7 +34,7 @@ export function readSessionIds(file: string): readonly string[] {
     else if (!isFirst || !HEADER.test(line)) problems.push(`line ${number} ${causeOf(line, cell)}`);
     else process.stderr.write(`Skipped line ${number} of ${name} as a header\n`);
     isFirst = false;
-    if (problems.length === REPORTED_MAX) break;
+    if (problems.length === PROBLEMS_MAX) break;
   }
   if (problems.length === 0) return [...ids];
   throw new CommandError(

@@ -3,27 +3,27 @@
  * value literally, apart from the white space and one pair of quotes around it.
  */
 
-type Habit = readonly [pattern: RegExp, warning: string];
+type SyntaxRule = readonly [pattern: RegExp, warning: string];
 
-const KEEP = "If you mean that, put the whole value in single quotes.";
+const QUOTING_HINT = "If you mean that, put the whole value in single quotes.";
 
 /** The syntax that a shell also interprets inside double quotes. */
-const EXPANSIONS: readonly Habit[] = [
-  [/\$[\w{(]|`[^`]*`/, `$ and backticks are not expanded, and stay in the value. ${KEEP}`],
+const EXPANSIONS: readonly SyntaxRule[] = [
+  [/\$[\w{(]|`[^`]*`/, `$ and backticks are not expanded, and stay in the value. ${QUOTING_HINT}`],
   [
     /\\(?:[\s"'$#]|$)/,
-    `a backslash neither escapes nor continues a line, and stays in the value. ${KEEP}`,
+    `a backslash neither escapes nor continues a line, and stays in the value. ${QUOTING_HINT}`,
   ],
 ];
 
-const UNQUOTED: readonly Habit[] = [
+const UNQUOTED: readonly SyntaxRule[] = [
   [
     /\s#/,
-    `the # and the text after it are part of the value. Put a comment on its own line. ${KEEP}`,
+    `the # and the text after it are part of the value. Put a comment on its own line. ${QUOTING_HINT}`,
   ],
   ...EXPANSIONS,
-  [/^\s*~/, `~ is not expanded to a home directory, and stays in the value. ${KEEP}`],
-  [/;$/, `the final semicolon is part of the value. ${KEEP}`],
+  [/^\s*~/, `~ is not expanded to a home directory, and stays in the value. ${QUOTING_HINT}`],
+  [/;$/, `the final semicolon is part of the value. ${QUOTING_HINT}`],
   [
     /\s(?:COATCHECK|OTEL)_\w+=/,
     "a line sets one variable, so the second assignment is part of the value.",
@@ -35,11 +35,11 @@ const UNQUOTED: readonly Habit[] = [
 ];
 
 /** Returns a warning about the text after a variable's `=`, or undefined. It quotes no input. */
-export function findShellHabit(text: string): string | undefined {
+export function shellSyntaxWarning(text: string): string | undefined {
   const value = text.trim();
   const isLiteral = /^'[^']*'$/.test(value);
-  const habits = /^"[^"]*"$/.test(value) ? EXPANSIONS : UNQUOTED;
-  const found = isLiteral ? undefined : habits.find(([pattern]) => pattern.test(text.trimEnd()));
+  const rules = /^"[^"]*"$/.test(value) ? EXPANSIONS : UNQUOTED;
+  const found = isLiteral ? undefined : rules.find(([pattern]) => pattern.test(text.trimEnd()));
   if (found !== undefined) return found[1];
   return /^\s+\S/.test(text)
     ? "the spaces around = are ignored here, but not by Docker or a shell. Remove them."

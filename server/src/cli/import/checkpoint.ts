@@ -37,12 +37,12 @@ export class CheckpointError extends Error {
  */
 export class Checkpoint {
   readonly #path: string;
-  readonly #job: string;
+  readonly #optionsHash: string;
 
   /** @param job the options that decide what is imported. */
   constructor(path: string, job: object) {
     this.#path = path;
-    this.#job = hash("sha256", JSON.stringify(job));
+    this.#optionsHash = hash("sha256", JSON.stringify(job));
   }
 
   /**
@@ -52,7 +52,7 @@ export class Checkpoint {
   read(): Progress | undefined {
     if (!existsSync(this.#path)) return undefined;
     try {
-      const file = z.object({ job: z.literal(this.#job), progress: PROGRESS });
+      const file = z.object({ job: z.literal(this.#optionsHash), progress: PROGRESS });
       return file.parse(JSON.parse(readTextFile(this.#path, FILE_BYTES_MAX))).progress;
     } catch {
       throw new CheckpointError(
@@ -66,7 +66,7 @@ export class Checkpoint {
   write(progress: Progress): void {
     try {
       // Without the flush, a power failure could leave an empty file, which `read` rejects.
-      const text = JSON.stringify({ job: this.#job, progress });
+      const text = JSON.stringify({ job: this.#optionsHash, progress });
       writeFileSync(`${this.#path}.new`, text, { flush: true });
       renameSync(`${this.#path}.new`, this.#path);
     } catch (error) {

@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 
-import { InstantError, parseInstant, type ParsedInstant } from "../../base/instant.js";
+import { InstantError, type ParsedInstant, parseInstant } from "../../base/instant.js";
 import { JAVA_MAGIC, JavaObject, parseJava } from "./java-stream.js";
 import { parseJson } from "./json-value.js";
 import type { ForeignRecord } from "./record-reader.js";
@@ -163,15 +163,15 @@ export function member(value: unknown, name: string): unknown {
   return has ? Reflect.get(value, name) : undefined;
 }
 
-/** Returns a string, or a whole number as a string. `place` names the value in a refusal. */
-export function nameOf(value: unknown, place: string): string {
+/** Returns a string, or a whole number as a string. `label` names the value in a refusal. */
+export function nameOf(value: unknown, label: string): string {
   // JSON.parse rounds a larger number, perhaps to the id of another user.
   if (typeof value === "bigint" || Number.isSafeInteger(value)) return String(value);
   if (typeof value !== "string") {
-    throw new UnreadableError(`${place} is neither a string nor a whole number below 2^53`);
+    throw new UnreadableError(`${label} is neither a string nor a whole number below 2^53`);
   }
   // Encoding would turn different invalid strings into the same one.
-  if (UNPAIRED_SURROGATE.test(value)) throw new UnreadableError(`${place} is not valid Unicode`);
+  if (UNPAIRED_SURROGATE.test(value)) throw new UnreadableError(`${label} is not valid Unicode`);
   return value;
 }
 

@@ -7,7 +7,7 @@ import { explainReason, failureReason } from "../../store/redis/connection/failu
 import type { RedisCredentials } from "../../store/redis/connection/login.js";
 import type { RedisTarget } from "../../store/redis/connection/redis-url.js";
 import { primariesOf, type ScriptClient } from "../../store/redis/scripts/script-loader.js";
-import { type ForeignKeys, type ReadRecords, RecordReader } from "./record-reader.js";
+import { type KeyFilter, type RecordBatch, RecordReader } from "./record-reader.js";
 
 /**
  * The SCAN cursor of each node whose scan has started, or "0" if it has finished. Nodes are
@@ -16,7 +16,7 @@ import { type ForeignKeys, type ReadRecords, RecordReader } from "./record-reade
 type Cursors = Readonly<Record<string, string>>;
 
 /** One page of a scan of the source Redis. */
-export interface ForeignPage extends ReadRecords {
+export interface ForeignPage extends RecordBatch {
   /** The number of keys scanned, whether or not they are sessions. */
   readonly keys: number;
   /** Where to resume after this page. Undefined if more records of the same SCAN step follow. */
@@ -35,7 +35,7 @@ export class ForeignRedisError extends Error {
     const meaning =
       error instanceof DatabaseError
         ? "cannot select the database in --from; check the database number, and that the Redis user has the +select permission"
-        : inTermsOfFlags(explainReason(reason));
+        : replaceVariablesWithFlags(explainReason(reason));
     const node =
       error instanceof UnreachablePrimaryError ? `cannot reach ${error.primaries}: ` : "";
     super(`Cannot read from the source Redis: ${node}${reason}: ${meaning}`);
@@ -43,7 +43,7 @@ export class ForeignRedisError extends Error {
 }
 
 /** Replaces each of the authority's Redis variables in a message with the matching `--from` flag. */
-export function inTermsOfFlags(message: string): string {
+export function replaceVariablesWithFlags(message: string): string {
   return message.replaceAll(/COATCHECK_REDIS(?:_URL|(\w+))/g, (_, rest: string | undefined) => {
     return `--from${(rest ?? "").toLowerCase().replaceAll("_", "-")}`;
   });
@@ -84,11 +84,11 @@ export class ForeignRedis {
   }
 
   /** Scans all sessions. A session that exists throughout the scan is returned at least once. */
-  async *walk(wanted: ForeignKeys, from: Cursors): AsyncGenerator<ForeignPage> {
+  async *walk(keyFilter: KeyFilter, from: Cursors): AsyncGenerator<ForeignPage> {
     let cursors = from;
     try {
       for (const node of primariesOf(this.#client)) {
-        cursors = yield* walkNode(node, wanted, cursors);
+        cursors = yield* scanNode(node, keyFilter, cursors);
       }
     } catch (error) {
       throw new ForeignRedisError(error);
@@ -100,21 +100,21 @@ export class ForeignRedis {
   }
 }
 
-async function* walkNode(
+async function* scanNode(
   node: Redis,
-  wanted: ForeignKeys,
+  keyFilter: KeyFilter,
   from: Cursors,
 ): AsyncGenerator<ForeignPage, Cursors> {
   let cursors = from;
-  const reader = new RecordReader(node, wanted);
+  const reader = new RecordReader(node, keyFilter);
   try {
     // Read the `run_id` at each step, because the driver may have reconnected to another server.
-    for (let run = await runOf(node); cursors[run] !== "0"; run = await runOf(node)) {
+    for (let runId = await readRunId(node); cursors[runId] !== "0"; runId = await readRunId(node)) {
       // After a failover, the reader may still be connected to the former primary.
-      if (cursors[run] === undefined) reader.close();
-      const [cursor, keys] = await node.scanBuffer(cursors[run] ?? "0", "COUNT", PAGE_KEYS);
+      if (cursors[runId] === undefined) reader.close();
+      const [cursor, keys] = await node.scanBuffer(cursors[runId] ?? "0", "COUNT", PAGE_KEYS);
       for await (const read of reader.read(keys)) yield { ...read, keys: 0, cursors: undefined };
-      cursors = { ...cursors, [run]: cursor.toString() };
+      cursors = { ...cursors, [runId]: cursor.toString() };
       yield { records: [], keys: keys.length, cursors };
     }
     return cursors;
@@ -123,7 +123,7 @@ async function* walkNode(
   }
 }
 
-async function runOf(node: Redis): Promise<string> {
+async function readRunId(node: Redis): Promise<string> {
   const { host = "", port = 0 } = node.options;
   return /^run_id:(\w+)/m.exec(await node.info("server"))?.[1] ?? `${host}:${port}`;
 }

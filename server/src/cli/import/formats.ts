@@ -1,5 +1,5 @@
 import type { Fields } from "./fields.js";
-import type { ForeignKeys } from "./record-reader.js";
+import type { KeyFilter } from "./record-reader.js";
 import { type Login, type LoginRules, springLogin } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
 
@@ -10,7 +10,7 @@ interface Expiry {
 }
 
 /** Describes how one kind of session store saves its sessions. */
-export interface Format extends ForeignKeys {
+export interface Format extends KeyFilter {
   /** True if each field of a hash is JSON or a serialized Java object. */
   readonly isSerialized?: boolean;
   login(fields: Fields, rules: LoginRules): Login;
@@ -60,11 +60,11 @@ function userIdLogin(fields: Fields, { map }: LoginRules): Login {
 }
 
 /** The strings that Redis clients write into a hash for a missing value. */
-const STRINGIFIED_NOTHING = /^(?:null|undefined|None|nil|<nil>|false|False|NaN|\[object Object\])$/;
+const NULL_PLACEHOLDER = /^(?:null|undefined|None|nil|<nil>|false|False|NaN|\[object Object\])$/;
 
 function hashLogin(fields: Fields, rules: LoginRules): Login {
   const login = userIdLogin(fields, rules);
-  if (!STRINGIFIED_NOTHING.test(login.subject)) return login;
+  if (!NULL_PLACEHOLDER.test(login.subject)) return login;
   throw new UnreadableError("the subject is a placeholder such as null, undefined or None");
 }
 
@@ -80,12 +80,12 @@ const SPRING_EXPIRED =
 function springExpiry(fields: Fields, ttlEndsAtMs: number | undefined): Expiry {
   // A request that races with a logout writes back part of the hash, which Spring then rejects.
   springNumber(fields, "creationTime");
-  const usedAtMs = springNumber(fields, "lastAccessedTime");
+  const lastAccessedAtMs = springNumber(fields, "lastAccessedTime");
   const slidingMs = springNumber(fields, "maxInactiveInterval") * 1000;
-  const mark = fields.get(SPRING_EXPIRED) ?? false;
-  if (slidingMs === 0 || (mark !== false && mark !== "false")) return { atMs: 0 };
+  const expiredFlag = fields.get(SPRING_EXPIRED) ?? false;
+  if (slidingMs === 0 || (expiredFlag !== false && expiredFlag !== "false")) return { atMs: 0 };
   if (slidingMs < 0) return { atMs: ttlEndsAtMs };
-  return { atMs: Math.min(usedAtMs + slidingMs, ttlEndsAtMs ?? Infinity), slidingMs };
+  return { atMs: Math.min(lastAccessedAtMs + slidingMs, ttlEndsAtMs ?? Infinity), slidingMs };
 }
 
 function springNumber(fields: Fields, field: string): number {

@@ -17,7 +17,7 @@ const BATCH_BYTES_MAX = 49_152;
  * The number of consecutive attempts without progress, a second apart, before the import stops.
  * They span several rate-limit windows.
  */
-const FRUITLESS_ATTEMPTS_MAX = 60;
+const STALLED_ATTEMPTS_MAX = 60;
 
 const RETRY_MS = 1000;
 
@@ -27,7 +27,10 @@ const RETRY_MS = 1000;
  */
 const REASONS_MAX = 100;
 
-const PASSING: ReadonlySet<number> = new Set([status.UNAVAILABLE, status.RESOURCE_EXHAUSTED]);
+const RETRYABLE_CODES: ReadonlySet<number> = new Set([
+  status.UNAVAILABLE,
+  status.RESOURCE_EXHAUSTED,
+]);
 const REFUSED: number = status.INVALID_ARGUMENT;
 
 const OUTCOMES = new Map<number, string>(
@@ -70,20 +73,20 @@ export class Importer {
    * Imports a page, and yields after each request, so that the caller can stop. Throws an
    * `ImportStoppedError`, or any error from `send`.
    */
-  async *take(page: ForeignPage): AsyncGenerator<void> {
-    for (const reason of page.refusals ?? []) this.#refuse(reason);
+  async *importPage(page: ForeignPage): AsyncGenerator<void> {
+    for (const reason of page.refusals ?? []) this.#countRefusal(reason);
     const itemsMax = Math.min(BATCH_ITEMS_MAX, this.#options.rate);
     let batch: ForeignSession[] = [];
     let bytes = 0;
     for (const { item, size } of this.#itemsOf(page)) {
       if (batch.length === itemsMax || bytes + size > BATCH_BYTES_MAX) {
-        yield* this.#deliver(batch);
+        yield* this.#sendWithRetries(batch);
         [batch, bytes] = [[], 0];
       }
       batch.push(item);
       bytes += size;
     }
-    yield* this.#deliver(batch);
+    yield* this.#sendWithRetries(batch);
     this.progress.cursors = page.cursors ?? this.progress.cursors;
     this.progress.keys += page.keys;
   }
@@ -96,7 +99,7 @@ export class Importer {
           if (!zoneless.includes(path)) zoneless.push(path);
         });
         if (typeof item === "string") {
-          raise(this.progress.counts, item);
+          increment(this.progress.counts, item);
           return [];
         }
         for (const name of item.session?.attributes.keys() ?? []) {
@@ -104,11 +107,11 @@ export class Importer {
         }
         const size = ForeignSession.encode(item).finish().length;
         if (size <= BATCH_BYTES_MAX) return [{ item, size }];
-        this.#refuse(`the mapped fields and attributes exceed ${BATCH_BYTES_MAX} bytes`);
+        this.#countRefusal(`the mapped fields and attributes exceed ${BATCH_BYTES_MAX} bytes`);
       } catch (error) {
         // End users control these values, so a bad one must not stop the import. Only the message
         // of an `UnreadableError` is reported, because other errors may quote the value.
-        this.#refuse(
+        this.#countRefusal(
           error instanceof UnreadableError
             ? error.message
             : "a value in the source session cannot be read",
@@ -118,47 +121,47 @@ export class Importer {
     });
   }
 
-  async *#deliver(batch: ForeignSession[]): AsyncGenerator<void> {
-    let open = batch;
-    let fruitless = 0;
-    while (open.length > 0) {
+  async *#sendWithRetries(batch: ForeignSession[]): AsyncGenerator<void> {
+    let pending = batch;
+    let stalledAttempts = 0;
+    while (pending.length > 0) {
       const waitMs = this.#nextCallAtMs - systemClock.monotonicMs();
       if (waitMs > 0) await sleep(waitMs);
-      this.#nextCallAtMs = systemClock.monotonicMs() + (1000 * open.length) / this.#options.rate;
-      const results = await this.#options.send(open);
-      const isSettled = results.map((result) => this.#settle(result));
+      this.#nextCallAtMs = systemClock.monotonicMs() + (1000 * pending.length) / this.#options.rate;
+      const results = await this.#options.send(pending);
+      const isFinal = results.map((result) => this.#countResult(result));
       yield;
-      const mayWait = fruitless < FRUITLESS_ATTEMPTS_MAX;
+      const mayRetry = stalledAttempts < STALLED_ATTEMPTS_MAX;
       for (const { error } of results) {
         if (error === undefined || error.code === REFUSED) continue;
-        if (mayWait && PASSING.has(error.code)) continue;
+        if (mayRetry && RETRYABLE_CODES.has(error.code)) continue;
         throw new ImportStoppedError(
           `The import stopped because the authority returned an error: ${error.message}`,
         );
       }
-      fruitless = isSettled.includes(true) ? 0 : fruitless + 1;
-      open = open.filter((_item, index) => isSettled[index] !== true);
-      if (open.length > 0) await sleep(RETRY_MS);
+      stalledAttempts = isFinal.includes(true) ? 0 : stalledAttempts + 1;
+      pending = pending.filter((_item, index) => isFinal[index] !== true);
+      if (pending.length > 0) await sleep(RETRY_MS);
     }
   }
 
   /** Counts a result. Returns false if it is not final. */
-  #settle({ outcome, error, shortened }: ImportResult): boolean {
+  #countResult({ outcome, error, shortened }: ImportResult): boolean {
     if (shortened) this.progress.shortened += 1;
-    if (error === undefined) raise(this.progress.counts, OUTCOMES.get(outcome) ?? "unknown");
-    else if (error.code === REFUSED) this.#refuse(error.message);
+    if (error === undefined) increment(this.progress.counts, OUTCOMES.get(outcome) ?? "unknown");
+    else if (error.code === REFUSED) this.#countRefusal(error.message);
     else return false;
     return true;
   }
 
-  #refuse(reason: string): void {
+  #countRefusal(reason: string): void {
     const { counts, refusals } = this.progress;
-    const hasRoom = reason in refusals || Object.keys(refusals).length < REASONS_MAX;
-    raise(counts, "refused");
-    raise(refusals, hasRoom ? reason : "other reasons");
+    const hasCapacity = reason in refusals || Object.keys(refusals).length < REASONS_MAX;
+    increment(counts, "refused");
+    increment(refusals, hasCapacity ? reason : "other reasons");
   }
 }
 
-function raise(counts: Record<string, number>, name: string): void {
+function increment(counts: Record<string, number>, name: string): void {
   counts[name] = (counts[name] ?? 0) + 1;
 }

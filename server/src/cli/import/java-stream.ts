@@ -74,7 +74,7 @@ export function parseJava(bytes: Buffer): unknown {
 class JavaStream {
   readonly #bytes: Buffer;
   readonly #handles: unknown[] = [];
-  #at = JAVA_MAGIC.length;
+  #offset = JAVA_MAGIC.length;
   #depth = 0;
   #steps = 0;
 
@@ -83,7 +83,7 @@ class JavaStream {
   }
 
   value(): unknown {
-    this.#spend(1);
+    this.#countSteps(1);
     checkDepth((this.#depth += 1));
     const value = this.#tagged(this.#number(1));
     this.#depth -= 1;
@@ -130,7 +130,7 @@ class JavaStream {
     const type = this.#register(new JavaClass(this.#text(2)));
     this.#skip(8); // serialVersionUID
     type.flags = this.#number(1);
-    for (let left = this.#number(2); left > 0; left -= 1) {
+    for (let remaining = this.#number(2); remaining > 0; remaining -= 1) {
       const field = { type: String.fromCharCode(this.#number(1)), name: this.#text(2) };
       if (field.name.length > FIELD_NAME_LENGTH_MAX) malformed();
       if (field.type === "L" || field.type === "[") this.value();
@@ -141,15 +141,16 @@ class JavaStream {
 
   #proxyDescription(): JavaClass {
     const type = this.#register(new JavaClass("java.lang.reflect.Proxy"));
-    for (let left = this.#number(4); left > 0; left -= 1) this.#skip(this.#number(2));
+    for (let remaining = this.#number(4); remaining > 0; remaining -= 1)
+      this.#skip(this.#number(2));
     return this.#withSuperclass(type);
   }
 
   #withSuperclass(type: JavaClass): JavaClass {
     this.#customData();
-    type.hierarchy = [...(this.#takes(TAG.null) ? [] : this.#class().hierarchy), type];
+    type.hierarchy = [...(this.#consumeTag(TAG.null) ? [] : this.#class().hierarchy), type];
     checkDepth(type.hierarchy.length);
-    this.#spend(type.hierarchy.length);
+    this.#countSteps(type.hierarchy.length);
     return type;
   }
 
@@ -161,7 +162,7 @@ class JavaStream {
       return object;
     }
     for (const { name, fields, flags } of type.hierarchy) {
-      this.#spend(1 + fields.length);
+      this.#countSteps(1 + fields.length);
       for (const field of fields) object.fields.set(field.name, this.#field(field.type));
       if ((flags & FLAG.writeMethod) === 0) continue;
       const values = this.#customData();
@@ -178,7 +179,7 @@ class JavaStream {
       this.#skip(length);
       return this.#register(new JavaObject(name));
     }
-    this.#spend(length);
+    this.#countSteps(length);
     const elements = this.#register<unknown[]>([]);
     while (elements.length < length) elements.push(this.#field(name.charAt(1)));
     return elements;
@@ -203,9 +204,9 @@ class JavaStream {
    */
   #customData(): unknown[] {
     const values: unknown[] = [];
-    while (!this.#takes(TAG.end)) {
-      if (this.#takes(TAG.block)) this.#skip(this.#number(1));
-      else if (this.#takes(TAG.longBlock)) this.#skip(this.#number(4));
+    while (!this.#consumeTag(TAG.end)) {
+      if (this.#consumeTag(TAG.block)) this.#skip(this.#number(1));
+      else if (this.#consumeTag(TAG.longBlock)) this.#skip(this.#number(4));
       else values.push(this.value());
     }
     return values;
@@ -213,7 +214,7 @@ class JavaStream {
 
   /** Reads modified UTF-8, in which each UTF-16 code unit takes one to three bytes. */
   #text(lengthBytes: number): string {
-    const bytes = this.#bytes.subarray(this.#skip(this.#number(lengthBytes)), this.#at);
+    const bytes = this.#bytes.subarray(this.#skip(this.#number(lengthBytes)), this.#offset);
     const units = Buffer.allocUnsafe(2 * bytes.length);
     let [at, written] = [0, 0];
     while (at < bytes.length) {
@@ -235,9 +236,9 @@ class JavaStream {
     return value;
   }
 
-  #takes(tag: number): boolean {
-    const isNext = this.#bytes[this.#at] === tag;
-    if (isNext) this.#at += 1;
+  #consumeTag(tag: number): boolean {
+    const isNext = this.#bytes[this.#offset] === tag;
+    if (isNext) this.#offset += 1;
     return isNext;
   }
 
@@ -247,12 +248,12 @@ class JavaStream {
 
   /** Advances by `length` bytes, and returns the offset of the first skipped byte. */
   #skip(length: number): number {
-    if (length > this.#bytes.length - this.#at) malformed();
-    this.#at += length;
-    return this.#at - length;
+    if (length > this.#bytes.length - this.#offset) malformed();
+    this.#offset += length;
+    return this.#offset - length;
   }
 
-  #spend(steps: number): void {
+  #countSteps(steps: number): void {
     this.#steps += steps;
     if (this.#steps > STEPS_MAX)
       throw new DecodeError(`has more than ${STEPS_MAX} values in its serialized Java data`);

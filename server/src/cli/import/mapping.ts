@@ -8,7 +8,7 @@ import type { LoginRules } from "./spring-login.js";
 import { UnreadableError } from "./unreadable.js";
 
 /** The session fields that `--map` can set. */
-export const FACTS = [
+export const MAPPABLE_FIELDS = [
   "subject",
   "actor",
   "authenticated_at",
@@ -19,13 +19,13 @@ export const FACTS = [
   "device.user_agent",
 ] as const;
 
-type Fact = (typeof FACTS)[number];
+type MappableField = (typeof MAPPABLE_FIELDS)[number];
 
 /** The command-line options that say how to convert a source session to a Coatcheck session. */
 export interface Mapping extends LoginRules {
   readonly format: keyof typeof FORMATS;
   /** The source path of each mapped session field. */
-  readonly map?: Readonly<Partial<Record<Fact, string>>>;
+  readonly map?: Readonly<Partial<Record<MappableField, string>>>;
   /** The source path of each attribute. No other values are copied. */
   readonly attribute?: Readonly<Record<string, string>>;
   /** The source store's idle timeout, in ms. If undefined, the key's TTL is the absolute expiry. */
@@ -58,21 +58,21 @@ export function mapRecord(
   const format: Format = FORMATS[mapping.format];
   const fields = fieldsOf(record, mapping);
   const { map = {}, unless = [] } = mapping;
-  function name(fact: Fact): string {
-    return map[fact] === undefined ? "" : fields.name(map[fact]);
+  function name(field: MappableField): string {
+    return map[field] === undefined ? "" : fields.name(map[field]);
   }
-  function label(fact: Fact): string {
-    return map[fact] === undefined ? "" : fields.label(map[fact]);
+  function label(field: MappableField): string {
+    return map[field] === undefined ? "" : fields.label(map[field]);
   }
-  function instant(fact: Fact): number | undefined {
-    if (map[fact] === undefined) return undefined;
-    const parsed = fields.instant(map[fact]);
-    if (parsed?.hasZone === false) onZoneless?.(map[fact]);
+  function instant(field: MappableField): number | undefined {
+    if (map[field] === undefined) return undefined;
+    const parsed = fields.instant(map[field]);
+    if (parsed?.hasZone === false) onZoneless?.(map[field]);
     // A missing login time is safe, because it satisfies no requirement. A missing expiry would
     // extend the session.
-    if (parsed !== undefined || fact !== "not_after") return parsed?.atMs;
+    if (parsed !== undefined || field !== "not_after") return parsed?.atMs;
     throw new UnreadableError(
-      `${map[fact]} has no value, so the session's expiry (not_after) is unknown`,
+      `${map[field]} has no value, so the session's expiry (not_after) is unknown`,
     );
   }
   if ([unless].flat().some((path) => fields.get(path) !== undefined)) return "skipped";

@@ -5,7 +5,7 @@
 
 import type { Fields } from "./fields.js";
 import { fieldsOf, type Mapping } from "./mapping.js";
-import type { ReadRecords } from "./record-reader.js";
+import type { RecordBatch } from "./record-reader.js";
 import { UnreadableError } from "./unreadable.js";
 
 /** The error for a field path that matches no session, although a similar field name exists. */
@@ -27,7 +27,7 @@ const TYPO_LENGTH_MIN = 4;
  * paths that no session contains. Throws a `MistypedPathError` if one of them looks like a typo.
  */
 export async function findUnusedMarkers(
-  pages: AsyncIterable<ReadRecords>,
+  pages: AsyncIterable<RecordBatch>,
   mapping: Mapping,
 ): Promise<string[]> {
   const paths = [mapping.unless ?? [], mapping.map?.actor ?? []].flat();
@@ -62,17 +62,17 @@ function inspect(fields: Fields, unused: Map<string, string | undefined>): void 
   }
 }
 
-function similarName(fields: Fields, wanted: string): string | undefined {
-  const plain = simplified(wanted);
+function similarName(fields: Fields, missingName: string): string | undefined {
+  const normalized = normalizeName(missingName);
   let count = 0;
   for (const name of fields.names()) {
     if ((count += 1) > NAMES_MAX) break;
-    if (name.length <= NAME_LENGTH_MAX && isSimilar(plain, simplified(name))) return name;
+    if (name.length <= NAME_LENGTH_MAX && isSimilar(normalized, normalizeName(name))) return name;
   }
   return undefined;
 }
 
-function simplified(name: string): string {
+function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/^sessionattr:|[\s_-]/g, "");
 }
 

@@ -7,7 +7,7 @@ import { systemClock } from "../../base/clock.js";
 import { requireDatabase } from "../../store/redis/connection/database.js";
 
 /** The key prefix and Redis type that identify sessions in the source store. */
-export interface ForeignKeys {
+export interface KeyFilter {
   readonly prefix: string;
   readonly type: "string" | "hash";
 }
@@ -24,7 +24,7 @@ export interface ForeignRecord {
   readonly expiresAtMs: number | undefined;
 }
 
-export interface ReadRecords {
+export interface RecordBatch {
   readonly records: readonly ForeignRecord[];
   /** One message for each key that was rejected, giving the reason. */
   readonly refusals?: readonly string[];
@@ -57,31 +57,31 @@ type Outcome = ForeignRecord | string | undefined;
  */
 export class RecordReader {
   readonly #node: Redis;
-  readonly #wanted: ForeignKeys;
+  readonly #keyFilter: KeyFilter;
   #connection: Redis | undefined;
   #canMeasure = true;
 
-  constructor(node: Redis, wanted: ForeignKeys) {
+  constructor(node: Redis, keyFilter: KeyFilter) {
     this.#node = node;
-    this.#wanted = wanted;
+    this.#keyFilter = keyFilter;
   }
 
   /** Yields the sessions stored under `keys`, a few megabytes at a time. */
-  async *read(keys: readonly Buffer[]): AsyncGenerator<ReadRecords> {
-    const prefix = Buffer.from(this.#wanted.prefix);
+  async *read(keys: readonly Buffer[]): AsyncGenerator<RecordBatch> {
+    const prefix = Buffer.from(this.#keyFilter.prefix);
     const sessions = keys.filter((key) => key.subarray(0, prefix.length).equals(prefix));
     const sizes = await Promise.all(sessions.map(async (key) => await this.#measure(key)));
     let outcomes: Outcome[] = sizes.filter((size) => size > READ_BYTES_MAX).map(() => TOO_LARGE);
     let bytes = 0;
-    for (const group of inGroups(sessions, sizes)) {
+    for (const group of groupBySize(sessions, sizes)) {
       const fetched = await this.#fetchWithinLimit(group);
       outcomes.push(...fetched);
       for (const outcome of fetched) bytes += typeof outcome === "object" ? sizeOf(outcome) : 0;
       if (bytes < RECORD_BYTES_MAX) continue;
-      yield sorted(outcomes);
+      yield toBatch(outcomes);
       [outcomes, bytes] = [[], 0];
     }
-    yield sorted(outcomes);
+    yield toBatch(outcomes);
   }
 
   /** Closes the connection. The next read opens another. */
@@ -98,7 +98,7 @@ export class RecordReader {
     if (!this.#canMeasure) return READ_BYTES_MAX;
     const node = this.#node;
     try {
-      if (this.#wanted.type === "string") return await node.strlen(key);
+      if (this.#keyFilter.type === "string") return await node.strlen(key);
       // HLEN fails for a key of another type.
       const [, bytes] = await Promise.all([
         node.hlen(key),
@@ -106,7 +106,7 @@ export class RecordReader {
       ]);
       return bytes ?? 0;
     } catch (error) {
-      if (isOtherType(error)) return 0;
+      if (isWrongType(error)) return 0;
       if (!(error instanceof Error && /^(?:NOPERM|ERR)\b/.test(error.message))) throw error;
       this.#canMeasure = false;
       return READ_BYTES_MAX;
@@ -138,13 +138,13 @@ export class RecordReader {
   }
 
   async #fetch(connection: Redis, key: Buffer): Promise<Outcome> {
-    const { prefix, type } = this.#wanted;
-    const askedAtMs = systemClock.wallMs();
+    const { prefix, type } = this.#keyFilter;
+    const sentAtMs = systemClock.wallMs();
     const read = type === "hash" ? connection.hgetallBuffer(key) : connection.getBuffer(key);
-    const [value, ttlMs] = await Promise.all([read.catch(passOverOtherType), connection.pttl(key)]);
+    const [value, ttlMs] = await Promise.all([read.catch(ignoreWrongType), connection.pttl(key)]);
     if (value === null || ttlMs < -1) return undefined;
     if (!isUtf8(key)) return "the key is not valid UTF-8";
-    const expiresAtMs = ttlMs === -1 ? undefined : askedAtMs + ttlMs;
+    const expiresAtMs = ttlMs === -1 ? undefined : sentAtMs + ttlMs;
     const record = { id: key.toString().slice(prefix.length), value, expiresAtMs };
     return sizeOf(record) > RECORD_BYTES_MAX ? TOO_LARGE : record;
   }
@@ -168,7 +168,7 @@ export class RecordReader {
 }
 
 /** Splits keys into groups that are read together, and leaves out those that are too large. */
-function* inGroups(keys: readonly Buffer[], sizes: readonly number[]): Generator<Buffer[]> {
+function* groupBySize(keys: readonly Buffer[], sizes: readonly number[]): Generator<Buffer[]> {
   let group: Buffer[] = [];
   let bytes = 0;
   for (const [index, key] of keys.entries()) {
@@ -184,7 +184,7 @@ function* inGroups(keys: readonly Buffer[], sizes: readonly number[]): Generator
   if (group.length > 0) yield group;
 }
 
-function sorted(outcomes: readonly Outcome[]): ReadRecords {
+function toBatch(outcomes: readonly Outcome[]): RecordBatch {
   return {
     records: outcomes.filter((outcome) => typeof outcome === "object"),
     refusals: outcomes.filter((outcome) => typeof outcome === "string"),
@@ -196,11 +196,11 @@ function sizeOf({ value }: ForeignRecord): number {
   return Object.entries(value).reduce((sum, [name, field]) => sum + name.length + field.length, 0);
 }
 
-function isOtherType(error: unknown): boolean {
+function isWrongType(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith("WRONGTYPE");
 }
 
-function passOverOtherType(error: unknown): null {
-  if (isOtherType(error)) return null;
+function ignoreWrongType(error: unknown): null {
+  if (isWrongType(error)) return null;
   throw error;
 }

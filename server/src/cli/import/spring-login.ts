@@ -21,7 +21,7 @@ export interface LoginRules {
   readonly requireRole?: readonly string[];
 }
 
-const NOBODY: Login = { subject: "", actor: "" };
+const NO_LOGIN: Login = { subject: "", actor: "" };
 
 const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";
 const WITHIN_AUTHENTICATION = ".authentication.";
@@ -84,7 +84,7 @@ export function springLogin(fields: Fields, rules: LoginRules): Login {
   const context = contextField(fields, rules);
   if (context === undefined) return loginWithoutSecurity(fields, rules);
   const token = fields.get(`${context}.authentication`);
-  if (token === undefined || !isComplete(token, rules)) return NOBODY;
+  if (token === undefined || !isComplete(token, rules)) return NO_LOGIN;
   refuseUnknownClass(fields.get(context), rules);
   const path = rules.map?.subject;
   const subject = path === undefined ? requiredName(token) : fields.name(path);
@@ -110,14 +110,16 @@ function contextField(fields: Fields, { map }: LoginRules): string | undefined {
   // new name.
   const [renamed = "", inner] = map?.subject?.split(WITHIN_AUTHENTICATION) ?? [];
   if (inner !== undefined && classOf(fields.get(renamed)) === CONTEXT_CLASS) return renamed;
-  const hasTraces = hashFields.some((name) => name.startsWith("sessionAttr:SPRING_SECURITY_"));
-  return hasTraces ? CONTEXT : undefined;
+  const usesSpringSecurity = hashFields.some((name) =>
+    name.startsWith("sessionAttr:SPRING_SECURITY_"),
+  );
+  return usesSpringSecurity ? CONTEXT : undefined;
 }
 
 function loginWithoutSecurity(fields: Fields, { map, requireRole }: LoginRules): Login {
-  if (requireRole !== undefined) return NOBODY;
+  if (requireRole !== undefined) return NO_LOGIN;
   if (map?.subject !== undefined) return { subject: fields.name(map.subject), actor: "" };
-  if (fields.get(INDEX_NAME) === undefined) return NOBODY;
+  if (fields.get(INDEX_NAME) === undefined) return NO_LOGIN;
   throw new UnreadableError(
     "the session has a principal name but no security context; if that name proves a login " +
       `in your application, add --map subject=${INDEX_NAME}`,
@@ -144,10 +146,10 @@ function isComplete(token: unknown, rules: LoginRules): boolean {
 
 function refuseUnknownClass(value: unknown, { loginClass = [] }: LoginRules): void {
   const type = classOf(value);
-  const isReadBack = value instanceof JavaObject || !JAVA_ONLY_CLASSES.has(type);
-  if ((LOGIN_CLASSES.has(type) && isReadBack) || loginClass.includes(type)) return;
+  const isDeserializable = value instanceof JavaObject || !JAVA_ONLY_CLASSES.has(type);
+  if ((LOGIN_CLASSES.has(type) && isDeserializable) || loginClass.includes(type)) return;
   throw new UnreadableError(
-    `cannot tell whether ${shownClassOf(value)} is a complete login; if it always is, ` +
+    `cannot tell whether ${printableClassOf(value)} is a complete login; if it always is, ` +
       "name it with --login-class",
   );
 }
@@ -188,7 +190,7 @@ function requiredName(token: unknown): string {
   if (name !== undefined) return name;
   const owner = LOGIN_CLASSES.has(classOf(token)) ? member(token, "principal") : token;
   throw new UnreadableError(
-    `cannot tell which field of ${shownClassOf(owner)} is the user's name; ` +
+    `cannot tell which field of ${printableClassOf(owner)} is the user's name; ` +
       `add --map subject=${CONTEXT}.authentication.principal.<field>`,
   );
 }
@@ -245,6 +247,6 @@ function classOf(value: unknown): string {
   return typeof name === "string" ? name : "";
 }
 
-function shownClassOf(value: unknown): string {
+function printableClassOf(value: unknown): string {
   return /^[\w$.]{1,200}$/.test(classOf(value)) ? classOf(value) : "the stored object";
 }

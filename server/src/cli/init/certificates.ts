@@ -49,12 +49,12 @@ export async function createCa(validity: Validity): Promise<TrialCa> {
   return {
     ...toPem(ca, keys),
     issue: async (usage, names) => {
-      const own = await generateKeys();
+      const leafKeys = await generateKeys();
       const cert = await x509.X509CertificateGenerator.create({
         ...validity,
         subject: [{ CN: names.slice(0, 1) }],
         issuer: ca.subjectName,
-        publicKey: own.publicKey,
+        publicKey: leafKeys.publicKey,
         signingKey: keys.privateKey,
         signingAlgorithm: ALGORITHM,
         extensions: [
@@ -67,11 +67,11 @@ export async function createCa(validity: Validity): Promise<TrialCa> {
               value,
             })),
           ),
-          await x509.SubjectKeyIdentifierExtension.create(own.publicKey),
+          await x509.SubjectKeyIdentifierExtension.create(leafKeys.publicKey),
           await x509.AuthorityKeyIdentifierExtension.create(keys.publicKey),
         ],
       });
-      return toPem(cert, own);
+      return toPem(cert, leafKeys);
     },
   };
 }

@@ -20,7 +20,7 @@ const WRAPPER_BYTES_MAX = 4096;
 /** Returns the shell commands that start a setup and create a first session. */
 export function nextCommands(setup: SetupOptions, invocation: Invocation): readonly string[] {
   const coatcheck = commandName(invocation);
-  const directory = shownDirectory(setup.directory, invocation);
+  const directory = displayPath(setup.directory, invocation);
   function file(name: string): string {
     return quoteForShell(join(directory, name));
   }
@@ -36,7 +36,7 @@ export function nextCommands(setup: SetupOptions, invocation: Invocation): reado
 
 /** Returns the shell command that starts the edge of a setup. */
 export function edgeCommand(setup: SetupOptions, invocation: Invocation): string {
-  const directory = shownDirectory(setup.directory, invocation);
+  const directory = displayPath(setup.directory, invocation);
   const rules = quoteForShell(join(directory, "edge.yaml"));
   const variables = quoteForShell(join(directory, "edge.env"));
   return `${commandName(invocation)} edge ${rules} --env ${variables} &`;
@@ -78,7 +78,7 @@ function runsScript(program: string, script: string): boolean {
 }
 
 /** Returns a relative path if it is short and means the same in the user's shell. */
-function shownDirectory(directory: string, { cwd, env }: Invocation): string {
+function displayPath(directory: string, { cwd, env }: Invocation): string {
   const path = relative(cwd, directory);
   // `npm run` changes to the project's root, and records the shell's directory in INIT_CWD.
   const isSameCwd = (env["INIT_CWD"] ?? cwd) === cwd;

@@ -11,14 +11,14 @@ export interface SetupOptions {
   /** The absolute path of the setup. */
   readonly directory: string;
   readonly tenant: string;
-  readonly instances: readonly Instance[];
+  readonly instances: readonly InstancePorts[];
   readonly redisPort: number;
   /** The names and addresses for the authority's certificate, besides those of loopback. */
   readonly hosts: readonly string[];
   readonly expiresAt: Date;
 }
 
-interface Instance {
+interface InstancePorts {
   readonly port: number;
   readonly healthPort: number;
 }
@@ -117,7 +117,7 @@ function configuration(tenant: string): string {
   ].join("\n");
 }
 
-function instanceFiles(options: SetupOptions, instance: Instance, number: number): Entry[] {
+function instanceFiles(options: SetupOptions, instance: InstancePorts, number: number): Entry[] {
   const { directory, redisPort } = options;
   const journal = `data/journal-${number}`;
   return [

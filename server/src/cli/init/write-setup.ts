@@ -46,8 +46,11 @@ export function writeSetup(directory: string, entries: readonly Entry[]): void {
   try {
     const parents = missingDirectories(directory);
     refuseExisting(directory, entries);
-    const placed = entries.map((entry) => ({ ...entry, path: join(directory, entry.path) }));
-    for (const entry of [...parents, ...placed]) {
+    const absoluteEntries = entries.map((entry) => ({
+      ...entry,
+      path: join(directory, entry.path),
+    }));
+    for (const entry of [...parents, ...absoluteEntries]) {
       path = entry.path;
       create(entry, () => created.push(entry));
     }
@@ -68,12 +71,12 @@ function missingDirectories(path: string): Entry[] {
 
 function refuseExisting(directory: string, entries: readonly Entry[]): void {
   // A directory is an entry too, so nothing is written through one that is a symbolic link.
-  const taken = entries
+  const existingPaths = entries
     .map(({ path }) => path)
     .filter((path) => dirname(path) === "." && exists(join(directory, path)));
-  if (taken.length > 0) {
+  if (existingPaths.length > 0) {
     throw new SetupError(
-      `Cannot write a setup to ${directory}: it already contains ${taken.join(", ")}. ` +
+      `Cannot write a setup to ${directory}: it already contains ${existingPaths.join(", ")}. ` +
         "Nothing was written. Choose another directory.",
     );
   }
@@ -106,13 +109,15 @@ function create({ path, text, isPrivate = false }: Entry, onCreated: () => void)
 
 /** Removes the created entries, and returns a sentence about the result. */
 function undo(created: readonly Entry[]): string {
-  const left: string[] = [];
+  const leftovers: string[] = [];
   for (const { path, text } of created.toReversed()) {
     try {
       (text === undefined ? rmdirSync : unlinkSync)(path);
     } catch {
-      left.push(path);
+      leftovers.push(path);
     }
   }
-  return left.length === 0 ? "Nothing was written." : `Remove these by hand: ${left.join(", ")}`;
+  return leftovers.length === 0
+    ? "Nothing was written."
+    : `Remove these by hand: ${leftovers.join(", ")}`;
 }

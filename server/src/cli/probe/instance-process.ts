@@ -4,15 +4,15 @@ import { fileURLToPath } from "node:url";
 
 import { machineNowMs } from "../../base/clock.js";
 import type {
-  AnswerMessage,
-  Held,
-  InstanceCalls,
+  HoldResponse,
   OpenMessage,
+  PollResult,
+  ResponseMessage,
+  SdkProcessCalls,
   ServiceOptions,
-  Sighting,
 } from "./messages.js";
 
-export interface Unknown {
+export interface StepFailure {
   readonly why: string;
 }
 
@@ -20,15 +20,15 @@ export interface Unknown {
  * The time that an SDK process has to respond, in addition to any requested wait. It allows for
  * starting the process.
  */
-const ANSWER_MS = 60_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
 
-const ENDED: Unknown = { why: "the probe's SDK process exited" };
+const PROCESS_EXITED: StepFailure = { why: "the probe's SDK process exited" };
 
 /**
  * Controls a child process that runs an SDK client. The process starts at the first request, and
  * restarts at the next request if it has exited or timed out.
  */
-export class InstanceProcess {
+export class SdkProcess {
   readonly #options: ServiceOptions;
   #child: ChildProcess | undefined;
   #lastId = 0;
@@ -44,48 +44,52 @@ export class InstanceProcess {
   }
 
   /** Makes the SDK process cache a session, and then poll its cache for that session. */
-  async hold(token: string): Promise<Held | Unknown> {
-    return await this.#ask("hold", { token }, ANSWER_MS);
+  async hold(token: string): Promise<HoldResponse | StepFailure> {
+    return await this.#call("hold", { token }, RESPONSE_TIMEOUT_MS);
   }
 
-  /** Returns when the cache last accepted the session, after polling for at most `lookMs` more. */
-  async release(lookMs: number): Promise<Sighting | Unknown> {
-    return await this.#ask("release", { untilMs: machineNowMs() + lookMs }, lookMs + ANSWER_MS);
+  /** Returns when the cache last accepted the session, after at most `pollForMs` of polling. */
+  async release(pollForMs: number): Promise<PollResult | StepFailure> {
+    return await this.#call(
+      "release",
+      { untilMs: machineNowMs() + pollForMs },
+      pollForMs + RESPONSE_TIMEOUT_MS,
+    );
   }
 
   /** Kills the process, even if it is frozen. A pending request gets no response. */
   close(): void {
     this.#isClosed = true;
-    this.#end();
+    this.#kill();
   }
 
-  #end(): void {
+  #kill(): void {
     this.#child?.kill("SIGKILL");
     this.#child = undefined;
   }
 
-  async #ask<Name extends keyof InstanceCalls>(
+  async #call<Name extends keyof SdkProcessCalls>(
     name: Name,
-    ask: InstanceCalls[Name]["ask"],
-    withinMs: number,
-  ): Promise<InstanceCalls[Name]["answer"] | Unknown> {
-    if (this.#isClosed) return ENDED;
+    ask: SdkProcessCalls[Name]["ask"],
+    timeoutMs: number,
+  ): Promise<SdkProcessCalls[Name]["answer"] | StepFailure> {
+    if (this.#isClosed) return PROCESS_EXITED;
     this.#child ??= this.#start();
     this.#lastId += 1;
     const id = this.#lastId;
-    const options = { signal: AbortSignal.timeout(withinMs), close: ["exit"] };
-    const messages = on(this.#child, "message", options) as AsyncIterable<[AnswerMessage]>;
+    const options = { signal: AbortSignal.timeout(timeoutMs), close: ["exit"] };
+    const messages = on(this.#child, "message", options) as AsyncIterable<[ResponseMessage]>;
     this.#child.send({ id, name, ask });
     try {
       for await (const [message] of messages) {
         if (message.id !== id) continue;
         return message.why === undefined
-          ? (message.answer as InstanceCalls[Name]["answer"])
+          ? (message.answer as SdkProcessCalls[Name]["answer"])
           : { why: message.why };
       }
-      return ENDED;
+      return PROCESS_EXITED;
     } catch {
-      this.#end();
+      this.#kill();
       return { why: "the probe's SDK process did not respond in time" };
     }
   }

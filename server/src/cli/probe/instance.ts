@@ -2,12 +2,12 @@ import { createSessionClient, type SessionClient, type Validation } from "@coatc
 
 import { machineNowMs, sleep } from "../../base/clock.js";
 import type {
-  AnswerMessage,
-  CallMessage,
-  Held,
+  HoldResponse,
   OpenMessage,
+  PollResult,
+  RequestMessage,
+  ResponseMessage,
   ServiceOptions,
-  Sighting,
 } from "./messages.js";
 
 /*
@@ -16,21 +16,21 @@ import type {
  */
 
 /** The time allowed for getting the session into the cache. */
-const WARM_MS = 10_000;
+const WARM_TIMEOUT_MS = 10_000;
 /** The pause before validating again if the result was not cached. */
 const WARM_PAUSE_MS = 50;
 /** The polling interval of the cache, which is the resolution of the measurement. */
-const LOOK_PAUSE_MS = 1;
+const POLL_INTERVAL_MS = 1;
 
 /** Polling must not count as session activity. */
-const LOOK = { touch: false } as const;
+const NO_TOUCH = { touch: false } as const;
 
-class Instance {
+class CachePoller {
   readonly #options: ServiceOptions;
   #client: SessionClient | undefined;
   /** The time at which polling for the current session stops. */
-  #until = { ms: 0 };
-  #sighting: Promise<Sighting> = Promise.resolve({ acceptedAtMs: 0, memory: "silent" });
+  #pollUntil = { ms: 0 };
+  #pollResult: Promise<PollResult> = Promise.resolve({ acceptedAtMs: 0, memory: "silent" });
 
   constructor(options: ServiceOptions) {
     this.#options = options;
@@ -41,35 +41,35 @@ class Instance {
     return (this.#client ??= createSessionClient(this.#options));
   }
 
-  async answer({ name, ask }: CallMessage): Promise<Held | Sighting> {
+  async answer({ name, ask }: RequestMessage): Promise<HoldResponse | PollResult> {
     return name === "hold" ? await this.#hold(ask.token) : await this.#release(ask.untilMs);
   }
 
-  async #hold(token: string): Promise<Held> {
+  async #hold(token: string): Promise<HoldResponse> {
     // Stop polling for a previous session, which is left over if its round failed.
-    this.#until.ms = 0;
-    await this.#warm(token);
-    this.#until = { ms: Infinity };
-    this.#sighting = this.#look(token, this.#until);
+    this.#pollUntil.ms = 0;
+    await this.#warmCache(token);
+    this.#pollUntil = { ms: Infinity };
+    this.#pollResult = this.#poll(token, this.#pollUntil);
     return { boundMs: this.#service.status().maxStalenessMs };
   }
 
-  async #release(untilMs: number): Promise<Sighting> {
-    this.#until.ms = untilMs;
-    return await this.#sighting;
+  async #release(untilMs: number): Promise<PollResult> {
+    this.#pollUntil.ms = untilMs;
+    return await this.#pollResult;
   }
 
-  async #warm(token: string): Promise<void> {
-    const endMs = machineNowMs() + WARM_MS;
+  async #warmCache(token: string): Promise<void> {
+    const endMs = machineNowMs() + WARM_TIMEOUT_MS;
     for (;;) {
-      const answer = await this.#service.validate(token, LOOK);
-      if (this.#service.peek(token, LOOK)?.kind === "valid") return;
-      if (machineNowMs() > endMs) throw new Error(this.#explain(answer));
+      const answer = await this.#service.validate(token, NO_TOUCH);
+      if (this.#service.peek(token, NO_TOUCH)?.kind === "valid") return;
+      if (machineNowMs() > endMs) throw new Error(this.#describeCacheMiss(answer));
       await sleep(WARM_PAUSE_MS);
     }
   }
 
-  #explain(answer: Validation): string {
+  #describeCacheMiss(answer: Validation): string {
     if (answer.kind === "invalid")
       return `the test session was already invalid (${answer.outcome})`;
     if (answer.kind === "valid")
@@ -83,17 +83,17 @@ class Instance {
    * time is read before each poll, because the guarantee counts from the start of a validation. A
    * pause of this process can therefore make the recorded time too early, but never too late.
    */
-  async #look(token: string, until: { readonly ms: number }): Promise<Sighting> {
+  async #poll(token: string, until: { readonly ms: number }): Promise<PollResult> {
     let acceptedAtMs = 0;
     for (;;) {
-      const lookedAtMs = machineNowMs();
-      const kind = this.#service.peek(token, LOOK)?.kind;
-      if (kind === "valid") acceptedAtMs = lookedAtMs;
+      const polledAtMs = machineNowMs();
+      const kind = this.#service.peek(token, NO_TOUCH)?.kind;
+      if (kind === "valid") acceptedAtMs = polledAtMs;
       if (kind === "invalid") return { acceptedAtMs, memory: "knows" };
-      if (lookedAtMs >= until.ms) {
+      if (polledAtMs >= until.ms) {
         return { acceptedAtMs, memory: kind === "valid" ? "accepts" : "silent" };
       }
-      await sleep(LOOK_PAUSE_MS);
+      await sleep(POLL_INTERVAL_MS);
     }
   }
 }
@@ -102,17 +102,17 @@ function main(): void {
   // Hides Node's deprecation warning about an IP address as TLS server name, which grpc-js triggers
   // and an operator cannot fix.
   process.noDeprecation = true;
-  let instance: Instance | undefined;
-  process.on("message", (message: OpenMessage | CallMessage) => {
+  let poller: CachePoller | undefined;
+  process.on("message", (message: OpenMessage | RequestMessage) => {
     if (message.name === "open") {
-      instance = new Instance(message.options);
+      poller = new CachePoller(message.options);
       return;
     }
     const { id } = message;
-    instance
+    poller
       ?.answer(message)
-      .then((answer): AnswerMessage => ({ id, answer }))
-      .catch((error: unknown): AnswerMessage => ({
+      .then((answer): ResponseMessage => ({ id, answer }))
+      .catch((error: unknown): ResponseMessage => ({
         id,
         why:
           error instanceof Error

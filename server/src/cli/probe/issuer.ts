@@ -3,9 +3,9 @@ import { createSessionClient, SessionAuthorityError, type SessionClient } from "
 import { machineNowMs } from "../../base/clock.js";
 import { RENEWAL_LOGGER } from "../../configuration/renewal.js";
 import { PARTITION_COUNT, subjectPartition } from "../../session/partition.js";
-import type { Unknown } from "./instance-process.js";
+import type { StepFailure } from "./instance-process.js";
 import type { ServiceOptions } from "./messages.js";
-import { inTurn, type Revocation } from "./round.js";
+import { type RevocationTimes, roundRobin } from "./round.js";
 
 export interface IssuerOptions {
   /** The client options for each target. Rounds use the targets in rotation. */
@@ -17,7 +17,7 @@ export interface IssuerOptions {
 
 interface IssuedSession {
   readonly token: string;
-  readonly revoke: () => Promise<Revocation | Unknown>;
+  readonly revoke: () => Promise<RevocationTimes | StepFailure>;
 }
 
 /**
@@ -36,20 +36,20 @@ export class Issuer {
   readonly #subjects: readonly string[];
   readonly #policy: string;
   /** The subjects that may still have an active session because a call failed. */
-  readonly #left = new Set<string>();
+  readonly #leftoverSubjects = new Set<string>();
 
   constructor({ services, subject, policy }: IssuerOptions) {
     this.#clients = services.map((service) =>
       createSessionClient({ ...service, deadlineMs: PROBE_DEADLINE_MS, logger: RENEWAL_LOGGER }),
     );
-    this.#subjects = subjectsOf(inTurn(services, 0).tenantId, subject);
+    this.#subjects = subjectPerPartition(roundRobin(services, 0).tenantId, subject);
     this.#policy = policy;
   }
 
-  async create(round: number): Promise<IssuedSession | Unknown> {
-    const client = inTurn(this.#clients, round);
-    const subject = inTurn(this.#subjects, round);
-    await this.#endLeft(client);
+  async create(round: number): Promise<IssuedSession | StepFailure> {
+    const client = roundRobin(this.#clients, round);
+    const subject = roundRobin(this.#subjects, round);
+    await this.#revokeLeftovers(client);
     const created = await this.#call(subject, "create a session", async () => {
       return await client.create({ subject, policy: this.#policy });
     });
@@ -62,17 +62,17 @@ export class Issuer {
         const revoked = await this.#call(subject, "revoke the session", async () => {
           return await client.revoke({ sessionId });
         });
-        const answeredAtMs = machineNowMs();
+        const respondedAtMs = machineNowMs();
         if ("why" in revoked) return revoked;
         if (revoked.alreadyRevoked)
           return { why: "another caller had already revoked the test session" };
-        return { sentAtMs, answeredAtMs };
+        return { sentAtMs, respondedAtMs };
       },
     };
   }
 
   async close(): Promise<void> {
-    await this.#endLeft(inTurn(this.#clients, 0));
+    await this.#revokeLeftovers(roundRobin(this.#clients, 0));
     await Promise.all(this.#clients.map((client) => client.close()));
   }
 
@@ -80,9 +80,9 @@ export class Issuer {
    * Revokes leftover sessions by subject, because their ids are unknown if a create response was
    * lost.
    */
-  async #endLeft(client: SessionClient): Promise<void> {
-    const subjects = [...this.#left];
-    this.#left.clear();
+  async #revokeLeftovers(client: SessionClient): Promise<void> {
+    const subjects = [...this.#leftoverSubjects];
+    this.#leftoverSubjects.clear();
     await Promise.all(
       subjects.map((subject) =>
         this.#call(subject, "revoke leftover test sessions", () => client.revokeSubject(subject)),
@@ -92,26 +92,26 @@ export class Issuer {
 
   async #call<Reply>(
     subject: string,
-    what: string,
+    action: string,
     call: () => Promise<Reply>,
-  ): Promise<Reply | Unknown> {
+  ): Promise<Reply | StepFailure> {
     try {
       return await call();
     } catch (error) {
       if (!(error instanceof SessionAuthorityError)) throw error;
-      this.#left.add(subject);
+      this.#leftoverSubjects.add(subject);
       const { connectionFailure: failure, reason, message } = error;
       // The code alone would not say that the certificate has expired.
       const detail = failure === "client-certificate-refused" ? ` (${message})` : "";
-      return { why: `cannot ${what}: ${failure ?? reason}${detail}` };
+      return { why: `cannot ${action}: ${failure ?? reason}${detail}` };
     }
   }
 }
 
-export function subjectsOf(tenantId: string, prefix: string): readonly string[] {
+export function subjectPerPartition(tenantId: string, prefix: string): readonly string[] {
   const subjects = new Map<number, string>();
-  for (let tried = 0; subjects.size < PARTITION_COUNT; tried += 1) {
-    const subject = `${prefix}-${tried}`;
+  for (let suffix = 0; subjects.size < PARTITION_COUNT; suffix += 1) {
+    const subject = `${prefix}-${suffix}`;
     subjects.set(subjectPartition(tenantId, subject), subject);
   }
   return [...subjects.values()];

@@ -7,27 +7,27 @@ export type ServiceOptions = Pick<
 > & { readonly tenantId: string };
 
 /** The requests that an SDK process accepts, with their responses. */
-export interface InstanceCalls {
+export interface SdkProcessCalls {
   /** Validates a token until it is cached, and then starts polling the cache. */
   readonly hold: {
     readonly ask: { readonly token: string };
-    readonly answer: Held;
+    readonly answer: HoldResponse;
   };
   /** Keeps polling until the cache reports the session as invalid, or until `untilMs`. */
   readonly release: {
     readonly ask: { readonly untilMs: number };
-    readonly answer: Sighting;
+    readonly answer: PollResult;
   };
 }
 
 /** The response to `hold`, sent once the session is cached. */
-export interface Held {
+export interface HoldResponse {
   /** The staleness bound L that the authority granted to this SDK client, in ms. */
   readonly boundMs: number;
 }
 
 /** When the cache last accepted a token. Times come from `machineNowMs`. */
-export interface Sighting {
+export interface PollResult {
   /** The time just before the last poll in which the cache accepted the token. */
   readonly acceptedAtMs: number;
   /**
@@ -38,13 +38,13 @@ export interface Sighting {
 }
 
 /** A request to an SDK process. */
-export type CallMessage = {
-  readonly [Name in keyof InstanceCalls]: {
+export type RequestMessage = {
+  readonly [Name in keyof SdkProcessCalls]: {
     readonly id: number;
     readonly name: Name;
-    readonly ask: InstanceCalls[Name]["ask"];
+    readonly ask: SdkProcessCalls[Name]["ask"];
   };
-}[keyof InstanceCalls];
+}[keyof SdkProcessCalls];
 
 /** The first message to an SDK process, with the options for its client. */
 export interface OpenMessage {
@@ -53,7 +53,7 @@ export interface OpenMessage {
 }
 
 /** The response to the request with the same id, or the reason why that request failed. */
-export interface AnswerMessage {
+export interface ResponseMessage {
   readonly id: number;
   readonly answer?: unknown;
   readonly why?: string;

@@ -3,7 +3,7 @@ import type { Histogram, MetricOptions } from "@opentelemetry/api";
 import type { Clock } from "../../base/clock.js";
 import { createExposition, type Metrics } from "../../telemetry/exposition.js";
 import type { Instrument } from "../../telemetry/instruments.js";
-import { measured, RESULTS, type Round } from "./round.js";
+import { measurementsOf, RESULTS, type Round } from "./round.js";
 
 export const PROBE_INSTRUMENTS = {
   staleness: {
@@ -61,9 +61,11 @@ export class ProbeMetrics {
   readonly #meter = this.#exposition.provider.getMeter("coatcheck");
   readonly #staleness = this.#histogram(PROBE_INSTRUMENTS.staleness);
   readonly #latency = this.#histogram(PROBE_INSTRUMENTS.latency);
-  readonly #rounds = this.#meter.createCounter(...created(PROBE_INSTRUMENTS.rounds));
-  readonly #bound = this.#meter.createGauge(...created(PROBE_INSTRUMENTS.bound));
-  readonly #lastSuccess = this.#meter.createGauge(...created(PROBE_INSTRUMENTS.lastSuccess));
+  readonly #rounds = this.#meter.createCounter(...instrumentArguments(PROBE_INSTRUMENTS.rounds));
+  readonly #bound = this.#meter.createGauge(...instrumentArguments(PROBE_INSTRUMENTS.bound));
+  readonly #lastSuccess = this.#meter.createGauge(
+    ...instrumentArguments(PROBE_INSTRUMENTS.lastSuccess),
+  );
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -80,19 +82,23 @@ export class ProbeMetrics {
     this.#rounds.add(1, { result });
     if (boundMs !== undefined) this.#bound.record(boundMs / 1000);
     if (result === "within") this.#lastSuccess.record(this.#clock.wallMs() / 1000);
-    for (const { stalenessMs, latencyMs } of measured(instances)) {
+    for (const { stalenessMs, latencyMs } of measurementsOf(instances)) {
       this.#staleness.record(stalenessMs / 1000);
       this.#latency.record(latencyMs / 1000);
     }
   }
 
   #histogram(instrument: Instrument): Histogram {
-    const [name, options] = created(instrument);
+    const [name, options] = instrumentArguments(instrument);
     const advice = { explicitBucketBoundaries: BUCKETS };
     return this.#meter.createHistogram(name, { ...options, advice });
   }
 }
 
-function created({ name, meaning, unit }: Instrument): [name: string, options: MetricOptions] {
+function instrumentArguments({
+  name,
+  meaning,
+  unit,
+}: Instrument): [name: string, options: MetricOptions] {
   return [name, { description: meaning, unit }];
 }

@@ -1,17 +1,17 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { machineNowMs } from "../../base/clock.js";
-import { InstanceProcess, type Unknown } from "./instance-process.js";
+import { SdkProcess, type StepFailure } from "./instance-process.js";
 import { Issuer, type IssuerOptions } from "./issuer.js";
-import type { Held } from "./messages.js";
+import type { HoldResponse } from "./messages.js";
 import {
+  evaluateRound,
   GrantedBound,
-  inTurn,
-  judgeRound,
   measure,
   type Measurement,
-  type Revocation,
+  type RevocationTimes,
   type Round,
+  roundRobin,
 } from "./round.js";
 
 /*
@@ -38,31 +38,31 @@ export interface ProberOptions extends IssuerOptions {
  * How long to poll after a revocation, as a multiple of the bound, to measure the size of a
  * violation.
  */
-const BOUNDS_LOOKED_AT = 2;
+const POLL_BOUND_MULTIPLE = 2;
 
 /** Yields measured rounds until it is stopped, and then revokes any leftover sessions. */
 export async function* probe(options: ProberOptions, stop: AbortSignal): AsyncGenerator<Round> {
   const prober = new Prober(options);
-  function endInstances(): void {
-    prober.endInstances();
+  function killProcesses(): void {
+    prober.killProcesses();
   }
   function isStopped(): boolean {
     return stop.aborted;
   }
   const endMs = machineNowMs() + options.durationMs;
-  stop.addEventListener("abort", endInstances);
+  stop.addEventListener("abort", killProcesses);
   try {
     for (let round = 0; !isStopped(); round += 1) {
       const startedAtMs = machineNowMs();
-      const measured = await prober.measureRound(round);
+      const result = await prober.measureRound(round);
       if (isStopped()) return;
-      yield measured;
+      yield result;
       const pauseMs = Math.max(0, startedAtMs + options.intervalMs - machineNowMs());
       if (machineNowMs() + pauseMs >= endMs) return;
       await sleep(pauseMs, undefined, { signal: stop }).catch(() => undefined);
     }
   } finally {
-    stop.removeEventListener("abort", endInstances);
+    stop.removeEventListener("abort", killProcesses);
     await prober.close();
   }
 }
@@ -70,8 +70,8 @@ export async function* probe(options: ProberOptions, stop: AbortSignal): AsyncGe
 class Prober {
   readonly #options: ProberOptions;
   readonly #issuer: Issuer;
-  readonly #instances: readonly InstanceProcess[];
-  readonly #granted = new GrantedBound();
+  readonly #processes: readonly SdkProcess[];
+  readonly #grantedBound = new GrantedBound();
   #boundMs: number | undefined;
 
   constructor(options: ProberOptions) {
@@ -79,57 +79,59 @@ class Prober {
     this.#options = options;
     this.#boundMs = maxStalenessMs;
     this.#issuer = new Issuer(options);
-    this.#instances = Array.from({ length: instances }, (_, index) => {
-      return new InstanceProcess(inTurn(services, index));
+    this.#processes = Array.from({ length: instances }, (_, index) => {
+      return new SdkProcess(roundRobin(services, index));
     });
   }
 
   async measureRound(round: number): Promise<Round> {
     const session = await this.#issuer.create(round);
     if ("why" in session) {
-      const { target } = inTurn(this.#options.services, round);
-      return judgeRound([{ target, ...session }], this.#boundMs);
+      const { target } = roundRobin(this.#options.services, round);
+      return evaluateRound([{ target, ...session }], this.#boundMs);
     }
-    const held = await Promise.all(this.#instances.map((instance) => instance.hold(session.token)));
+    const holds = await Promise.all(
+      this.#processes.map((instance) => instance.hold(session.token)),
+    );
     // Revoke the session even if no process cached it, so that it does not outlive its round.
     const revocation = await session.revoke();
-    const lookMs = this.#learnBound(held);
-    const results = this.#instances.map(async (instance, index) => {
-      const own = inTurn(held, index);
-      const result = "why" in own ? own : await seen(instance, revocation, lookMs);
+    const pollForMs = this.#updateBound(holds);
+    const results = this.#processes.map(async (instance, index) => {
+      const hold = roundRobin(holds, index);
+      const result = "why" in hold ? hold : await measureProcess(instance, revocation, pollForMs);
       return { target: instance.target, ...result };
     });
-    return judgeRound(await Promise.all(results), this.#boundMs);
+    return evaluateRound(await Promise.all(results), this.#boundMs);
   }
 
   /** Kills the SDK processes, even in the middle of a round. */
-  endInstances(): void {
-    for (const instance of this.#instances) instance.close();
+  killProcesses(): void {
+    for (const instance of this.#processes) instance.close();
   }
 
   async close(): Promise<void> {
-    this.endInstances();
+    this.killProcesses();
     await this.#issuer.close();
   }
 
   /** Updates the bound from the SDK processes' responses, and returns how long to poll, in ms. */
-  #learnBound(held: readonly (Held | Unknown)[]): number {
-    const grantedMs = Math.max(0, ...held.map((one) => ("why" in one ? 0 : one.boundMs)));
+  #updateBound(holds: readonly (HoldResponse | StepFailure)[]): number {
+    const grantedMs = Math.max(0, ...holds.map((hold) => ("why" in hold ? 0 : hold.boundMs)));
     if (grantedMs > 0) {
       this.#boundMs =
-        this.#options.maxStalenessMs ?? this.#granted.record(grantedMs, machineNowMs());
+        this.#options.maxStalenessMs ?? this.#grantedBound.record(grantedMs, machineNowMs());
     }
-    return BOUNDS_LOOKED_AT * Math.max(grantedMs, this.#boundMs ?? 0);
+    return POLL_BOUND_MULTIPLE * Math.max(grantedMs, this.#boundMs ?? 0);
   }
 }
 
 /** Measures how long an SDK process kept accepting the session after its revocation. */
-async function seen(
-  instance: InstanceProcess,
-  revocation: Revocation | Unknown,
-  lookMs: number,
-): Promise<Measurement | Unknown> {
+async function measureProcess(
+  instance: SdkProcess,
+  revocation: RevocationTimes | StepFailure,
+  pollForMs: number,
+): Promise<Measurement | StepFailure> {
   if ("why" in revocation) return revocation;
-  const sighting = await instance.release(lookMs);
-  return "why" in sighting ? sighting : measure(sighting, revocation);
+  const pollResult = await instance.release(pollForMs);
+  return "why" in pollResult ? pollResult : measure(pollResult, revocation);
 }

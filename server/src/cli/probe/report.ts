@@ -1,11 +1,11 @@
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 
-import { measured, type Result, type Round } from "./round.js";
+import { measurementsOf, type Round, type RoundResult } from "./round.js";
 
 /** A line of output, as an object for --json and as text. */
 export type Line = readonly [row: object, text: string];
 
-const WORDS: Readonly<Record<Result, string>> = {
+const RESULT_LABELS: Readonly<Record<RoundResult, string>> = {
   within: "within bound",
   exceeded: "exceeded bound",
   unknown: "not measured",
@@ -17,27 +17,29 @@ export function describeRound({ result, boundMs, instances }: Round, at: Date): 
     at: at.toISOString(),
     result,
     bound_ms: boundMs,
-    instances: instances.map((one) =>
-      "why" in one
-        ? { target: one.target, why: one.why }
+    instances: instances.map((instance) =>
+      "why" in instance
+        ? { target: instance.target, why: instance.why }
         : {
-            target: one.target,
-            staleness_ms: rounded(one.stalenessMs),
-            latency_ms: rounded(one.latencyMs),
+            target: instance.target,
+            staleness_ms: roundToTenth(instance.stalenessMs),
+            latency_ms: roundToTenth(instance.latencyMs),
           },
     ),
   };
-  const known = measured(instances).toSorted((a, b) => b.latencyMs - a.latencyMs);
-  const [slowest] = known;
+  const measurements = measurementsOf(instances).toSorted((a, b) => b.latencyMs - a.latencyMs);
+  const [slowest] = measurements;
   const reasons = new Set(
-    instances.flatMap((one) => ("why" in one ? [`${one.why} (target ${one.target})`] : [])),
+    instances.flatMap((instance) =>
+      "why" in instance ? [`${instance.why} (target ${instance.target})`] : [],
+    ),
   );
   const details = [
     ...(slowest === undefined ? [] : [describeSlowest(slowest)]),
     ...(boundMs === undefined ? [] : [`staleness bound ${boundMs} ms`]),
     ...reasons,
   ];
-  return [row, `${row.at}  ${WORDS[result].padEnd(14)}  ${details.join("; ")}`];
+  return [row, `${row.at}  ${RESULT_LABELS[result].padEnd(14)}  ${details.join("; ")}`];
 }
 
 function describeSlowest({
@@ -45,20 +47,20 @@ function describeSlowest({
   stalenessMs,
   latencyMs,
   isAccepting,
-}: ReturnType<typeof measured>[number]): string {
+}: ReturnType<typeof measurementsOf>[number]): string {
   const accepted = isAccepting ? "still accepted" : "last accepted";
-  const times = `${rounded(stalenessMs)} ms after the revoke call returned and ${rounded(latencyMs)} ms after it was sent`;
+  const times = `${roundToTenth(stalenessMs)} ms after the revoke call returned and ${roundToTenth(latencyMs)} ms after it was sent`;
   return `the slowest cache ${accepted} the session ${times} (target ${target})`;
 }
 
 /** Sums up the rounds of a run. */
 export class Summary {
-  readonly #results: Record<Result, number> = { within: 0, exceeded: 0, unknown: 0 };
+  readonly #results: Record<RoundResult, number> = { within: 0, exceeded: 0, unknown: 0 };
   readonly #staleness = createHistogram();
   readonly #latency = createHistogram();
 
   /** The number of rounds with each result. */
-  get results(): Readonly<Record<Result, number>> {
+  get results(): Readonly<Record<RoundResult, number>> {
     return this.#results;
   }
 
@@ -68,7 +70,7 @@ export class Summary {
 
   add({ result, instances }: Round): void {
     this.#results[result] += 1;
-    for (const { stalenessMs, latencyMs } of measured(instances)) {
+    for (const { stalenessMs, latencyMs } of measurementsOf(instances)) {
       record(this.#staleness, stalenessMs);
       record(this.#latency, latencyMs);
     }
@@ -85,7 +87,7 @@ export class Summary {
     };
     const counts = `${this.rounds} rounds: ${within} within the staleness bound, ${exceeded} exceeded it, ${unknown} not measured`;
     if (staleness === undefined || latency === undefined) return [row, counts];
-    const times = `${inWords(staleness)} from the revoke response; ${inWords(latency)} from the revoke request`;
+    const times = `${formatPercentiles(staleness)} from the revoke response; ${formatPercentiles(latency)} from the revoke request`;
     return [row, `${counts}. Revocation delay in ms: ${times}.`];
   }
 }
@@ -104,13 +106,17 @@ function record(histogram: RecordableHistogram, durationMs: number): void {
 function percentiles(histogram: RecordableHistogram): Percentiles | undefined {
   if (histogram.count === 0) return undefined;
   const [p50, p99, max] = [histogram.percentile(50), histogram.percentile(99), histogram.max];
-  return { p50: rounded(p50 / 1000), p99: rounded(p99 / 1000), max: rounded(max / 1000) };
+  return {
+    p50: roundToTenth(p50 / 1000),
+    p99: roundToTenth(p99 / 1000),
+    max: roundToTenth(max / 1000),
+  };
 }
 
-function inWords({ p50, p99, max }: Percentiles): string {
+function formatPercentiles({ p50, p99, max }: Percentiles): string {
   return `p50 ${p50}, p99 ${p99}, max ${max}`;
 }
 
-function rounded(durationMs: number): number {
+function roundToTenth(durationMs: number): number {
   return Math.round(durationMs * 10) / 10;
 }

@@ -1,8 +1,8 @@
-import type { Unknown } from "./instance-process.js";
-import type { Sighting } from "./messages.js";
+import type { StepFailure } from "./instance-process.js";
+import type { PollResult } from "./messages.js";
 
 /** The time within which every authority instance learns of an incident mode change, in ms. */
-const HEARD_WITHIN_MS = 500;
+const INCIDENT_PROPAGATION_MS = 500;
 
 /**
  * Tracks the staleness bound L, which the authority may change at any time. A higher bound applies
@@ -17,7 +17,8 @@ export class GrantedBound {
   record(grantedMs: number, nowMs: number): number {
     if (grantedMs < this.#boundMs) {
       this.#lowerSinceMs ??= nowMs;
-      if (nowMs - this.#lowerSinceMs <= this.#boundMs + HEARD_WITHIN_MS) return this.#boundMs;
+      if (nowMs - this.#lowerSinceMs <= this.#boundMs + INCIDENT_PROPAGATION_MS)
+        return this.#boundMs;
     }
     this.#boundMs = grantedMs;
     this.#lowerSinceMs = undefined;
@@ -31,12 +32,12 @@ export class GrantedBound {
  */
 export const RESULTS = ["within", "exceeded", "unknown"] as const;
 
-export type Result = (typeof RESULTS)[number];
+export type RoundResult = (typeof RESULTS)[number];
 
 /** The times of a revoke request and its response. The revocation was committed between them. */
-export interface Revocation {
+export interface RevocationTimes {
   readonly sentAtMs: number;
-  readonly answeredAtMs: number;
+  readonly respondedAtMs: number;
 }
 
 /** A lower and an upper bound on how long one SDK process accepted a revoked session. */
@@ -50,11 +51,11 @@ export interface Measurement {
 }
 
 /** The measurement of one SDK process, with the target that it connects to. */
-type InstanceResult = { readonly target: string } & (Measurement | Unknown);
+type InstanceResult = { readonly target: string } & (Measurement | StepFailure);
 
 /** The result of one revocation, with the measurement of each SDK process. */
 export interface Round {
-  readonly result: Result;
+  readonly result: RoundResult;
   /**
    * The staleness bound that the round was checked against, in ms, or undefined if not yet known.
    */
@@ -65,19 +66,23 @@ export interface Round {
 /**
  * Decides a round's result. One process above the bound fails it, even if others were not measured.
  */
-export function judgeRound(
+export function evaluateRound(
   instances: readonly InstanceResult[],
   boundMs: number | undefined,
 ): Round {
-  const isAbove = measured(instances).some(
+  const exceedsBound = measurementsOf(instances).some(
     ({ stalenessMs }) => stalenessMs > (boundMs ?? Infinity),
   );
-  const isKnown = measured(instances).length === instances.length;
-  return { result: isAbove ? "exceeded" : isKnown ? "within" : "unknown", boundMs, instances };
+  const isFullyMeasured = measurementsOf(instances).length === instances.length;
+  return {
+    result: exceedsBound ? "exceeded" : isFullyMeasured ? "within" : "unknown",
+    boundMs,
+    instances,
+  };
 }
 
 /** Returns the results of the SDK processes that could be measured. */
-export function measured(
+export function measurementsOf(
   instances: readonly InstanceResult[],
 ): readonly (InstanceResult & Measurement)[] {
   return instances.filter((one): one is InstanceResult & Measurement => "stalenessMs" in one);
@@ -85,20 +90,20 @@ export function measured(
 
 /** Computes how long an SDK process kept accepting a revoked session. */
 export function measure(
-  { acceptedAtMs, memory }: Sighting,
-  { sentAtMs, answeredAtMs }: Revocation,
-): Measurement | Unknown {
+  { acceptedAtMs, memory }: PollResult,
+  { sentAtMs, respondedAtMs }: RevocationTimes,
+): Measurement | StepFailure {
   if (acceptedAtMs < sentAtMs && memory !== "knows") {
     return { why: "the cache had stopped serving the session before it was revoked" };
   }
   return {
-    stalenessMs: Math.max(0, acceptedAtMs - answeredAtMs),
+    stalenessMs: Math.max(0, acceptedAtMs - respondedAtMs),
     latencyMs: Math.max(0, acceptedAtMs - sentAtMs),
     isAccepting: memory === "accepts",
   };
 }
 
-export function inTurn<Item>(items: readonly Item[], index: number): Item {
+export function roundRobin<Item>(items: readonly Item[], index: number): Item {
   const item = items[index % items.length];
   if (item === undefined) throw new RangeError("Cannot select an item from an empty list");
   return item;

@@ -7,7 +7,7 @@ import { startMetricsServer } from "../../telemetry/metrics-server.js";
 import { ProbeMetrics } from "./probe-metrics.js";
 import { probe, type ProberOptions } from "./prober.js";
 import { describeRound, type Line, Summary } from "./report.js";
-import type { Result } from "./round.js";
+import type { RoundResult } from "./round.js";
 
 interface RunOptions extends ProberOptions {
   /** The number of rounds after which the run ends. */
@@ -23,15 +23,15 @@ interface RunOptions extends ProberOptions {
 export async function runProbe(
   options: RunOptions,
   stop: AbortSignal,
-): Promise<Readonly<Record<Result, number>>> {
+): Promise<Readonly<Record<RoundResult, number>>> {
   const { metricsListen: listen, rounds, keepsGoing, print } = options;
-  const counted = new ProbeMetrics(systemClock);
-  const { metrics } = counted;
+  const probeMetrics = new ProbeMetrics(systemClock);
+  const { metrics } = probeMetrics;
   const server = listen && (await startMetricsServer({ metrics, listen, log: silentLog }));
   const summary = new Summary();
   try {
     for await (const round of probe(options, stop)) {
-      counted.add(round);
+      probeMetrics.add(round);
       summary.add(round);
       print(...describeRound(round, new Date(systemClock.wallMs())));
       if (summary.rounds >= rounds || (round.result === "exceeded" && !keepsGoing)) break;
@@ -43,6 +43,6 @@ export async function runProbe(
   return summary.results;
 }
 
-export function isWrongOption(error: unknown): error is Error {
+export function isInvalidOption(error: unknown): error is Error {
   return error instanceof InvalidArgumentError;
 }

@@ -51,9 +51,9 @@ export async function printEvents(
     sessions = createClient(client);
     await new Feed(client, options).run(sessions);
   } catch (error) {
-    if (error instanceof SessionAuthorityError) throw describe(error, client);
+    if (error instanceof SessionAuthorityError) throw sdkErrorToCommandError(error, client);
     if (!(error instanceof InvalidArgumentError)) throw error;
-    throw new CommandError(EXIT.usage, usageOf(error, options));
+    throw new CommandError(EXIT.usage, usageMessage(error, options));
   } finally {
     await sessions?.close();
   }
@@ -63,14 +63,14 @@ export async function printEvents(
  * The SDK refuses a key of the wrong form. Such a key identifies no caller, but is harmless if the
  * authority lists none, so the command goes on without it.
  */
-function createClient(given: SessionClientOptions): SessionClient {
+function createClient(options: SessionClientOptions): SessionClient {
   try {
-    return createSessionClient(given);
+    return createSessionClient(options);
   } catch (error) {
     if (!(error instanceof InvalidArgumentError && error.option.startsWith("serviceKey")))
       throw error;
     process.stderr.write(`${error.message}. Continuing without the service key.\n`);
-    const keyless = { ...given };
+    const keyless = { ...options };
     delete keyless.serviceKey;
     delete keyless.serviceKeyFile;
     return createSessionClient(keyless);
@@ -84,12 +84,12 @@ class Feed {
   readonly #file: CheckpointFile | undefined;
   #checkpoint: string | undefined;
   #state: "new" | "open" | "lost" = "new";
-  #left: number;
+  #remainingEvents: number;
 
   constructor(authority: Authority, { print, limit, checkpointPath }: FeedOptions) {
     this.#authority = authority;
     this.#print = print;
-    this.#left = limit;
+    this.#remainingEvents = limit;
     this.#file = checkpointPath === undefined ? undefined : new CheckpointFile(checkpointPath);
     this.#checkpoint = this.#file?.read();
   }
@@ -114,14 +114,14 @@ class Feed {
   async #read(sessions: SessionClient): Promise<void> {
     const signal = this.#file?.failed;
     for await (const event of sessions.watch({ checkpoint: this.#checkpoint, signal })) {
-      this.#take(event);
+      this.#handleEvent(event);
       this.#checkpoint = event.checkpoint;
       if (this.#file !== undefined && (await isOutputWritten())) this.#file.save(event.checkpoint);
-      if (this.#left <= 0) return;
+      if (this.#remainingEvents <= 0) return;
     }
   }
 
-  #take(event: WatchEvent): void {
+  #handleEvent(event: WatchEvent): void {
     switch (event.kind) {
       case "connected":
         if (this.#state === "new") this.#print.note("watching for events; press Ctrl-C to stop");
@@ -129,7 +129,7 @@ class Feed {
         this.#state = "open";
         break;
       case "disconnected":
-        this.#onLost(event.error);
+        this.#onDisconnected(event.error);
         break;
       case "gap":
         printGap(this.#print, event);
@@ -137,17 +137,17 @@ class Feed {
       case "revoked":
       case "rotated":
       case "changed":
-        this.#left -= 1;
+        this.#remainingEvents -= 1;
         printLogEvent(this.#print, event);
         break;
       case "progress":
     }
   }
 
-  #onLost(error: SessionAuthorityError): void {
+  #onDisconnected(error: SessionAuthorityError): void {
     if (this.#state === "new") throw error;
     if (this.#state === "lost") return;
-    const why = describe(error, this.#authority).message;
+    const why = sdkErrorToCommandError(error, this.#authority).message;
     this.#print.line({ kind: "disconnected", why }, `disconnected: ${why}; trying again`);
     this.#state = "lost";
   }
@@ -166,7 +166,10 @@ async function isOutputWritten(): Promise<boolean> {
 type Authority = Pick<SessionClientOptions, "target" | "credentials">;
 
 /** Formats an SDK error in the same way as a failed call of the other commands. */
-function describe(error: SessionAuthorityError, { target, credentials }: Authority): CommandError {
+function sdkErrorToCommandError(
+  error: SessionAuthorityError,
+  { target, credentials }: Authority,
+): CommandError {
   const { retryable, reason, connectionFailure, message } = error;
   return failureToCommandError(
     {
@@ -180,7 +183,7 @@ function describe(error: SessionAuthorityError, { target, credentials }: Authori
   );
 }
 
-function usageOf(error: InvalidArgumentError, { checkpointPath = "" }: FeedOptions): string {
+function usageMessage(error: InvalidArgumentError, { checkpointPath = "" }: FeedOptions): string {
   if (error.option === "checkpoint") {
     return (
       `Cannot resume from ${checkpointPath}: the file is damaged, or is not a checkpoint of watch. ` +

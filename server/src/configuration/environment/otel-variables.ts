@@ -24,7 +24,7 @@ const SKIPPED = "Other names are skipped";
 interface Rule {
   readonly names: RegExp;
   /** Describes the valid values. */
-  readonly bound: string;
+  readonly allowedValues: string;
   /** Says what happens if the value is invalid. */
   readonly effect: string;
   readonly accepts: (value: string) => boolean;
@@ -42,7 +42,7 @@ interface Range {
 
 function oneOf(names: RegExp, words: readonly string[], effect: string): Rule {
   return {
-    ...{ names, effect, kind: "enum", bound: `one of ${words.join(", ")}` },
+    ...{ names, effect, kind: "enum", allowedValues: `one of ${words.join(", ")}` },
     accepts: (value) => words.includes(value),
     replace: () => "",
   };
@@ -62,7 +62,7 @@ function listOf(names: RegExp, words: readonly string[], effect: string): Rule {
 
 function number(names: RegExp, { min, max, unit = "" }: Range, effect: string): Rule {
   return {
-    ...{ names, effect, kind: "number", bound: `a number from ${min} to ${max}${unit}` },
+    ...{ names, effect, kind: "number", allowedValues: `a number from ${min} to ${max}${unit}` },
     accepts: (value) => Number(value) >= min && Number(value) <= max,
     replace: () => "",
   };
@@ -110,14 +110,14 @@ const RULES: readonly Rule[] = [
   {
     names: /^OTEL_EXPORTER_OTLP_(?:\w+_)?HEADERS$/,
     kind: "text",
-    bound: "name=value pairs, separated by commas",
+    allowedValues: "name=value pairs, separated by commas",
     effect: "Other entries are not sent",
     accepts: (value) => value.split(",").every((pair) => pair.trim() === "" || pair.includes("=")),
   },
   {
     names: /^OTEL_EXPORTER_OTLP_(?:\w+_)?(?:CERTIFICATE|CLIENT_KEY)$/,
     kind: "text",
-    bound: "the path of a readable file",
+    allowedValues: "the path of a readable file",
     effect:
       "The exporter connects without it, so it trusts the default CAs or has no client certificate",
     accepts: isReadable,
@@ -135,8 +135,8 @@ interface OtelVariables {
 export function readOtelVariables(environment: NodeJS.ProcessEnv): OtelVariables {
   const variables: Record<string, string> = {};
   const warnings: string[] = [];
-  for (const [written, raw = ""] of Object.entries(environment)) {
-    const [name, text] = [written.trim(), cleanValue(raw)];
+  for (const [rawName, raw = ""] of Object.entries(environment)) {
+    const [name, text] = [rawName.trim(), cleanValue(raw)];
     if (!name.startsWith("OTEL_") || text === "") continue;
     const rule = RULES.find(({ names }) => names.test(name));
     const value =
@@ -144,8 +144,8 @@ export function readOtelVariables(environment: NodeJS.ProcessEnv): OtelVariables
     variables[name] = value;
     if (rule === undefined || rule.accepts(value)) continue;
     variables[name] = rule.replace?.(value) ?? value;
-    const shown = rule.kind === "text" ? "invalid" : quoteValue(value);
-    warnings.push(`${name} is ${shown}: it must be ${rule.bound}. ${rule.effect}`);
+    const displayValue = rule.kind === "text" ? "invalid" : quoteValue(value);
+    warnings.push(`${name} is ${displayValue}: it must be ${rule.allowedValues}. ${rule.effect}`);
   }
   return { variables, warnings };
 }

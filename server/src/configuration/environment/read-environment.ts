@@ -14,7 +14,7 @@ import { cleanValue, parseBoolean, quoteValue } from "../values.js";
 import { readOtlp } from "./read-otlp.js";
 import { readRedisLogin, REDIS_LOGIN_VARIABLES, type RedisLoginVariable } from "./redis-login.js";
 import { readRedisSafety, type RedisSafety } from "./redis-safety.js";
-import { boundOf, VARIABLES, type VariableName } from "./variables.js";
+import { allowedValuesOf, type VariableName, VARIABLES } from "./variables.js";
 
 /*
  * Reads the authority's environment variables, once at startup. An invalid value stops the process
@@ -126,7 +126,7 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
   const given = readAuthorityVariables(environment);
   const result = schema.safeParse(given);
   if (!result.success) {
-    throw explain(result.error.issues, given);
+    throw toEnvironmentError(result.error.issues, given);
   }
   const variables = result.data;
   const listen = parseListen("COATCHECK_LISTEN", variables.COATCHECK_LISTEN);
@@ -189,10 +189,10 @@ export function readEnvironmentWarnings(): readonly string[] {
  */
 function readAuthorityVariables(environment: NodeJS.ProcessEnv): Record<string, string> {
   const given: Record<string, string> = {};
-  for (const [written, value] of Object.entries(environment)) {
+  for (const [rawName, value] of Object.entries(environment)) {
     // The first name of an env file can begin with a byte-order mark.
-    const name = written.trim();
-    const isShadowed = name !== written && name in environment;
+    const name = rawName.trim();
+    const isShadowed = name !== rawName && name in environment;
     if (
       value === undefined ||
       isShadowed ||
@@ -243,7 +243,7 @@ function isPathVariable(name: string): boolean {
   return fields[name] === path;
 }
 
-function invalidValue(name: string, value = "", bound = boundOf(name)): EnvironmentError {
+function invalidValue(name: string, value = "", bound = allowedValuesOf(name)): EnvironmentError {
   return new EnvironmentError(`Cannot set ${name} to ${quoteValue(value)}: it must be ${bound}`);
 }
 
@@ -305,7 +305,7 @@ function readJournalPath(variables: z.output<typeof schema>): string | undefined
   return journalPath;
 }
 
-function explain(
+function toEnvironmentError(
   issues: readonly z.core.$ZodIssue[],
   given: Readonly<Record<string, string | undefined>>,
 ): EnvironmentError {
@@ -322,7 +322,7 @@ function explain(
 
 function parseListen(name: string, text: string): ListenAddress {
   const address = parseAddress(text);
-  if (address === undefined) throw invalidValue(name, text, boundOf("COATCHECK_LISTEN"));
+  if (address === undefined) throw invalidValue(name, text, allowedValuesOf("COATCHECK_LISTEN"));
   return address;
 }
 

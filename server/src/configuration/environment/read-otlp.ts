@@ -22,22 +22,26 @@ interface Otlp {
 
 /** Reads the settings of the OTLP export. No value is an error, as OpenTelemetry specifies. */
 export function readOtlp(environment: NodeJS.ProcessEnv): Otlp {
-  const { variables: given, warnings: invalid } = readOtelVariables(environment);
-  if (given["OTEL_SDK_DISABLED"] === "true") return { settings: undefined, warnings: invalid };
-  const [traces, metrics] = [readSignal("TRACES", given), readSignal("METRICS", given)];
+  const { variables: otelVariables, warnings: invalid } = readOtelVariables(environment);
+  if (otelVariables["OTEL_SDK_DISABLED"] === "true")
+    return { settings: undefined, warnings: invalid };
+  const [traces, metrics] = [
+    readSignal("TRACES", otelVariables),
+    readSignal("METRICS", otelVariables),
+  ];
   const warnings = [...invalid, ...traces.warnings, ...metrics.warnings];
   const [hasTraces, hasMetrics] = [traces.exporters.length > 0, metrics.exporters.length > 0];
   if (!hasTraces && !hasMetrics) return { settings: undefined, warnings };
-  const interval = given["OTEL_METRIC_EXPORT_INTERVAL"] ?? "";
+  const interval = otelVariables["OTEL_METRIC_EXPORT_INTERVAL"] ?? "";
   const intervalMs = interval === "" ? INTERVAL_MS.default : Number(interval);
   const variables = {
-    ...given,
+    ...otelVariables,
     ...(hasTraces && { OTEL_TRACES_EXPORTER: traces.exporters.join() }),
   };
   const settings = {
     hasTraces,
     metrics: hasMetrics ? { protocol: metrics.protocol, intervalMs } : undefined,
-    hasOwnDetectors: "OTEL_NODE_RESOURCE_DETECTORS" in given,
+    hasOwnDetectors: "OTEL_NODE_RESOURCE_DETECTORS" in otelVariables,
     respelled: Object.fromEntries(
       Object.entries(variables).filter(([name, value]) => value !== environment[name]),
     ),
@@ -52,22 +56,23 @@ interface SignalExport {
   readonly warnings: readonly string[];
 }
 
-function readSignal(signal: Signal, given: Variables): SignalExport {
+function readSignal(signal: Signal, otelVariables: Variables): SignalExport {
   function nameOf(setting: string): string {
-    const own = `OTEL_EXPORTER_OTLP_${signal}_${setting}`;
-    return own in given ? own : `OTEL_EXPORTER_OTLP_${setting}`;
+    const signalVariable = `OTEL_EXPORTER_OTLP_${signal}_${setting}`;
+    return signalVariable in otelVariables ? signalVariable : `OTEL_EXPORTER_OTLP_${setting}`;
   }
-  const protocol = PROTOCOLS.find((each) => each === given[nameOf("PROTOCOL")]) ?? PROTOCOLS[0];
-  const endpoint = given[nameOf("ENDPOINT")];
-  const named = given[`OTEL_${signal}_EXPORTER`]?.split(",") ?? [
+  const protocol =
+    PROTOCOLS.find((each) => each === otelVariables[nameOf("PROTOCOL")]) ?? PROTOCOLS[0];
+  const endpoint = otelVariables[nameOf("ENDPOINT")];
+  const exporterNames = otelVariables[`OTEL_${signal}_EXPORTER`]?.split(",") ?? [
     endpoint === undefined ? "none" : "otlp",
   ];
-  const exporters = named.includes("none") ? [] : named;
+  const exporters = exporterNames.includes("none") ? [] : exporterNames;
   if (
     !exporters.includes("otlp") ||
     protocol === "grpc" ||
     endpoint === undefined ||
-    suitsHttp(endpoint)
+    isHttpEndpoint(endpoint)
   ) {
     return { exporters, protocol, warnings: [] };
   }
@@ -78,6 +83,6 @@ function readSignal(signal: Signal, given: Variables): SignalExport {
   return { exporters: exporters.filter((name) => name !== "otlp"), protocol, warnings: [warning] };
 }
 
-function suitsHttp(endpoint: string): boolean {
+function isHttpEndpoint(endpoint: string): boolean {
   return /^https?:$/.test(URL.parse(endpoint)?.protocol ?? "") || DEFAULT_ENDPOINT.test(endpoint);
 }

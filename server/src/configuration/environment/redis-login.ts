@@ -42,7 +42,7 @@ export const REDIS_LOGIN_VARIABLES = {
 
 export type RedisLoginVariable = keyof typeof REDIS_LOGIN_VARIABLES;
 
-type Given = Readonly<
+type Variables = Readonly<
   Partial<Record<RedisLoginVariable | "COATCHECK_REDIS_URL", string | undefined>>
 >;
 
@@ -66,7 +66,7 @@ const SENTINEL_ONLY = [
 
 /** Reads the login variables. Calls `refuse` for one that does not fit the Redis URL. */
 export function readRedisLogin(
-  given: Given,
+  variables: Variables,
   refuse: (message: string) => never,
 ): RedisCredentialFiles {
   const {
@@ -78,18 +78,18 @@ export function readRedisLogin(
     COATCHECK_REDIS_PASSWORD_FILE: passwordPath,
     COATCHECK_REDIS_SENTINEL_USER: sentinelUser,
     COATCHECK_REDIS_SENTINEL_PASSWORD_FILE: sentinelPasswordPath,
-  } = given;
-  const forTls = TLS_ONLY.find((name) => given[name] !== undefined);
-  if (forTls !== undefined && url?.startsWith("rediss") !== true) {
+  } = variables;
+  const tlsVariable = TLS_ONLY.find((name) => variables[name] !== undefined);
+  if (tlsVariable !== undefined && url?.startsWith("rediss") !== true) {
     const topology = /^redis(\+sentinel|\+cluster):/.exec(url ?? "")?.[1] ?? "";
     refuse(
-      `Cannot use ${forTls}: it only applies to Redis over TLS, so COATCHECK_REDIS_URL must begin with rediss${topology}://`,
+      `Cannot use ${tlsVariable}: it only applies to Redis over TLS, so COATCHECK_REDIS_URL must begin with rediss${topology}://`,
     );
   }
-  const forSentinels = SENTINEL_ONLY.find((name) => given[name] !== undefined);
-  if (forSentinels !== undefined && !/^rediss?\+sentinel:/.test(url ?? "")) {
+  const sentinelVariable = SENTINEL_ONLY.find((name) => variables[name] !== undefined);
+  if (sentinelVariable !== undefined && !/^rediss?\+sentinel:/.test(url ?? "")) {
     refuse(
-      `Cannot use ${forSentinels}: it only applies to Sentinels, so COATCHECK_REDIS_URL must begin with redis[s]+sentinel://`,
+      `Cannot use ${sentinelVariable}: it only applies to Sentinels, so COATCHECK_REDIS_URL must begin with redis[s]+sentinel://`,
     );
   }
   if ((certPath === undefined) !== (keyPath === undefined)) {

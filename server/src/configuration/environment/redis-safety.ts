@@ -60,7 +60,7 @@ export interface RedisSafety {
   readonly skippedChecks: readonly string[];
 }
 
-type Given = Readonly<
+type Variables = Readonly<
   Partial<Record<RedisSafetyVariable | "COATCHECK_REDIS_URL", string | undefined>>
 >;
 
@@ -68,33 +68,33 @@ type Given = Readonly<
 type Refuse = (name: RedisSafetyVariable, bound?: string) => never;
 
 /** Reads the variables. Calls `refuse` for the first invalid one. */
-export function readRedisSafety(given: Given, refuse: Refuse): RedisSafety {
-  const skippedChecks = (given.COATCHECK_REDIS_SKIP_CHECKS ?? "")
+export function readRedisSafety(variables: Variables, refuse: Refuse): RedisSafety {
+  const skippedChecks = (variables.COATCHECK_REDIS_SKIP_CHECKS ?? "")
     .split(",")
     .map((check) => check.trim())
     .filter((check) => check !== "");
   if (skippedChecks.some((check) => !SKIPPABLE_CHECKS.includes(check))) {
     refuse("COATCHECK_REDIS_SKIP_CHECKS");
   }
-  return { replicas: readReplicas(given, refuse), skippedChecks };
+  return { replicas: readReplicas(variables, refuse), skippedChecks };
 }
 
-function readReplicas(given: Given, refuse: Refuse): RedisSafety["replicas"] {
+function readReplicas(variables: Variables, refuse: Refuse): RedisSafety["replicas"] {
   const {
     COATCHECK_REDIS_REPLICAS: totalText,
     COATCHECK_REDIS_MIN_REPLICAS: requiredText,
     COATCHECK_REDIS_MAX_LAG: lagText = REDIS_SAFETY_VARIABLES.COATCHECK_REDIS_MAX_LAG.default,
     COATCHECK_REDIS_TEMPORARY_REPLICAS: temporaryText = "0",
     COATCHECK_REDIS_DURABILITY: durability,
-  } = given;
+  } = variables;
   if (durability !== undefined && durability !== "synchronous")
     refuse("COATCHECK_REDIS_DURABILITY");
   if (totalText === undefined) {
     for (const name of NEED_REPLICAS) {
-      if (given[name] !== undefined) refuse(name, "set together with COATCHECK_REDIS_REPLICAS");
+      if (variables[name] !== undefined) refuse(name, "set together with COATCHECK_REDIS_REPLICAS");
     }
     if (durability === undefined) return undefined;
-    if (/^rediss?\+sentinel:/.test(given.COATCHECK_REDIS_URL ?? "")) {
+    if (/^rediss?\+sentinel:/.test(variables.COATCHECK_REDIS_URL ?? "")) {
       refuse("COATCHECK_REDIS_DURABILITY", "unset with Sentinel, whose failovers can lose writes");
     }
     return { total: Infinity, required: 0, maxLagMs: 0, isDurable: true };

@@ -120,7 +120,7 @@ export const VARIABLES = {
 export type VariableName = keyof typeof VARIABLES;
 
 /** Returns the allowed values of a variable, phrased to follow "it must be". */
-export function boundOf(name: string): string {
+export function allowedValuesOf(name: string): string {
   const definitions: Readonly<Record<string, VariableDefinition>> = VARIABLES;
   return definitions[name]?.bound ?? "text";
 }

@@ -6,7 +6,7 @@ import { Audit } from "./audit.js";
 import { SessionCounts } from "./counts.js";
 import { durationText } from "./format.js";
 import { IncidentMode, restrictionsText } from "./incident.js";
-import { Address, Badge, Loaded, Outage, Text, TITLES, type ViewProps } from "./parts.js";
+import { Address, Badge, FAILURE_TITLES, Loaded, Outage, Text, type ViewProps } from "./parts.js";
 import { isOutage, type Query, useQuery } from "./query.js";
 import { Revocations } from "./revocations.js";
 import { linkTo, type Route } from "./route.js";
@@ -73,14 +73,14 @@ function Shell({ route, info }: { route: Route; info: Info }): VNode {
   const { params } = route;
   const { tenant = info.tenant } = params;
   const heading = useRef<HTMLHeadingElement>(null);
-  const shown = useRef(id);
+  const previousView = useRef(id);
   function focusHeading(): void {
     heading.current?.focus();
   }
   useEffect(() => {
     document.title = `${title} · Coatcheck console`;
-    if (shown.current !== id) focusHeading();
-    shown.current = id;
+    if (previousView.current !== id) focusHeading();
+    previousView.current = id;
   }, [id]);
   return (
     <div class="shell">
@@ -125,7 +125,7 @@ function Connection(props: {
   const isLimited = outage === undefined && failure?.kind === "denied";
   return (
     <div class="connection" role="status">
-      {outage && <Badge tone="bad">{TITLES[outage.kind]}</Badge>}
+      {outage && <Badge tone="bad">{FAILURE_TITLES[outage.kind]}</Badge>}
       {isLimited && <Badge tone="warn">Limited access</Badge>}
       {isLimited && <small>This caller cannot see whether incident mode is on.</small>}
       {target !== undefined && !outage && !isLimited && <Badge tone="good">Connected</Badge>}

@@ -7,11 +7,11 @@ import { clockText, dateText } from "./format.js";
 
 /** A line over time. It breaks if two samples are more than `gapMs` apart. */
 export function LineChart({ samples, gapMs }: { samples: Sample[]; gapMs: number }): VNode {
-  const top = topOf(samples);
+  const axisMax = axisMaxOf(samples);
   const endMs = samples.at(-1)?.atMs ?? 0;
   const startMs = Math.min(samples[0]?.atMs ?? 0, endMs - 60_000);
   const path = samples.map(({ atMs, value }, index) => {
-    const point = `${(100 * (atMs - startMs)) / (endMs - startMs)} ${100 - (100 * value) / top}`;
+    const point = `${(100 * (atMs - startMs)) / (endMs - startMs)} ${100 - (100 * value) / axisMax}`;
     const isJoined = atMs - (samples[index - 1]?.atMs ?? -Infinity) <= gapMs;
     return isJoined ? `L${point}` : `M${point}h0`;
   });
@@ -24,7 +24,7 @@ export function LineChart({ samples, gapMs }: { samples: Sample[]; gapMs: number
 
 /** One bar for each day. */
 export function BarChart({ samples }: { samples: Sample[] }): VNode {
-  const top = topOf(samples);
+  const axisMax = axisMaxOf(samples);
   const width = 100 / samples.length;
   const span = [samples[0]?.atMs ?? 0, samples.at(-1)?.atMs ?? 0] as const;
   return (
@@ -32,9 +32,9 @@ export function BarChart({ samples }: { samples: Sample[] }): VNode {
       {samples.map(({ atMs, value }, index) => (
         <rect
           x={(index + 0.15) * width}
-          y={100 - (100 * value) / top}
+          y={100 - (100 * value) / axisMax}
           width={0.7 * width}
-          height={(100 * value) / top}
+          height={(100 * value) / axisMax}
         >
           <title>{`${dateText(atMs)}: ${value}`}</title>
         </rect>
@@ -51,14 +51,14 @@ function Frame(props: {
   children: ComponentChildren;
 }): VNode {
   const values = props.samples.map(({ value }) => value);
-  const top = topOf(props.samples);
+  const axisMax = axisMaxOf(props.samples);
   const [from, to] = props.span.map((atMs) => props.label(atMs));
   const range = `lowest ${Math.min(...values)}, highest ${Math.max(...values)}`;
   const summary = `${props.name} from ${from ?? ""} to ${to ?? ""} UTC: ${range}, latest ${values.at(-1) ?? 0}`;
   return (
     <div class="chart" role="img" aria-label={summary}>
       <div class="y">
-        {[top, top / 2, 0].map((value) => (
+        {[axisMax, axisMax / 2, 0].map((value) => (
           <span>{value.toLocaleString("en")}</span>
         ))}
       </div>
@@ -75,7 +75,7 @@ function Frame(props: {
 }
 
 /** Returns a round, even number that no sample exceeds. */
-function topOf(samples: readonly Sample[]): number {
+function axisMaxOf(samples: readonly Sample[]): number {
   const half = Math.max(1, ...samples.map(({ value }) => value / 2));
   const step = 10 ** Math.floor(Math.log10(half));
   return 2 * step * Math.ceil(half / step);

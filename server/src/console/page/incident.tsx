@@ -24,7 +24,7 @@ export function restrictionsText({ maxStalenessMs, stopCaching, stopCreating }: 
 
 /** Shows, sets and ends incident mode. */
 export function IncidentMode({ status }: ViewProps): VNode {
-  const [wanted, setWanted] = useState<Incident>();
+  const [pendingMode, setPendingMode] = useState<Incident>();
   const [outcome, setOutcome] = useState<Outcome & { isOn: boolean }>();
   const isOn = status.data?.incident !== undefined;
   // The mode can also expire, or be changed elsewhere. That outdates the last report.
@@ -32,14 +32,14 @@ export function IncidentMode({ status }: ViewProps): VNode {
     if (outcome?.isOn !== isOn) setOutcome(undefined);
   }, [isOn]);
   function close(result: Outcome | undefined): void {
-    setWanted(undefined);
-    setOutcome(result && { ...result, isOn: wanted !== END });
+    setPendingMode(undefined);
+    setOutcome(result && { ...result, isOn: pendingMode !== END });
     status.refresh();
   }
   return (
     <>
-      {wanted && <Change mode={wanted} onClose={close} />}
-      <Report outcome={wanted ? undefined : outcome} />
+      {pendingMode && <ConfirmChange mode={pendingMode} onClose={close} />}
+      <Report outcome={pendingMode ? undefined : outcome} />
       <Loaded query={status} needs="auditor or admin, with access to all tenants">
         {({ incident, maxStalenessMs }) => (
           <>
@@ -50,7 +50,7 @@ export function IncidentMode({ status }: ViewProps): VNode {
                   {incident ? <Badge tone="bad">On</Badge> : <Badge tone="good">Off</Badge>}
                 </h2>
                 {incident && (
-                  <button class="quiet red" onClick={setWanted.bind(undefined, END)}>
+                  <button class="quiet red" onClick={setPendingMode.bind(undefined, END)}>
                     End incident mode
                   </button>
                 )}
@@ -61,7 +61,11 @@ export function IncidentMode({ status }: ViewProps): VNode {
                   : `A cache may accept a revoked session for at most ${durationText(maxStalenessMs)}.`}
               </p>
             </section>
-            <Settings isOn={incident !== undefined} boundMs={maxStalenessMs} onSet={setWanted} />
+            <Settings
+              isOn={incident !== undefined}
+              boundMs={maxStalenessMs}
+              onSet={setPendingMode}
+            />
           </>
         )}
       </Loaded>
@@ -118,7 +122,10 @@ function Settings(props: {
   );
 }
 
-function Change(props: { mode: Incident; onClose: (outcome: Outcome | undefined) => void }): VNode {
+function ConfirmChange(props: {
+  mode: Incident;
+  onClose: (outcome: Outcome | undefined) => void;
+}): VNode {
   const { mode } = props;
   const isEnd = mode.lastsMs === 0;
   return (

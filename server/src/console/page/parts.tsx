@@ -29,11 +29,11 @@ const LONG = /^(.{44}).{2,}(.{15})$/su;
 export function Text(props: { of: string; or?: string; short?: boolean | undefined }): VNode {
   const { of, or = "–", short = false } = props;
   if (of === "") return <span class="muted">{or}</span>;
-  const whole = of
-    .replace(INVISIBLE, (found) => `\\u{${found.codePointAt(0)?.toString(16) ?? ""}}`)
-    .replace(OUTER_SPACE, (found) => "␣".repeat(found.length));
-  const shown = short ? whole.replace(LONG, "$1…$2") : whole;
-  return <bdi title={shown === whole ? undefined : whole}>{shown}</bdi>;
+  const escaped = of
+    .replace(INVISIBLE, (match) => `\\u{${match.codePointAt(0)?.toString(16) ?? ""}}`)
+    .replace(OUTER_SPACE, (match) => "␣".repeat(match.length));
+  const shown = short ? escaped.replace(LONG, "$1…$2") : escaped;
+  return <bdi title={shown === escaped ? undefined : escaped}>{shown}</bdi>;
 }
 
 /** Shows the address of an authority instance. A line never breaks inside its port. */
@@ -77,7 +77,7 @@ export function Empty(props: { title: string; children?: ComponentChildren }): V
   );
 }
 
-export const TITLES: Readonly<Record<Failure["kind"], string>> = {
+export const FAILURE_TITLES: Readonly<Record<Failure["kind"], string>> = {
   locked: "Locked",
   denied: "Access denied",
   invalid: "Check your input",
@@ -97,7 +97,7 @@ export function Problem(props: {
   const { kind, message } = props.failure;
   return (
     <div class={`notice ${kind === "denied" || kind === "failed" ? "bad" : "warn"}`} role="alert">
-      <strong>{props.title ?? TITLES[kind]}</strong>
+      <strong>{props.title ?? FAILURE_TITLES[kind]}</strong>
       <p>
         {message === "" ? (
           `The console's caller needs the role ${props.needs}.`
@@ -193,14 +193,14 @@ export function usePages(): Pages {
 export function Pager({ pages, next = "" }: { pages: Pages; next: string | undefined }): VNode {
   const { trail, setTrail } = pages;
   const [wasUsed, setUsed] = useState(false);
-  function button(name: string, isPossible: boolean, to: readonly string[]): VNode {
+  function button(name: string, isEnabled: boolean, to: readonly string[]): VNode {
     function go(): void {
-      if (!isPossible) return;
+      if (!isEnabled) return;
       setUsed(true);
       setTrail(to);
     }
     return (
-      <button class="quiet" aria-disabled={!isPossible} onClick={go}>
+      <button class="quiet" aria-disabled={!isEnabled} onClick={go}>
         {name}
       </button>
     );

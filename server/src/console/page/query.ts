@@ -39,7 +39,7 @@ export function useQuery<Name extends keyof Api>(
   type State = Omit<Query<Api[Name]["response"]>, "refresh"> & { key: string };
   const key = JSON.stringify([name, body]);
   const [state, setState] = useState<State>({ key });
-  const [round, setRound] = useState(0);
+  const [refreshCount, setRefreshCount] = useState(0);
 
   useEffect(() => {
     let isCurrent = true;
@@ -68,12 +68,12 @@ export function useQuery<Name extends keyof Api>(
       isCurrent = false;
       clearTimeout(timer);
     };
-  }, [key, round, everyMs]);
+  }, [key, refreshCount, everyMs]);
 
   return {
     ...(state.key === key && state),
     refresh: () => {
-      setRound((old) => old + 1);
+      setRefreshCount((old) => old + 1);
     },
   };
 }

@@ -10,11 +10,12 @@ import { useQuery } from "./query.js";
 export function Revocations(): VNode {
   const query = useQuery("revocations", {}, 1000);
   const [paused, setPaused] = useState<Feed>();
-  const feed = useMemo(() => query.data && onOwnClock(query.data), [query.data]);
+  const feed = useMemo(() => query.data && toBrowserClock(query.data), [query.data]);
   const outage = useContext(Outage);
   const failure = query.failure ?? feed?.failure ?? outage;
-  const shown = useUnexpired(paused ?? feed);
-  const data = failure !== undefined && shown?.rows.length === 0 && !paused ? undefined : shown;
+  const visibleFeed = useUnexpired(paused ?? feed);
+  const data =
+    failure !== undefined && visibleFeed?.rows.length === 0 && !paused ? undefined : visibleFeed;
   function toggle(): void {
     setPaused(paused ? undefined : feed);
   }
@@ -61,7 +62,7 @@ export function Revocations(): VNode {
   );
 }
 
-function onOwnClock(feed: Feed): Feed {
+function toBrowserClock(feed: Feed): Feed {
   const nowMs = Date.now();
   const aheadMs = nowMs - feed.nowMs;
   const rows = feed.rows.map((row) => ({ ...row, expiresAtMs: row.expiresAtMs + aheadMs }));

@@ -63,14 +63,14 @@ function describe({ outcome, count, effectiveWithinMs }: Revoked): Outcome {
     const text = "The authority has no such session. It may have ended earlier.";
     return { tone: "warn", title: "Nothing was revoked", text };
   }
-  const one = outcome === "revoked" ? "Session revoked" : "The session was already revoked";
-  const title = count === undefined ? one : "All sessions revoked";
-  const counted =
+  const singleTitle = outcome === "revoked" ? "Session revoked" : "The session was already revoked";
+  const title = count === undefined ? singleTitle : "All sessions revoked";
+  const estimate =
     count === undefined ? "" : `The authority estimates ${countText(count, "session")}. `;
   if (effectiveWithinMs === undefined) {
-    const text = `${counted}The authority cannot bound how long a cache may still accept a revoked session.`;
+    const text = `${estimate}The authority cannot bound how long a cache may still accept a revoked session.`;
     return { tone: "warn", title, text };
   }
-  const text = `${counted}It takes effect in every service within ${boundText(effectiveWithinMs)}.`;
+  const text = `${estimate}It takes effect in every service within ${boundText(effectiveWithinMs)}.`;
   return { tone: "good", title, text };
 }

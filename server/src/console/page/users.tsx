@@ -12,7 +12,7 @@ import { RevokeDialog } from "./revoke.js";
 import { linkTo } from "./route.js";
 
 const REFRESH_MS = 5000;
-const NEEDS = "auditor, revoker, issuer or admin, with access to this tenant";
+const REQUIRED_ROLES = "auditor, revoker, issuer or admin, with access to this tenant";
 
 /** Finds a user's devices, or shows the session that a link names. */
 export function Users({ info, params, tenant }: ViewProps): VNode {
@@ -51,7 +51,7 @@ function Devices(user: User): VNode {
   const pages = usePages();
   const query = useQuery("sessions", { ...user, cursor: pages.cursor }, REFRESH_MS);
   const [dialog, revoke] = useRevocation(query.refresh);
-  const isWhole = pages.cursor === "" && query.data?.next === "";
+  const isOnlyPage = pages.cursor === "" && query.data?.next === "";
   const wasFound = useRef(false);
   if (query.data?.rows[0]) wasFound.current = true;
   return (
@@ -68,18 +68,18 @@ function Devices(user: User): VNode {
         )}
       </header>
       {dialog}
-      <Loaded query={query} needs={NEEDS}>
+      <Loaded query={query} needs={REQUIRED_ROLES}>
         {({ rows }) =>
           rows.length === 0 ? (
-            <Empty title={isWhole ? "No active sessions" : "No sessions on this page"}>
-              {isWhole &&
+            <Empty title={isOnlyPage ? "No active sessions" : "No sessions on this page"}>
+              {isOnlyPage &&
                 (wasFound.current ? "All sessions of this user have ended." : hintFor(user))}
             </Empty>
           ) : (
             <>
               <p class="muted" role="status">
                 {countText(rows.length, "active session")}
-                {isWhole ? "" : " on this page"}, oldest first
+                {isOnlyPage ? "" : " on this page"}, oldest first
               </p>
               <ul class="devices">
                 {rows.map((row) => (
@@ -123,7 +123,7 @@ function OneSession({ sessionId }: { sessionId: string }): VNode {
           access.
         </Empty>
       ) : (
-        <Loaded query={query} needs={NEEDS}>
+        <Loaded query={query} needs={REQUIRED_ROLES}>
           {(row) => (
             <ul class="devices">
               <Device session={row} onRevoke={revoke.bind(undefined, row)} />

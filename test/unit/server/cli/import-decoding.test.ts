@@ -22,7 +22,7 @@ function hex(number: number, bytes: number): string {
   return number.toString(16).padStart(2 * bytes, "0");
 }
 
-/** Describes a class without fields, up to the place of its superclass. */
+/** Describes a class without fields, ending just before its superclass. */
 function classNamed(name: string, flags = "02"): string {
   return `72${hex(name.length, 2)}${Buffer.from(name).toString("hex")}${hex(0, 8)}${flags}000078`;
 }
@@ -88,7 +88,7 @@ describe("a serialized Java value", () => {
     expect(() => java(repeated).text("v")).toThrow("more than 49152 characters");
   });
 
-  it("is refused wherever it is cut off", () => {
+  it("is refused if it is truncated at any offset", () => {
     const whole = recorded("form login", CONTEXT);
 
     expect(whole.length).toBeGreaterThan(1000);

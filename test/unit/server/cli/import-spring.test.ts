@@ -9,9 +9,9 @@ type SpringRecord = (typeof SPRING_RECORDS)[number];
 const PRINCIPAL = "sessionAttr:SPRING_SECURITY_CONTEXT.authentication.principal";
 const INDEX_NAME =
   "sessionAttr:org.springframework.session.FindByIndexNameSessionRepository.PRINCIPAL_NAME_INDEX_NAME";
-const NOBODY = { subject: "", actor: "" };
+const NO_LOGIN = { subject: "", actor: "" };
 
-/** The records that cannot be judged without an option, by "<scenario>, <setup>". */
+/** The records that cannot be imported without an option, by "<scenario>, <setup>". */
 const REFUSALS: readonly (readonly [RegExp, string])[] = [
   [/^(?:custom user|subclass of User|switch between custom users),/, "add --map subject="],
   [/^index name only,/, "add --map subject="],
@@ -26,23 +26,23 @@ function refusalOf({ scenario, setup }: SpringRecord): string | undefined {
   return REFUSALS.find(([pattern]) => pattern.test(`${scenario}, ${setup}`))?.[1];
 }
 
-/** Returns who the importer would log in at the time of the recording. */
-function verdict({ value, atMs, ttlMs }: SpringRecord, mapping: Partial<Mapping> = {}) {
+/** Returns the user that the importer would log in at the time of the recording. */
+function importedLogin({ value, atMs, ttlMs }: SpringRecord, mapping: Partial<Mapping> = {}) {
   const item = mapRecord(
     { id: "old", value, expiresAtMs: ttlMs === -1 ? undefined : atMs + ttlMs },
     { format: "spring", origin: "import", ...mapping },
   );
-  if (typeof item === "string") return NOBODY;
+  if (typeof item === "string") return NO_LOGIN;
   const end = item.idleExpiresAt ?? item.session?.lifetime?.notAfter;
-  if (end !== undefined && floorMillis(end) <= atMs) return NOBODY;
+  if (end !== undefined && floorMillis(end) <= atMs) return NO_LOGIN;
   return { subject: item.session?.subject, actor: item.session?.actor };
 }
 
-function verdictOrRefusal(record: SpringRecord, mapping: Partial<Mapping>) {
+function loginOrRefusal(record: SpringRecord, mapping: Partial<Mapping>) {
   try {
-    return verdict(record, mapping);
+    return importedLogin(record, mapping);
   } catch {
-    return NOBODY;
+    return NO_LOGIN;
   }
 }
 
@@ -56,23 +56,23 @@ function recordsOf(...scenarios: string[]): SpringRecord[] {
 
 describe("the import of a recorded Spring session", () => {
   it.each(SPRING_RECORDS.filter((record) => refusalOf(record) === undefined))(
-    "agrees with the service: $scenario, $setup",
+    "matches the Spring service's login: $scenario, $setup",
     (record) => {
-      expect(verdict(record)).toEqual({ subject: record.subject, actor: record.actor });
+      expect(importedLogin(record)).toEqual({ subject: record.subject, actor: record.actor });
     },
   );
 
   it.each(SPRING_RECORDS.filter((record) => refusalOf(record) !== undefined))(
     "is refused with a reason: $scenario, $setup",
     (record) => {
-      expect(() => verdict(record)).toThrow(refusalOf(record));
+      expect(() => importedLogin(record)).toThrow(refusalOf(record));
     },
   );
 
   it.each([PRINCIPAL, `${PRINCIPAL}.username`, `${PRINCIPAL}.email`, INDEX_NAME, "creationTime"])(
-    "logs in nobody whom the service does not, with --map subject=%s",
+    "imports no login that the Spring service rejects, with --map subject=%s",
     (subject) => {
-      // Without Spring Security, the mapping is the only statement about the login.
+      // Without Spring Security, the mapping is the only evidence of a login.
       const loggedOut = SPRING_RECORDS.filter(
         (record) =>
           record.subject === "" &&
@@ -80,7 +80,7 @@ describe("the import of a recorded Spring session", () => {
       );
 
       const granted = loggedOut
-        .filter((record) => verdictOrRefusal(record, { map: { subject } }) !== NOBODY)
+        .filter((record) => loginOrRefusal(record, { map: { subject } }) !== NO_LOGIN)
         .map(({ scenario, setup }) => `${scenario}, ${setup}`);
 
       expect(loggedOut.length).toBeGreaterThan(40);
@@ -90,9 +90,9 @@ describe("the import of a recorded Spring session", () => {
   );
 
   it.each(recordsOf("custom user", "switch between custom users", "second factor: custom user"))(
-    "agrees with the service once the name is mapped: $scenario, $setup",
+    "matches the Spring service's login once the name is mapped: $scenario, $setup",
     (record) => {
-      expect(verdict(record, { map: { subject: `${PRINCIPAL}.email` } })).toEqual({
+      expect(importedLogin(record, { map: { subject: `${PRINCIPAL}.email` } })).toEqual({
         subject: record.subject,
         actor: record.actor,
       });
@@ -100,7 +100,7 @@ describe("the import of a recorded Spring session", () => {
   );
 
   it.each(recordsOf("second factor: not authenticated", "switch user"))(
-    "agrees with the service if the context has another name: $scenario, $setup",
+    "matches the Spring service's login if the context has another name: $scenario, $setup",
     (record) => {
       const fields = Object.entries(record.value).map(
         ([name, bytes]) => [name.replace("SPRING_SECURITY_", "SHOP_"), bytes] as const,
@@ -108,7 +108,7 @@ describe("the import of a recorded Spring session", () => {
       const subject = "sessionAttr:SHOP_CONTEXT.authentication.principal.username";
 
       expect(
-        verdict({ ...record, value: Object.fromEntries(fields) }, { map: { subject } }),
+        importedLogin({ ...record, value: Object.fromEntries(fields) }, { map: { subject } }),
       ).toEqual({
         subject: record.subject,
         actor: record.actor,
@@ -119,14 +119,14 @@ describe("the import of a recorded Spring session", () => {
   it.each(recordsOf("custom token"))("accepts a class named by --login-class: $setup", (record) => {
     const loginClass = ["recorder.Service$SmsToken"];
 
-    expect(() => verdict(record, { loginClass })).toThrow("add --map subject=");
-    expect(verdict(record, { loginClass, map: { subject: PRINCIPAL } }).subject).toBe("ada");
+    expect(() => importedLogin(record, { loginClass })).toThrow("add --map subject=");
+    expect(importedLogin(record, { loginClass, map: { subject: PRINCIPAL } }).subject).toBe("ada");
   });
 
   it.each(recordsOf("form login", "second factor: interim role", "index name only"))(
-    "agrees with the service given --require-role: $scenario, $setup",
+    "matches the Spring service's login given --require-role: $scenario, $setup",
     (record) => {
-      expect(verdict(record, { requireRole: ["ROLE_USER"] }).subject).toBe(record.subject);
+      expect(importedLogin(record, { requireRole: ["ROLE_USER"] }).subject).toBe(record.subject);
     },
   );
 
@@ -136,13 +136,16 @@ describe("the import of a recorded Spring session", () => {
     ["oidc", `${PRINCIPAL}.email`, "a user is logged in, but"],
   ])("refuses %s with --map subject=%s", (scenario, subject, reason) => {
     for (const record of recordsOf(scenario)) {
-      expect(() => verdict(record, { map: { subject } })).toThrow(reason);
+      expect(() => importedLogin(record, { map: { subject } })).toThrow(reason);
     }
   });
 
-  it.each(recordsOf("index name only"))("takes the index name if asked to: $setup", (record) => {
-    expect(verdict(record, { map: { subject: INDEX_NAME } }).subject).toBe("grace");
-  });
+  it.each(recordsOf("index name only"))(
+    "uses the index name if it is mapped as the subject: $setup",
+    (record) => {
+      expect(importedLogin(record, { map: { subject: INDEX_NAME } }).subject).toBe("grace");
+    },
+  );
 
   it.each(["creationTime", "lastAccessedTime", "maxInactiveInterval"])(
     "refuses a hash without %s, as Spring does",
@@ -150,7 +153,7 @@ describe("the import of a recorded Spring session", () => {
       for (const record of recordsOf("form login")) {
         const rest = Object.entries(record.value).filter(([name]) => name !== field);
 
-        expect(() => verdict({ ...record, value: Object.fromEntries(rest) })).toThrow(field);
+        expect(() => importedLogin({ ...record, value: Object.fromEntries(rest) })).toThrow(field);
       }
     },
   );

@@ -10,8 +10,8 @@ import { describe, expect, it } from "vitest";
 
 import { JAVA } from "./java-values.js";
 
-const USED_MS = 1_800_000_000_000;
-const TTL_ENDS_MS = USED_MS + 2_100_000;
+const LAST_ACCESS_MS = 1_800_000_000_000;
+const TTL_ENDS_MS = LAST_ACCESS_MS + 2_100_000;
 const TTL_ENDS = millisToTimestamp(TTL_ENDS_MS);
 const CONTEXT = "sessionAttr:SPRING_SECURITY_CONTEXT";
 
@@ -30,14 +30,14 @@ function hash(fields: Record<string, string>, encoding: BufferEncoding = "utf8")
 }
 
 function spring(fields: Record<string, string> = {}) {
-  const usual = {
+  const defaults = {
     creationTime: JAVA.instant,
     lastAccessedTime: JAVA.instant,
     maxInactiveInterval: JAVA.halfAnHour,
     [CONTEXT]: JAVA.loggedIn,
     "sessionAttr:theme": JAVA.text,
   };
-  return map(hash({ ...usual, ...fields }, "base64"), {
+  return map(hash({ ...defaults, ...fields }, "base64"), {
     format: "spring",
     attribute: { theme: "sessionAttr:theme" },
   });
@@ -96,7 +96,7 @@ describe("the mapping of a source session", () => {
 
   it("reads Spring's Java objects, and prefers Spring's deadline to a later TTL", () => {
     expect(spring()).toMatchObject({
-      idleExpiresAt: millisToTimestamp(USED_MS + 1_800_000),
+      idleExpiresAt: millisToTimestamp(LAST_ACCESS_MS + 1_800_000),
       session: {
         subject: "ada",
         attributes: new Map([["theme", "dark"]]),
@@ -115,14 +115,14 @@ describe("the mapping of a source session", () => {
   it("reads Spring's JSON", () => {
     const context = '{"authentication":{"authenticated":true,"principal":"ada"}}';
     const fields = hash({
-      creationTime: String(USED_MS),
-      lastAccessedTime: String(USED_MS),
+      creationTime: String(LAST_ACCESS_MS),
+      lastAccessedTime: String(LAST_ACCESS_MS),
       maxInactiveInterval: "60",
       [CONTEXT]: context,
     });
 
     expect(map(fields, { format: "spring" })).toMatchObject({
-      idleExpiresAt: millisToTimestamp(USED_MS + 60_000),
+      idleExpiresAt: millisToTimestamp(LAST_ACCESS_MS + 60_000),
       session: { subject: "ada" },
     });
   });
@@ -235,9 +235,9 @@ describe("an importer", () => {
     const sizes: number[] = [];
     async function send(items: ForeignSession[]): Promise<ImportResult[]> {
       sizes.push(items.length);
-      const answers = items.map(() => codes.shift());
+      const itemCodes = items.map(() => codes.shift());
       return await Promise.resolve(
-        answers.map((code) =>
+        itemCodes.map((code) =>
           ImportResult.create(
             code === undefined ? { outcome: ImportOutcome.IMPORTED } : { error: { code } },
           ),
@@ -256,7 +256,7 @@ describe("an importer", () => {
   it("does not exceed the configured rate", async () => {
     const startedMs = performance.now();
 
-    await finish(importerWith([]).importer.take(page));
+    await finish(importerWith([]).importer.importPage(page));
 
     // At 320 per second, the first 64 sessions take 200 ms. The margin allows for timer rounding.
     expect(performance.now() - startedMs).toBeGreaterThan(190);
@@ -265,7 +265,7 @@ describe("an importer", () => {
   it("retries sessions that hit a limit, but not invalid ones", async () => {
     const { importer, sizes } = importerWith([status.RESOURCE_EXHAUSTED, status.INVALID_ARGUMENT]);
 
-    await finish(importer.take(page));
+    await finish(importer.importPage(page));
 
     expect(sizes).toEqual([64, 1, 1]);
     expect(importer.progress.counts).toEqual({ imported: 64, refused: 1 });
@@ -283,7 +283,7 @@ describe("an importer", () => {
       expiresAtMs: undefined,
     }));
 
-    await finish(importer.take({ ...page, records: both }));
+    await finish(importer.importPage({ ...page, records: both }));
 
     expect(importer.progress.counts).toEqual({ imported: 1, refused: 1 });
   });
@@ -291,7 +291,7 @@ describe("an importer", () => {
   it("does not move past a page that failed", async () => {
     const { importer } = importerWith([status.INTERNAL]);
 
-    await expect(finish(importer.take(page))).rejects.toThrow(
+    await expect(finish(importer.importPage(page))).rejects.toThrow(
       "The import stopped because the authority returned an error: ",
     );
     expect(importer.progress.cursors).toEqual({});

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { toCommandError } from "#server/cli/common/call-error.js";
 import { exitCodeOf } from "#server/cli/common/exit.js";
 import { createPrinter } from "#server/cli/common/print.js";
-import { runOperator } from "#server/cli/program.js";
+import { runCommandLine } from "#server/cli/program.js";
 import { CONNECTION_FAILURES } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -32,8 +32,8 @@ afterEach(() => {
 });
 
 function unavailable(details: string): ServiceError {
-  const about = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
-  return Object.assign(new Error("failed"), about);
+  const fields = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
+  return Object.assign(new Error("failed"), fields);
 }
 
 describe("the exit code of a failed call", () => {
@@ -67,15 +67,15 @@ describe("the error message of a failed call", () => {
       "UNAVAILABLE client-certificate-required: the authority requires a client certificate (--target a:1); pass --cert and --key",
     ],
     ["The store is\r\n away", "UNAVAILABLE: The store is away"],
-  ])("is one line: %j", (details, told) => {
-    expect(toCommandError(unavailable(details), "a:1").message).toBe(told);
+  ])("is one line: %j", (details, message) => {
+    expect(toCommandError(unavailable(details), "a:1").message).toBe(message);
   });
 
   it("omits credentials that were passed in --target by mistake", async () => {
     const target = "redis://ops:hunter2@db.example:6379";
     const { message } = toCommandError(unavailable("Name resolution failed"), target);
 
-    expect(await runOperator(["--target", target, "stats"])).toBe(2);
+    expect(await runCommandLine(["--target", target, "stats"])).toBe(2);
     for (const text of [message, stderr]) {
       expect(text).toContain(" [redacted]@db.example:6379");
       expect(text).not.toContain("hunter2");
@@ -88,7 +88,7 @@ describe("a connection without TLS", () => {
     ...["authority.example:1", "localhost.example:1", "10.0.0.1:1", "dns:///10.0.0.1:1"],
     "ipv4:127.0.0.1:1,10.0.0.1:1",
   ])("is refused for %s without --plaintext", async (target) => {
-    expect(await runOperator(["--target", target, "stats"])).toBe(2);
+    expect(await runCommandLine(["--target", target, "stats"])).toBe(2);
     expect(stderr).toBe(
       `Refusing to connect to ${target} without TLS, because it is not a loopback address. ` +
         "Pass --tls or --ca to use TLS, or --plaintext to connect without encryption.\n",
@@ -98,7 +98,7 @@ describe("a connection without TLS", () => {
   it.each(["127.0.0.1:1", "[::1]:1", "dns:///127.0.0.1:1", "ipv4:127.0.0.1:1,127.0.0.1:2"])(
     "is allowed for the loopback target %s",
     async (target) => {
-      expect(await runOperator(["--target", target, "stats"])).toBe(3);
+      expect(await runCommandLine(["--target", target, "stats"])).toBe(3);
     },
   );
 });
@@ -123,7 +123,7 @@ describe("a usage error", () => {
   it("is reported for a --ca file without a certificate", async () => {
     const ca = fileWith("ca.pem", "the wrong file");
 
-    expect(await runOperator(["--ca", ca, "stats"])).toBe(2);
+    expect(await runCommandLine(["--ca", ca, "stats"])).toBe(2);
     expect(stderr).toBe(`Cannot use ${ca}: it has no CERTIFICATE in PEM\n`);
   });
 
@@ -133,7 +133,7 @@ describe("a usage error", () => {
     const secret = "c2VjcmV0IHNlY3JldA==";
     const key = fileWith("key.pem", `-----BEGIN PRIVATE KEY-----\n${secret}\n-----END`);
 
-    expect(await runOperator(["--cert", certPath, "--key", key, "stats"])).toBe(2);
+    expect(await runCommandLine(["--cert", certPath, "--key", key, "stats"])).toBe(2);
     expect(stderr).toBe(
       `Cannot use ${certPath} with ${key}: the private key is unusable or does not match the certificate\n`,
     );
@@ -147,27 +147,27 @@ describe("a usage error", () => {
     ["--metrics", "nowhere"],
     ["--tenant", ""],
   ])("is reported for a probe with %s %j", async (...option) => {
-    expect(await runOperator(["probe", "--rounds", "1", ...option])).toBe(2);
+    expect(await runCommandLine(["probe", "--rounds", "1", ...option])).toBe(2);
     expect(stderr).not.toBe("");
   });
 
   it.each([
     ["--cert", "--key"],
     ["--key", "--cert"],
-  ])("is reported for %s without %s", async (given, missing) => {
-    expect(await runOperator([given, "some.pem", "stats"])).toBe(2);
+  ])("is reported for %s without %s", async (option, missing) => {
+    expect(await runCommandLine([option, "some.pem", "stats"])).toBe(2);
     expect(stderr).toBe(
-      `${given} requires ${missing}. Pass both or neither. Their variables are COATCHECK_CERT and COATCHECK_CERT_KEY.\n`,
+      `${option} requires ${missing}. Pass both or neither. Their variables are COATCHECK_CERT and COATCHECK_CERT_KEY.\n`,
     );
   });
 
   it("quotes an invalid --limit of watch", async () => {
-    expect(await runOperator(["--target", "127.0.0.1:1", "watch", "--limit", "few"])).toBe(2);
+    expect(await runCommandLine(["--target", "127.0.0.1:1", "watch", "--limit", "few"])).toBe(2);
     expect(stderr).toBe('--limit must be a number of at least 1, but it is "few".\n');
   });
 
   it("is reported for incident set without a restriction", async () => {
-    expect(await runOperator(["incident", "set", "--lasts", "30m"])).toBe(2);
+    expect(await runCommandLine(["incident", "set", "--lasts", "30m"])).toBe(2);
     expect(stderr).toBe(
       "Incident mode needs at least one of --max-staleness, --stop-caching and --stop-creating. " +
         'To turn it off, run "coatcheck incident end".\n',
@@ -185,14 +185,14 @@ describe("an option that is an instant", () => {
     ["2026-02-30", "names a day that does not exist"],
     ["04.01.2025 09:30", "is ambiguous"],
   ])("refuses %j", async (instant, cause) => {
-    expect(await runOperator(["audit", "--since", instant])).toBe(2);
-    expect(await runOperator(["sessions", "find", "--created-before", instant])).toBe(2);
+    expect(await runCommandLine(["audit", "--since", instant])).toBe(2);
+    expect(await runCommandLine(["sessions", "find", "--created-before", instant])).toBe(2);
     expect(stderr.split(`is invalid. It ${cause}`)).toHaveLength(3);
   });
 
   it.each(["5m", "5m ago", "5 minutes ago", "1h30m"])("accepts %j", async (since) => {
     // Nothing listens on this port, so exit code 3 shows that the option was accepted.
-    expect(await runOperator(["--target", "127.0.0.1:1", "audit", "--since", since])).toBe(3);
+    expect(await runCommandLine(["--target", "127.0.0.1:1", "audit", "--since", since])).toBe(3);
   });
 });
 
@@ -210,7 +210,7 @@ describe("config check", () => {
   async function check(text: string, ...options: readonly string[]): Promise<number> {
     const path = join(folder, "coatcheck.yaml");
     writeFileSync(path, text);
-    return await runOperator(["--json", "config", "check", path, ...options]);
+    return await runCommandLine(["--json", "config", "check", path, ...options]);
   }
 
   const CALLERS = `callers:
@@ -232,11 +232,11 @@ describe("config check", () => {
 
   it("warns about a caller's tenant that is missing from the tenants section", async () => {
     const text = `${CALLERS}tenants: [{ id: acme, max_live_sessions: 10 }]\n`;
-    const doubt =
+    const warning =
       'callers[0].tenants has "acm", which is not listed in the tenants section; check its spelling';
 
     expect(await check(text)).toBe(0);
-    expect(JSON.parse(stdout)).toMatchObject({ doubts: [doubt] });
+    expect(JSON.parse(stdout)).toMatchObject({ doubts: [warning] });
     expect(await check(text, "--strict")).toBe(1);
     expect(stderr).toMatch(/coatcheck\.yaml failed, because --strict .* \(found 1\)/);
   });
@@ -281,7 +281,7 @@ describe("config check", () => {
   });
 
   it("reports a missing file", async () => {
-    expect(await runOperator(["config", "check", join(folder, "missing.yaml")])).toBe(1);
+    expect(await runCommandLine(["config", "check", join(folder, "missing.yaml")])).toBe(1);
     expect(stderr).toContain("missing.yaml: it ");
   });
 });

@@ -8,21 +8,23 @@ import {
 } from "#server/configuration/limits.js";
 import { describe, expect, it } from "vitest";
 
-const NONE = { hasCallers: false };
-const SOME = { hasCallers: true };
+const WITHOUT_CALLERS = { hasCallers: false };
+const WITH_CALLERS = { hasCallers: true };
 const PER_CALLER = LIMIT_NAMES.filter((name) => LIMITS[name].perCaller === true);
 
 describe("the limits", () => {
   it("are off per caller unless callers are configured or the limit is set explicitly", () => {
-    const local = resolveLimits({}, NONE);
+    const local = resolveLimits({}, WITHOUT_CALLERS);
 
     expect(PER_CALLER.map((name) => local[name])).toEqual(PER_CALLER.map(() => 0));
-    expect(resolveLimits({ createsPerSubjectMax: 5 }, NONE).createsPerSubjectMax).toBe(5);
+    expect(resolveLimits({ createsPerSubjectMax: 5 }, WITHOUT_CALLERS).createsPerSubjectMax).toBe(
+      5,
+    );
     expect(PER_CALLER).toContain("createsPerCallerMax");
   });
 
   it("have their defaults if callers are configured", () => {
-    const limits = resolveLimits({}, SOME);
+    const limits = resolveLimits({}, WITH_CALLERS);
 
     expect(limits).toEqual(
       Object.fromEntries(LIMIT_NAMES.map((name) => [name, LIMITS[name].default])),
@@ -41,12 +43,12 @@ describe("the limits", () => {
     (name) => {
       const { min, max } = LIMITS[name];
 
-      expect(resolveLimits({ [name]: min }, SOME)[name]).toBe(min);
-      expect(resolveLimits({ [name]: max }, SOME)[name]).toBe(max);
+      expect(resolveLimits({ [name]: min }, WITH_CALLERS)[name]).toBe(min);
+      expect(resolveLimits({ [name]: max }, WITH_CALLERS)[name]).toBe(max);
       expect(LIMITS[name].default).toBeGreaterThanOrEqual(min);
       expect(LIMITS[name].default).toBeLessThanOrEqual(max);
       for (const wrong of [min - 1, max + 1, min + 0.5, NaN]) {
-        expect(() => resolveLimits({ [name]: wrong }, SOME)).toThrow(`limits.${name}`);
+        expect(() => resolveLimits({ [name]: wrong }, WITH_CALLERS)).toThrow(`limits.${name}`);
       }
     },
   );

@@ -63,14 +63,14 @@ function open(): Reloadable<string> {
   return file;
 }
 
-function written(text = GOOD): Reloadable<string> {
+function writeAndOpen(text = GOOD): Reloadable<string> {
   writeFileSync(path, text);
   return open();
 }
 
 describe("openLiveFile", () => {
   it("replaces the settings atomically and then calls onChange", () => {
-    const file = written();
+    const file = writeAndOpen();
     writeFileSync(path, NEXT);
 
     file.reload();
@@ -81,7 +81,7 @@ describe("openLiveFile", () => {
   });
 
   it("logs nothing when an unchanged file is reloaded", () => {
-    const file = written();
+    const file = writeAndOpen();
 
     for (let signal = 0; signal < 1000; signal += 1) file.reload();
 
@@ -89,7 +89,7 @@ describe("openLiveFile", () => {
   });
 
   it("logs an invalid file once, and loads it after it is fixed", () => {
-    const file = written();
+    const file = writeAndOpen();
 
     writeFileSync(path, "tenants: 1");
     for (let signal = 0; signal < 1000; signal += 1) file.reload();
@@ -147,10 +147,10 @@ describe("openLiveFile", () => {
     ],
   ];
 
-  it.each(unreadable)("keeps the previous settings if the file is %s", (_, spoil, why) => {
-    const file = written();
+  it.each(unreadable)("keeps the previous settings if the file is %s", (_, breakFile, why) => {
+    const file = writeAndOpen();
     rmSync(path);
-    spoil();
+    breakFile();
 
     file.reload();
 
@@ -160,14 +160,14 @@ describe("openLiveFile", () => {
     ]);
   });
 
-  it.each(unreadable.slice(0, -1))("throws at startup if the file is %s", (_, spoil, why) => {
-    spoil();
+  it.each(unreadable.slice(0, -1))("throws at startup if the file is %s", (_, breakFile, why) => {
+    breakFile();
 
     expect(open).toThrow(`Cannot use ${path}: ${why}`);
   });
 
   it("keeps the previous settings if only comments are left in the file", () => {
-    const file = written();
+    const file = writeAndOpen();
     writeFileSync(path, "\ufeff# The tenants\n---\n  # tenants: []\n");
 
     file.reload();
@@ -189,7 +189,7 @@ describe("openLiveFile", () => {
   });
 
   it("detects a change between the first read and the first poll", () => {
-    const file = written();
+    const file = writeAndOpen();
     writeFileSync(path, NEXT);
 
     file.start();
@@ -198,7 +198,7 @@ describe("openLiveFile", () => {
   });
 
   it("reloads a file that is replaced by a rename", async () => {
-    const file = written();
+    const file = writeAndOpen();
     file.start();
 
     writeFileSync(`${path}.new`, NEXT);
@@ -226,7 +226,7 @@ describe("openLiveFile", () => {
   });
 
   it("keeps watching a file that is temporarily unreadable", async () => {
-    const file = written();
+    const file = writeAndOpen();
     file.start();
 
     rmSync(path);
@@ -240,7 +240,7 @@ describe("openLiveFile", () => {
 
   it("does not load a file that is still being written in place", async () => {
     const ids = Array.from({ length: 30 }, (_, index) => `tenant-${index}`);
-    const file = written();
+    const file = writeAndOpen();
     file.start();
 
     const descriptor = openSync(path, "w");

@@ -32,7 +32,7 @@ function open(tenants: readonly string[], listed: readonly string[]): void {
   openSettings({ path, policies: {}, log });
 }
 
-function doubtsOf(text: string): unknown[] {
+function warningsOf(text: string): unknown[] {
   const path = join(folder, "coatcheck.yaml");
   writeFileSync(path, text);
   openSettings({ path, policies: {}, log });
@@ -78,8 +78,8 @@ describe("the settings of a file", () => {
       "policies: { express-session: { max_attributes: 100 } }",
       "inherits idle_timeout: 400d, absolute_timeout: 400d, max_sessions_per_subject: 0, allow_secret_names: true from",
     ],
-  ])("are loaded with a warning from %j", (text, doubt) => {
-    expect(doubtsOf(text)).toEqual([expect.stringContaining(doubt)]);
+  ])("are loaded with a warning from %j", (text, warning) => {
+    expect(warningsOf(text)).toEqual([expect.stringContaining(warning)]);
   });
 
   it.each([
@@ -87,7 +87,7 @@ describe("the settings of a file", () => {
     "policies: { web: {}, own: {} }",
     "policies: { remember-me: { idle_timeout: 1h, absolute_timeout: 7d } }",
   ])("are loaded without a warning from %j", (text) => {
-    expect(doubtsOf(text)).toEqual([]);
+    expect(warningsOf(text)).toEqual([]);
   });
 
   it("are loaded with a warning if a caller's tenant is missing from the tenants section", () => {

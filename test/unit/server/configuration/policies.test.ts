@@ -44,7 +44,7 @@ describe("policies", () => {
       const key = name
         .replace(/Ms$/, "")
         .replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-      function isTaken(ms: number): boolean {
+      function isAccepted(ms: number): boolean {
         const inFile = policySchema.safeParse({ [key]: formatDuration(ms) }).success;
         try {
           resolvePolicies({ web: { [name]: ms } });
@@ -57,9 +57,9 @@ describe("policies", () => {
         return true;
       }
 
-      expect([min, max].map(isTaken)).toEqual([true, true]);
-      expect([min - 1, max + 1].map(isTaken)).toEqual([false, false]);
-      expect(isTaken(0)).toBe(min === 0 || zero !== undefined);
+      expect([min, max].map(isAccepted)).toEqual([true, true]);
+      expect([min - 1, max + 1].map(isAccepted)).toEqual([false, false]);
+      expect(isAccepted(0)).toBe(min === 0 || zero !== undefined);
     },
   );
 });

@@ -70,8 +70,8 @@ describe("a configuration file", () => {
   });
 
   it("is accepted as shown in docs/reference/configuration.md", () => {
-    const place = new URL("../../../../docs/reference/configuration.md", import.meta.url);
-    const [, example = ""] = /```yaml\n([\s\S]*?)```/.exec(readFileSync(place, "utf8")) ?? [];
+    const manualUrl = new URL("../../../../docs/reference/configuration.md", import.meta.url);
+    const [, example = ""] = /```yaml\n([\s\S]*?)```/.exec(readFileSync(manualUrl, "utf8")) ?? [];
 
     const { policies, callers } = parseConfigurationFile(example.replace("sha256:…", HASH));
 

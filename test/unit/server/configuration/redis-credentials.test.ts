@@ -80,12 +80,12 @@ describe("the credentials for Redis (S-49)", () => {
     const credentials = read("first", log);
 
     writeFileSync(passwordPath, "second");
-    const exchanged = credentials().password;
+    const afterRotation = credentials().password;
     writeFileSync(passwordPath, "");
     credentials();
-    const kept = credentials().password;
+    const afterInvalidFile = credentials().password;
 
-    expect([exchanged, kept]).toEqual(["second", "second"]);
+    expect([afterRotation, afterInvalidFile]).toEqual(["second", "second"]);
     expect(lines).toEqual([
       [
         {

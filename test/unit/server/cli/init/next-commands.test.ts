@@ -29,7 +29,7 @@ function commandsOf(invocation: Partial<Invocation>, directory = "/app/trial"): 
   return nextCommands({ ...setup, expiresAt: new Date(0) }, { ...defaults, ...invocation });
 }
 
-function under(manager: string, version = "10.0.0"): NodeJS.ProcessEnv {
+function packageManagerEnv(manager: string, version = "10.0.0"): NodeJS.ProcessEnv {
   return { PATH: projectBin, npm_config_user_agent: `${manager}/${version} node/v22.12.0` };
 }
 
@@ -38,12 +38,18 @@ it.each<[string, Partial<Invocation>]>([
   ["coatcheck", { env: { PATH: projectBin } }],
   ["coatcheck", { env: { PATH: imageBin } }],
   ["node /other/coatcheck.js", { script: "/other/coatcheck.js", env: { PATH: imageBin } }],
-  ["node_modules/.bin/coatcheck", { cwd: folder, env: under("npm") }],
-  ["node /app/coatcheck", { script: "/app/coatcheck", env: under("yarn", "1.22.22") }],
-  ["pnpm coatcheck", { env: under("pnpm") }],
-  ["yarn coatcheck", { env: under("yarn") }],
-  ["npm run coatcheck --", { script: "/app/server/src/cli/coatcheck.ts", env: under("npm") }],
-  ["node /npm/_npx/1/coatcheck", { script: "/npm/_npx/1/coatcheck", env: under("npm") }],
+  ["node_modules/.bin/coatcheck", { cwd: folder, env: packageManagerEnv("npm") }],
+  ["node /app/coatcheck", { script: "/app/coatcheck", env: packageManagerEnv("yarn", "1.22.22") }],
+  ["pnpm coatcheck", { env: packageManagerEnv("pnpm") }],
+  ["yarn coatcheck", { env: packageManagerEnv("yarn") }],
+  [
+    "npm run coatcheck --",
+    { script: "/app/server/src/cli/coatcheck.ts", env: packageManagerEnv("npm") },
+  ],
+  [
+    "node /npm/_npx/1/coatcheck",
+    { script: "/npm/_npx/1/coatcheck", env: packageManagerEnv("npm") },
+  ],
   ["node '/my app/coatcheck.js'", { script: "/my app/coatcheck.js" }],
 ])("starts an instance with %s if init was run that way", (name, invocation) => {
   const [, serve] = commandsOf(invocation, join(invocation.cwd ?? "/app", "trial"));

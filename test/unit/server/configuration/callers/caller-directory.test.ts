@@ -27,24 +27,24 @@ function hashOf(key: string): string {
 }
 
 describe("CallerDirectory", () => {
-  it("finds a caller by a URI or a host name of its certificate, compared whole", () => {
+  it("finds a caller by an exact URI or host name in its certificate", () => {
     const directory = new CallerDirectory([
       record({ uris: ["spiffe://example.org/login"], dnsNames: ["login.example"] }),
     ]);
 
-    function found(uris: string[], dnsNames: string[]): string | undefined {
+    function findName(uris: string[], dnsNames: string[]): string | undefined {
       return directory.findByPeer({ uris, dnsNames })?.name;
     }
-    expect(found(["spiffe://example.org/login"], [])).toBe("login");
-    expect(found([], ["login.example"])).toBe("login");
-    expect(found(["spiffe://example.org/login"], ["login.example"])).toBe("login");
-    expect(found(["spiffe://example.org/login/x"], [])).toBeUndefined();
-    expect(found([], ["a.login.example"])).toBeUndefined();
-    // A host name is no URI, whatever it says.
-    expect(found(["login.example"], ["spiffe://example.org/login"])).toBeUndefined();
+    expect(findName(["spiffe://example.org/login"], [])).toBe("login");
+    expect(findName([], ["login.example"])).toBe("login");
+    expect(findName(["spiffe://example.org/login"], ["login.example"])).toBe("login");
+    expect(findName(["spiffe://example.org/login/x"], [])).toBeUndefined();
+    expect(findName([], ["a.login.example"])).toBeUndefined();
+    // DNS names and URIs never match each other.
+    expect(findName(["login.example"], ["spiffe://example.org/login"])).toBeUndefined();
   });
 
-  it("finds nobody by a certificate that names two callers", () => {
+  it("finds no caller for a certificate that names two callers", () => {
     const directory = new CallerDirectory([
       record({ dnsNames: ["login.example"] }),
       record({ name: "admin", dnsNames: ["admin.example"] }),
@@ -54,7 +54,7 @@ describe("CallerDirectory", () => {
     expect(directory.findByPeer(names)).toBeUndefined();
   });
 
-  it("finds a caller by each of its service keys, and by nothing near them", () => {
+  it("finds a caller by each of its service keys, and not by a similar key", () => {
     const other = randomBytes(32).toString("base64url");
     const directory = new CallerDirectory([
       record({ serviceKeyHashes: [hashOf(KEY), hashOf(other)] }),
@@ -62,12 +62,12 @@ describe("CallerDirectory", () => {
 
     expect(directory.findByServiceKey(KEY)?.name).toBe("login");
     expect(directory.findByServiceKey(other)?.name).toBe("login");
-    for (const near of ["", `${KEY}a`, KEY.slice(1), KEY.toUpperCase(), hashOf(KEY)]) {
-      expect(directory.findByServiceKey(near)).toBeUndefined();
+    for (const nearMiss of ["", `${KEY}a`, KEY.slice(1), KEY.toUpperCase(), hashOf(KEY)]) {
+      expect(directory.findByServiceKey(nearMiss)).toBeUndefined();
     }
   });
 
-  it("takes no key that is too short to be 32 random bytes, although its hash is configured", () => {
+  it("rejects a key that is too short to be 32 random bytes, although its hash is configured", () => {
     const short = "k".repeat(42);
 
     const directory = new CallerDirectory([record({ serviceKeyHashes: [hashOf(short)] })]);
@@ -87,13 +87,13 @@ describe("Authentication", () => {
     return new Authentication(() => directory).identify(call).name;
   }
 
-  it("knows a bearer of a key", () => {
+  it("identifies a caller by its bearer key", () => {
     expect(identify(`Bearer ${KEY}`)).toBe("login");
     expect(identify(`bearer ${KEY}`)).toBe("login");
   });
 
   it.each([[[]], [[KEY]], [[`Basic ${KEY}`]], [[`Bearer ${KEY}`, `Bearer ${KEY}`]]])(
-    "knows nobody by %#",
+    "rejects a missing, malformed or repeated authorization header (%#)",
     (authorization) => {
       expect(() => identify(...authorization)).toThrow(
         expect.objectContaining({ reason: "CALLER_UNKNOWN" }) as Error,
@@ -102,10 +102,10 @@ describe("Authentication", () => {
   );
 
   describe("with a client certificate", () => {
-    const known = new CallerDirectory([record({ dnsNames: ["login.example"] })]);
+    const dnsDirectory = new CallerDirectory([record({ dnsNames: ["login.example"] })]);
 
-    /** A call of grpc-js over TLS: it says the same of the certificate, verified or not. */
-    function overTls(socket: object | undefined): IncomingCall & { stream: object } {
+    /** grpc-js reports the peer's certificate whether or not TLS has verified it. */
+    function tlsCall(socket: object | undefined): IncomingCall & { stream: object } {
       return {
         metadata: new Metadata(),
         getPath: () => "/x/y",
@@ -122,37 +122,37 @@ describe("Authentication", () => {
       };
     }
 
-    function gated(socket: object | undefined): object {
-      return Object.assign(overTls(socket), { call: overTls(socket) });
+    function wrappedCall(socket: object | undefined): object {
+      return Object.assign(tlsCall(socket), { call: tlsCall(socket) });
     }
 
-    it("knows whom a verified one names", () => {
-      const call = gated({ authorized: true }) as IncomingCall;
+    it("identifies the caller that a verified certificate names", () => {
+      const call = wrappedCall({ authorized: true }) as IncomingCall;
 
-      expect(new Authentication(() => known).identify(call).name).toBe("login");
+      expect(new Authentication(() => dnsDirectory).identify(call).name).toBe("login");
     });
 
     it.each([[{ authorized: false }], [{ authorized: undefined }], [{}]])(
-      "knows nobody by one that TLS has not verified, though grpc-js hands it out (S-26, INC-10): %j",
+      "rejects an unverified certificate, although grpc-js reports it (S-26, INC-10): %j",
       (socket) => {
-        const call = gated(socket) as IncomingCall;
+        const call = wrappedCall(socket) as IncomingCall;
 
-        expect(() => new Authentication(() => known).identify(call)).toThrow(
+        expect(() => new Authentication(() => dnsDirectory).identify(call)).toThrow(
           expect.objectContaining({ reason: "CALLER_UNKNOWN" }) as Error,
         );
       },
     );
 
-    it("takes a call whose stream was reset for over, and not for a stranger's", () => {
-      const call = gated(undefined) as IncomingCall;
+    it("reports a call whose stream was reset as not started, and not as unauthenticated", () => {
+      const call = wrappedCall(undefined) as IncomingCall;
 
-      expect(() => new Authentication(() => known).identify(call)).toThrow(
+      expect(() => new Authentication(() => dnsDirectory).identify(call)).toThrow(
         expect.objectContaining({ reason: "NOT_STARTED" }) as Error,
       );
     });
   });
 
-  it("takes everybody for the local caller where none are configured", () => {
+  it("treats every client as the local caller if no callers are configured", () => {
     const call = {
       metadata: new Metadata(),
       getPath: () => "/x/y",
@@ -167,5 +167,5 @@ describe("Authentication", () => {
 });
 
 function ignore(): void {
-  // A stream that is not used.
+  // The tests do not use the stream.
 }

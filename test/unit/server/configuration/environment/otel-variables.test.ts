@@ -36,7 +36,7 @@ describe("an OTEL_ variable", () => {
   );
 
   it("gets no warning for different letter case, an empty value, no delay or free text", () => {
-    const given = {
+    const environment = {
       OTEL_TRACES_SAMPLER: "ParentBased_Always_On",
       OTEL_NODE_RESOURCE_DETECTORS: "ENV, host",
       OTEL_METRICS_EXPORTER: " ",
@@ -44,6 +44,6 @@ describe("an OTEL_ variable", () => {
       OTEL_EXPORTER_OTLP_HEADERS: "authorization=hunter2",
     };
 
-    expect(readOtelVariables(given).warnings).toEqual([]);
+    expect(readOtelVariables(environment).warnings).toEqual([]);
   });
 });

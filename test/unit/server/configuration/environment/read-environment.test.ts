@@ -27,7 +27,7 @@ describe("readEnvironment", () => {
   });
 
   it("reads every variable", () => {
-    const given = {
+    const environment = {
       COATCHECK_LISTEN: "[::1]:0",
       COATCHECK_REDIS_URL: "rediss+cluster://h1:6379,h2:6379",
       COATCHECK_NAMESPACE: "prod:",
@@ -46,7 +46,7 @@ describe("readEnvironment", () => {
       COATCHECK_REDIS_PASSWORD_FILE: "/tls/redis.password",
       COATCHECK_CONFIG: "/etc/coatcheck.yaml",
     };
-    const config = readEnvironment(given);
+    const config = readEnvironment(environment);
 
     expect(config).toEqual({
       listen: { host: "::1", port: 0 },
@@ -64,7 +64,7 @@ describe("readEnvironment", () => {
       redisLogin: { caPath: "/tls/redis.pem", passwordPath: "/tls/redis.password" },
       redisSafety: { replicas: undefined, skippedChecks: [] },
       configurationPath: "/etc/coatcheck.yaml",
-      given,
+      given: environment,
     });
     expect(Object.isFrozen(config)).toBe(true);
   });
@@ -288,9 +288,12 @@ describe("environment variables with common formatting variations", () => {
   });
 
   it("ignore the case of a log level and of a URL's scheme, but not of its password", () => {
-    const given = { COATCHECK_LOG_LEVEL: "WARNING", COATCHECK_REDIS_URL: "REDIS://:PW@h" };
+    const environment = { COATCHECK_LOG_LEVEL: "WARNING", COATCHECK_REDIS_URL: "REDIS://:PW@h" };
 
-    expect(readEnvironment(given)).toMatchObject({ logLevel: "warn", redisUrl: "redis://:PW@h" });
+    expect(readEnvironment(environment)).toMatchObject({
+      logLevel: "warn",
+      redisUrl: "redis://:PW@h",
+    });
   });
 
   it("keep a path whose file really ends in a space", () => {

@@ -10,8 +10,8 @@ describe("the export to an OpenTelemetry collector", () => {
     { OTEL_SERVICE_NAME: "sessions", OTEL_EXPORTER_OTLP_ENDPOINT: " " },
     { ...ENDPOINT, OTEL_SDK_DISABLED: "TRUE" },
     { ...ENDPOINT, OTEL_TRACES_EXPORTER: "none", OTEL_METRICS_EXPORTER: "prometheus" },
-  ])("is off with %j", (given) => {
-    expect(readEnvironment(given).otlp).toBeUndefined();
+  ])("is off with %j", (environment) => {
+    expect(readEnvironment(environment).otlp).toBeUndefined();
   });
 
   it.each([
@@ -30,21 +30,21 @@ describe("the export to an OpenTelemetry collector", () => {
     [{ OTEL_EXPORTER_OTLP_ENDPOINT: "127.0.0.1:4318" }, true, true],
   ])(
     "with the variables %j exports traces: %s, and metrics: %s",
-    (given, hasTraces, hasMetrics) => {
-      const { otlp } = readEnvironment(given);
+    (environment, hasTraces, hasMetrics) => {
+      const { otlp } = readEnvironment(environment);
 
       expect([otlp?.hasTraces, otlp?.metrics !== undefined]).toEqual([hasTraces, hasMetrics]);
     },
   );
 
   it("is off instead of going to localhost if the default protocol cannot use the endpoint", () => {
-    const given = { OTEL_EXPORTER_OTLP_ENDPOINT: "192.0.2.1:4317" };
+    const environment = { OTEL_EXPORTER_OTLP_ENDPOINT: "192.0.2.1:4317" };
 
-    const misspelt = readOtlp({ ...given, OTEL_EXPORTER_OTLP_PROTOCOL: "grcp" });
+    const misspelt = readOtlp({ ...environment, OTEL_EXPORTER_OTLP_PROTOCOL: "grcp" });
 
     expect(misspelt.settings).toBeUndefined();
     expect(misspelt.warnings.join()).toMatch(/Using http.protobuf.*No traces.*No metrics/);
-    expect(readOtlp({ ...given, OTEL_EXPORTER_OTLP_PROTOCOL: "grpc" })).toMatchObject({
+    expect(readOtlp({ ...environment, OTEL_EXPORTER_OTLP_PROTOCOL: "grpc" })).toMatchObject({
       settings: { hasTraces: true },
       warnings: [],
     });

@@ -2,10 +2,10 @@ import { readEnvironment } from "#server/configuration/environment/read-environm
 import { describe, expect, it } from "vitest";
 
 function read(url: string, settings: Readonly<Record<string, string>>) {
-  const named = Object.entries({ ...settings, URL: url }).map(
+  const environment = Object.entries({ ...settings, URL: url }).map(
     ([name, value]) => [`COATCHECK_REDIS_${name}`, value] as const,
   );
-  return readEnvironment(Object.fromEntries(named)).redisLogin;
+  return readEnvironment(Object.fromEntries(environment)).redisLogin;
 }
 
 describe("the variables for logging in to Redis", () => {
@@ -31,7 +31,7 @@ describe("the variables for logging in to Redis", () => {
     ["rediss://host", { SERVER_NAME: "redis.test:6379" }, "must be a host name"],
     ["redis://host", { SENTINEL_USER: "watcher" }, "only applies to Sentinels"],
     ["redis+cluster://host", { SENTINEL_PASSWORD_FILE: "/password" }, "only applies to Sentinels"],
-  ])("are rejected for %s with %j", (url, settings, words) => {
-    expect(() => read(url, settings)).toThrow(words);
+  ])("are rejected for %s with %j", (url, settings, message) => {
+    expect(() => read(url, settings)).toThrow(message);
   });
 });

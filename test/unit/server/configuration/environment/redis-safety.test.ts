@@ -1,11 +1,11 @@
 import { readEnvironment } from "#server/configuration/environment/read-environment.js";
 import { describe, expect, it } from "vitest";
 
-function read(given: Readonly<Record<string, string>>) {
-  const named = Object.entries(given).map(
+function read(variables: Readonly<Record<string, string>>) {
+  const environment = Object.entries(variables).map(
     ([name, value]) => [`COATCHECK_REDIS_${name}`, value] as const,
   );
-  return readEnvironment(Object.fromEntries(named)).redisSafety;
+  return readEnvironment(Object.fromEntries(environment)).redisSafety;
 }
 
 describe("the variables for the checks of Redis", () => {
@@ -28,8 +28,8 @@ describe("the variables for the checks of Redis", () => {
       { REPLICAS: "1", TEMPORARY_REPLICAS: "0" },
       { total: 1, required: 1, maxLagMs: 3_000 },
     ],
-  ])("read %j as %j", (given, replicas) => {
-    expect(read(given).replicas).toEqual(replicas);
+  ])("read %j as %j", (variables, replicas) => {
+    expect(read(variables).replicas).toEqual(replicas);
   });
 
   it("read a list of skipped checks", () => {
@@ -53,7 +53,7 @@ describe("the variables for the checks of Redis", () => {
     ["DURABILITY", { DURABILITY: "synchronous", URL: "redis+sentinel://a,b/main" }],
     ["REPLICAS", { DURABILITY: "synchronous", REPLICAS: "1" }],
     ["SKIP_CHECKS", { SKIP_CHECKS: "version,replicas" }],
-  ])("refuse %s in %j", (name, given) => {
-    expect(() => read(given)).toThrow(`Cannot set COATCHECK_REDIS_${name} to`);
+  ])("refuse %s in %j", (name, variables) => {
+    expect(() => read(variables)).toThrow(`Cannot set COATCHECK_REDIS_${name} to`);
   });
 });
