@@ -17,7 +17,7 @@ import { addInitCommand } from "./commands/init.js";
 import { addProbeCommand } from "./commands/probe.js";
 import { addRestoreCommand } from "./commands/restore.js";
 import { addServeCommand } from "./commands/serve.js";
-import { addBulkSessionCommands, addReencryptCommand } from "./commands/sessions-bulk.js";
+import { addBulkSessionCommands } from "./commands/sessions-bulk.js";
 import { addCreateSessionCommand } from "./commands/sessions-create.js";
 import { addSessionCommands } from "./commands/sessions.js";
 import { addSubjectCommands } from "./commands/subjects.js";
@@ -146,7 +146,6 @@ export function createProgram(): Command {
   const sessions = addSessionCommands(program, run);
   addCreateSessionCommand(sessions, run);
   addBulkSessionCommands(sessions, run);
-  addReencryptCommand(sessions, run);
   addSubjectCommands(program, run);
   addImportCommand(program, run);
   addWatchCommand(program, authority, printer);

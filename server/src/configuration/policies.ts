@@ -67,28 +67,25 @@ const policySchema = z
     absoluteTimeoutMs: millis(POLICY_DURATIONS.absoluteTimeoutMs),
     touchIntervalMs: millis(POLICY_DURATIONS.touchIntervalMs),
     rotationGraceMs: millis(POLICY_DURATIONS.rotationGraceMs),
-    maxSessionsPerSubject: z.int().min(SESSIONS_PER_SUBJECT.min).max(SESSIONS_PER_SUBJECT.max),
+    maxSessionsPerSubject: integer(SESSIONS_PER_SUBJECT),
     limitAction: z.enum(LIMIT_ACTIONS),
-    maxSessionsPerDevice: z.int().min(SESSIONS_PER_DEVICE.min).max(SESSIONS_PER_DEVICE.max),
+    maxSessionsPerDevice: integer(SESSIONS_PER_DEVICE),
     deviceLimitAction: z.enum(LIMIT_ACTIONS),
     recoveryWindowMs: millis(POLICY_DURATIONS.recoveryWindowMs),
     retentionMs: millis(POLICY_DURATIONS.retentionMs),
-    historyVersions: z.int().min(HISTORY_VERSIONS.min).max(HISTORY_VERSIONS.max),
-    maxAttributes: z.int().min(ATTRIBUTES.min).max(ATTRIBUTES.max),
-    maxAttributeBytes: z.int().min(ATTRIBUTE_BYTES.min).max(ATTRIBUTE_BYTES.max),
-    maxPrivateAttributeBytes: z
-      .int()
-      .min(PRIVATE_ATTRIBUTE_BYTES.min)
-      .max(PRIVATE_ATTRIBUTE_BYTES.max),
+    historyVersions: integer(HISTORY_VERSIONS),
+    maxAttributes: integer(ATTRIBUTES),
+    maxAttributeBytes: integer(ATTRIBUTE_BYTES),
+    maxPrivateAttributeBytes: integer(PRIVATE_ATTRIBUTE_BYTES),
     allowSecretNames: z.boolean(),
     binding: z.strictObject({
       ipAddress: bindingMode,
       userAgent: bindingMode,
       deviceId: bindingMode,
-      ipPrefixV4: bits(IP_PREFIX_V4),
-      ipPrefixV6: bits(IP_PREFIX_V6),
+      ipPrefixV4: integer(IP_PREFIX_V4).optional(),
+      ipPrefixV6: integer(IP_PREFIX_V6).optional(),
     }),
-    minAal: z.int().min(ASSURANCE_LEVEL.min).max(ASSURANCE_LEVEL.max),
+    minAal: integer(ASSURANCE_LEVEL),
     maxAuthAgeMs: millis(POLICY_DURATIONS.maxAuthAgeMs),
     loginPolicy: z.string(),
   })
@@ -154,11 +151,11 @@ export function resolvePolicies(overrides: PolicyOverrides): ReadonlyMap<string,
   return policies;
 }
 
-function bits({ min, max }: Bounds): z.ZodOptional<z.ZodInt> {
-  return z.int().min(min).max(max).optional();
+function integer({ min, max }: Bounds): z.ZodInt {
+  return z.int().min(min).max(max);
 }
 
 function millis({ min, max, zero }: DurationBounds): z.ZodType<number> {
-  const bounded = z.int().min(min).max(max);
+  const bounded = integer({ min, max });
   return zero === undefined ? bounded : z.union([z.literal(0), bounded]);
 }

@@ -29,14 +29,8 @@ function clockAt(wallMs: number): Pick<VerifierOptions, "clock"> {
   return { clock: { ...systemClock, wallMs: () => wallMs } };
 }
 
-async function fetchAssertion(
-  { forwardAuth }: World,
-  token: string,
-  rule = "orders",
-): Promise<string> {
-  return (
-    (await forwardAuth(rule, token)).headers.get("x-session-assertion") ?? expect.fail("refused")
-  );
+async function fetchAssertion({ auth }: World, token: string, rule = "orders"): Promise<string> {
+  return (await auth(rule, token)).headers.get("x-session-assertion") ?? expect.fail("refused");
 }
 
 function expiryOf(assertion: string): number {
@@ -53,7 +47,7 @@ describe("a signed assertion from the edge (S-63)", () => {
     async ({ ageMs, clockToleranceMs }) => {
       const setup = await startWorld();
       const token = await setup.logIn();
-      await setup.forwardAuth("user", token);
+      await setup.auth("user", token);
       setup.line.cut();
       await setup.sessions.revoke({ token });
       const refusedAtMs = Date.now() + BOUND_MS + clockToleranceMs;
@@ -89,9 +83,9 @@ describe("a signed assertion from the edge (S-63)", () => {
   );
 
   it("is not issued if the validation result may not be cached", async () => {
-    const { forwardAuth, logIn, authority, clock, loggedCauses } = await startWorld();
+    const { auth, logIn, authority, clock, loggedCauses } = await startWorld();
     const token = await logIn();
-    expect(await outcomeOf(forwardAuth("orders", token))).toBe("200 ada");
+    expect(await outcomeOf(auth("orders", token))).toBe("200 ada");
 
     await runCli([
       "--target",
@@ -106,12 +100,12 @@ describe("a signed assertion from the edge (S-63)", () => {
     // The authority may grant one more lease before it learns that incident mode is on.
     await eventually(async () => {
       clock.shiftMs += BOUND_MS;
-      return (await outcomeOf(forwardAuth("orders", token))) === "503 unavailable";
+      return (await outcomeOf(auth("orders", token))) === "503 unavailable";
     });
     expect(loggedCauses).toContainEqual(
       expect.stringContaining("validation result is not cacheable"),
     );
-    expect(await outcomeOf(forwardAuth("user", token))).toBe("200 ada");
+    expect(await outcomeOf(auth("user", token))).toBe("200 ada");
   });
 
   it("is issued per rule, and is reissued with a later expiry if the lease is about to end", async () => {

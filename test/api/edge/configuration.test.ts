@@ -61,13 +61,13 @@ describe("the edge's configuration file", () => {
   });
 
   it("is reloaded when it changes, but a change that needs a restart is logged and not applied", async () => {
-    const { forwardAuth, logIn, configure, loggedCauses } = await startWorld();
+    const { auth, logIn, configure, loggedCauses } = await startWorld();
     const token = await logIn();
 
     configure({ rules: { user: { min_aal: 2 } } });
     configure({ tenant: "globex" });
 
-    expect(await outcomeOf(forwardAuth("user", token))).toBe("403 insufficient-aal");
+    expect(await outcomeOf(auth("user", token))).toBe("403 insufficient-aal");
     expect(loggedCauses).toEqual([
       expect.stringContaining("restart the edge to apply this change"),
     ]);

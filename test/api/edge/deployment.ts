@@ -44,7 +44,7 @@ export interface World {
   /** Creates a session, and returns its token. */
   readonly logIn: (options?: CreateOptions) => Promise<string>;
   /** Checks a GET that has this token in its cookie. */
-  readonly forwardAuth: (
+  readonly auth: (
     rule: string,
     token?: string,
     headers?: Record<string, string>,
@@ -102,7 +102,7 @@ export async function startWorld(
     },
     logIn: async (createOptions = { subject: "ada" }) =>
       (await sessions.create(createOptions)).token.reveal(),
-    forwardAuth: (rule, token = "", headers = {}) =>
+    auth: (rule, token = "", headers = {}) =>
       fetch(`${url}/v1/auth/${rule}`, {
         headers: { "x-forwarded-method": "GET", cookie: `__Host-session=${token}`, ...headers },
       }),

@@ -94,10 +94,10 @@ describe("the edge's health endpoints", () => {
   });
 
   it("report a drain while a request in flight finishes", async () => {
-    const { edge, line, forwardAuth, logIn } = await startWorld({}, { listen });
+    const { edge, line, auth, logIn } = await startWorld({}, { listen });
     const token = await logIn();
     line.stall("both");
-    const request = outcomeOf(forwardAuth("user", token));
+    const request = outcomeOf(auth("user", token));
     await eventually(async () => /in_flight\S* 1/.test(await scrape(edge)));
 
     const closed = edge.close();

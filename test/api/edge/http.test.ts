@@ -10,13 +10,13 @@ function identityIn({ headers }: Response): Record<string, string> {
 
 describe("forward-auth", () => {
   it("always returns the same identity headers, escaped, and empty without a session (S-62)", async () => {
-    const { forwardAuth, logIn } = await startWorld();
+    const { auth, logIn } = await startWorld();
     const token = await logIn({
       ...{ subject: " adä%{x}", clientId: "web", actor: "help@desk", aal: 2, amr: ["pwd", "otp"] },
       ...{ authenticatedAtMs: 1_700_000_000_900, attributes: { locale: "de&x=1", cart: "hat" } },
     });
 
-    const identity = identityIn(await forwardAuth("user", token));
+    const identity = identityIn(await auth("user", token));
 
     expect(identity).toEqual({
       "x-session-id": token.slice(4, 28),
@@ -30,7 +30,7 @@ describe("forward-auth", () => {
       "x-session-attributes": "locale=de%26x%3D1",
       "x-session-assertion": "",
     });
-    expect(identityIn(await forwardAuth("public", "", identity))).toEqual(
+    expect(identityIn(await auth("public", "", identity))).toEqual(
       Object.fromEntries(Object.keys(identity).map((name) => [name, ""])),
     );
   });
@@ -45,7 +45,7 @@ describe("forward-auth", () => {
       },
       ...{ otp: { required_amr: ["otp"] }, tv: { clients: ["tv"] }, other: { tenant: "globex" } },
     };
-    const { forwardAuth, logIn } = await startWorld({ rules });
+    const { auth, logIn } = await startWorld({ rules });
     const [weak, visitor] = [await logIn(), await logIn({ anonymous: true })];
     const good = await logIn({
       subject: "bob",
@@ -55,27 +55,27 @@ describe("forward-auth", () => {
       authenticatedAtMs: Date.now(),
     });
 
-    expect(await outcomeOf(forwardAuth("user"))).toBe("401 no-token");
-    expect(await outcomeOf(forwardAuth("user", visitor))).toBe("401 anonymous");
-    expect(await outcomeOf(forwardAuth("cart", visitor))).toBe("200");
-    expect(await outcomeOf(forwardAuth("cart"))).toBe("401 no-token");
-    expect(await outcomeOf(forwardAuth("strong?/v1/auth/user", weak))).toBe("403 insufficient-aal");
-    expect(await outcomeOf(forwardAuth("recent", weak))).toBe("403 authentication-too-old");
-    expect(await outcomeOf(forwardAuth("otp", weak))).toBe("403 insufficient-aal");
-    expect(await outcomeOf(forwardAuth("tv", weak))).toBe("403 wrong-client");
-    expect(await outcomeOf(forwardAuth("other", good))).toBe("401 not-found");
+    expect(await outcomeOf(auth("user"))).toBe("401 no-token");
+    expect(await outcomeOf(auth("user", visitor))).toBe("401 anonymous");
+    expect(await outcomeOf(auth("cart", visitor))).toBe("200");
+    expect(await outcomeOf(auth("cart"))).toBe("401 no-token");
+    expect(await outcomeOf(auth("strong?/v1/auth/user", weak))).toBe("403 insufficient-aal");
+    expect(await outcomeOf(auth("recent", weak))).toBe("403 authentication-too-old");
+    expect(await outcomeOf(auth("otp", weak))).toBe("403 insufficient-aal");
+    expect(await outcomeOf(auth("tv", weak))).toBe("403 wrong-client");
+    expect(await outcomeOf(auth("other", good))).toBe("401 not-found");
     for (const rule of ["strong", "recent", "otp", "tv"]) {
-      expect(await outcomeOf(forwardAuth(rule, good))).toBe("200 bob");
+      expect(await outcomeOf(auth(rule, good))).toBe("200 bob");
     }
   });
 
   it("responds with 503 to an unknown rule or a missing method, and logs each cause once", async () => {
-    const { forwardAuth, logIn, loggedCauses, edge } = await startWorld();
+    const { auth, logIn, loggedCauses, edge } = await startWorld();
     const token = await logIn();
 
-    expect(await outcomeOf(forwardAuth("constructor", token))).toBe("503 unavailable");
-    expect(await outcomeOf(forwardAuth("", token))).toBe("503 unavailable");
-    expect(await outcomeOf(forwardAuth("user", token, { "x-forwarded-method": "" }))).toBe(
+    expect(await outcomeOf(auth("constructor", token))).toBe("503 unavailable");
+    expect(await outcomeOf(auth("", token))).toBe("503 unavailable");
+    expect(await outcomeOf(auth("user", token, { "x-forwarded-method": "" }))).toBe(
       "503 unavailable",
     );
 
@@ -90,23 +90,23 @@ describe("forward-auth", () => {
   });
 
   it("rejects an X-Forwarded-Uri that does not begin with a slash", async () => {
-    const { forwardAuth } = await startWorld();
+    const { auth } = await startWorld();
 
-    expect(await outcomeOf(forwardAuth("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
-    expect(
-      await outcomeOf(forwardAuth("public", "", { "x-forwarded-uri": "http://a/payment" })),
-    ).toBe("400 bad-request");
+    expect(await outcomeOf(auth("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
+    expect(await outcomeOf(auth("public", "", { "x-forwarded-uri": "http://a/payment" }))).toBe(
+      "400 bad-request",
+    );
   });
 
   it("rejects a revoked session and clears its cookie, also in the headers for nginx", async () => {
-    const { forwardAuth, logIn, sessions } = await startWorld();
+    const { auth, logIn, sessions } = await startWorld();
     const token = await logIn();
-    expect(await outcomeOf(forwardAuth("user", token))).toBe("200 ada");
+    expect(await outcomeOf(auth("user", token))).toBe("200 ada");
 
     await sessions.revokeSubject("ada", { reasonUser: "Tschüß 👋" });
-    await eventually(async () => (await outcomeOf(forwardAuth("public", token))) === "200");
+    await eventually(async () => (await outcomeOf(auth("public", token))) === "200");
 
-    const { headers } = await forwardAuth("user", token);
+    const { headers } = await auth("user", token);
     expect(headers.get("set-cookie")).toContain("__Host-session=; Max-Age=0");
     expect(headers.get("x-coatcheck-cookie-1")).toBe(headers.get("set-cookie"));
     expect(JSON.parse(headers.get("x-coatcheck-refusal") ?? "")).toEqual({
@@ -116,37 +116,37 @@ describe("forward-auth", () => {
   });
 
   it("keeps public routes accessible to a browser whose cookie names an unknown session", async () => {
-    const { forwardAuth } = await startWorld();
+    const { auth } = await startWorld();
     let token = await (await startWorld()).logIn();
 
     // This loop makes more requests than the authority's misses_per_session_max allows.
     for (let asked = 0; asked < 8; asked += 1) {
-      const { status, headers } = await forwardAuth("public", token);
+      const { status, headers } = await auth("public", token);
       expect(status).toBe(200);
       if (headers.get("set-cookie")?.startsWith("__Host-session=;") === true) token = "";
     }
   });
 
   it("serves cached sessions during an outage, and responds with 503 after the staleness bound", async () => {
-    const { forwardAuth, logIn, line, clock } = await startWorld();
+    const { auth, logIn, line, clock } = await startWorld();
     const token = await logIn();
-    await forwardAuth("user", token);
+    await auth("user", token);
     line.cut();
-    expect(await outcomeOf(forwardAuth("user", token))).toBe("200 ada");
+    expect(await outcomeOf(auth("user", token))).toBe("200 ada");
 
     clock.shiftMs += BOUND_MS;
 
-    const { status, headers } = await forwardAuth("public", token);
+    const { status, headers } = await auth("public", token);
     expect([status, headers.get("retry-after"), headers.get("set-cookie")]).toEqual([
       503,
       "1",
       null,
     ]);
-    expect(await outcomeOf(forwardAuth("public"))).toBe("200");
+    expect(await outcomeOf(auth("public"))).toBe("200");
   });
 
   it("checks the client's method, host, WebSocket handshake and address, not the proxy's", async () => {
-    const { forwardAuth, logIn } = await startWorld({ rules: { user: {}, hook: { csrf: false } } });
+    const { auth, logIn } = await startWorld({ rules: { user: {}, hook: { csrf: false } } });
     const token = await logIn();
     const bound = await logIn({
       subject: "bob",
@@ -156,43 +156,39 @@ describe("forward-auth", () => {
     const post = { "x-forwarded-method": "POST", "x-forwarded-host": "shop.example" };
     const origin = "https://evil.example";
 
-    expect(await outcomeOf(forwardAuth("user", token, { ...post, origin }))).toBe(
+    expect(await outcomeOf(auth("user", token, { ...post, origin }))).toBe("403 cross-origin");
+    expect(await outcomeOf(auth("user", token, { "sec-websocket-version": "13", origin }))).toBe(
       "403 cross-origin",
     );
-    expect(
-      await outcomeOf(forwardAuth("user", token, { "sec-websocket-version": "13", origin })),
-    ).toBe("403 cross-origin");
-    expect(
-      await outcomeOf(forwardAuth("user", token, { ...post, origin: "https://shop.example" })),
-    ).toBe("200 ada");
-    expect(await outcomeOf(forwardAuth("hook", token, { ...post, origin }))).toBe("200 ada");
-    expect(
-      await outcomeOf(forwardAuth("user", bound, { "x-forwarded-for": "10.0.0.1, 192.0.2.1" })),
-    ).toBe("200 bob");
-    expect(
-      await outcomeOf(forwardAuth("user", bound, { "x-forwarded-for": "192.0.2.1, 10.0.0.1" })),
-    ).toBe("401 binding-mismatch");
+    expect(await outcomeOf(auth("user", token, { ...post, origin: "https://shop.example" }))).toBe(
+      "200 ada",
+    );
+    expect(await outcomeOf(auth("hook", token, { ...post, origin }))).toBe("200 ada");
+    expect(await outcomeOf(auth("user", bound, { "x-forwarded-for": "10.0.0.1, 192.0.2.1" }))).toBe(
+      "200 bob",
+    );
+    expect(await outcomeOf(auth("user", bound, { "x-forwarded-for": "192.0.2.1, 10.0.0.1" }))).toBe(
+      "401 binding-mismatch",
+    );
   });
 
   it("rotates tokens and requires CSRF tokens, as the web adapters do", async () => {
-    const { forwardAuth, logIn, clock } = await startWorld({
+    const { auth, logIn, clock } = await startWorld({
       cookie: { rotate_every: "1m" },
       csrf: { secret_files: ["b.pem"] },
     });
     const token = await logIn();
-    await forwardAuth("user", token);
+    await auth("user", token);
     clock.shiftMs += 60_000;
 
-    const { headers } = await forwardAuth("orders", token);
+    const { headers } = await auth("orders", token);
 
     const [next, csrf = ""] = headers.getSetCookie().map((cookie) => cookie.split(/[=;]/)[1]);
     const post = { "x-forwarded-method": "POST" };
     expect(next).not.toBe(token);
     expect(headers.get("x-session-assertion")).toMatch(/^ey/);
-    expect(await outcomeOf(forwardAuth("user", next, post))).toBe("403 csrf-token");
-    expect(await outcomeOf(forwardAuth("user", next, { ...post, "x-csrf-token": csrf }))).toBe(
-      "200 ada",
-    );
+    expect(await outcomeOf(auth("user", next, post))).toBe("403 csrf-token");
+    expect(await outcomeOf(auth("user", next, { ...post, "x-csrf-token": csrf }))).toBe("200 ada");
   });
 });
 
@@ -246,7 +242,7 @@ describe("the edge's JSON endpoints", () => {
   });
 
   it("serves a valid OpenAPI document whose paths exist, and a page that lists every header", async () => {
-    const { url, forwardAuth } = await startWorld();
+    const { url, auth } = await startWorld();
     const validator = new Validator();
     const page = await (await fetch(`${url}/docs`)).text();
 
@@ -264,7 +260,7 @@ describe("the edge's JSON endpoints", () => {
       }
     }
     expect(page.match(/x-session-[a-z-]+/g)?.sort()).toEqual(
-      Object.keys(identityIn(await forwardAuth("public"))),
+      Object.keys(identityIn(await auth("public"))),
     );
   });
 });

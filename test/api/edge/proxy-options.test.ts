@@ -17,12 +17,12 @@ const NAVIGATION = { "sec-fetch-mode": "navigate", "x-forwarded-uri": "/orders?p
 
 describe("cors", () => {
   it("passes only a preflight from a trusted origin, and never with an identity", async () => {
-    const { forwardAuth, logIn, configure } = await startWorld({ csrf: CORS.csrf });
-    expect(await outcomeOf(forwardAuth("orders", "", PREFLIGHT))).toBe("401 no-token");
+    const { auth, logIn, configure } = await startWorld({ csrf: CORS.csrf });
+    expect(await outcomeOf(auth("orders", "", PREFLIGHT))).toBe("401 no-token");
 
     configure(CORS);
 
-    const { status, headers } = await forwardAuth("orders", await logIn(), PREFLIGHT);
+    const { status, headers } = await auth("orders", await logIn(), PREFLIGHT);
     expect(status).toBe(200);
     expect(
       [...headers].filter(([name, value]) => name.includes("x-session") && value !== ""),
@@ -34,11 +34,11 @@ describe("cors", () => {
       { "x-forwarded-method": "GET" },
       { "sec-websocket-version": "13" },
     ]) {
-      expect(await outcomeOf(forwardAuth("orders", "", { ...PREFLIGHT, ...changed }))).toBe(
+      expect(await outcomeOf(auth("orders", "", { ...PREFLIGHT, ...changed }))).toBe(
         "401 no-token",
       );
     }
-    expect(await outcomeOf(forwardAuth("unknown", "", PREFLIGHT))).toBe("503 unavailable");
+    expect(await outcomeOf(auth("unknown", "", PREFLIGHT))).toBe("503 unavailable");
   });
 
   it("answers a preflight itself only for me and logout", async () => {
@@ -57,7 +57,7 @@ describe("cors", () => {
 
 describe("proxy", () => {
   it("reads the method and the URL from the named headers alone", async () => {
-    const { forwardAuth, logIn } = await startWorld({
+    const { auth, logIn } = await startWorld({
       proxy: { method_header: "X-Original-Method" },
     });
     const token = await logIn();
@@ -65,29 +65,27 @@ describe("proxy", () => {
     const post = { "x-original-method": "POST" };
     const forged = { origin: "https://evil.example", "x-forwarded-host": "evil.example" };
 
-    expect(await outcomeOf(forwardAuth("user", token, url))).toBe("503 unavailable");
-    expect(await outcomeOf(forwardAuth("user", token, post))).toBe("503 unavailable");
-    expect(await outcomeOf(forwardAuth("user", token, { ...url, ...post, ...forged }))).toBe(
+    expect(await outcomeOf(auth("user", token, url))).toBe("503 unavailable");
+    expect(await outcomeOf(auth("user", token, post))).toBe("503 unavailable");
+    expect(await outcomeOf(auth("user", token, { ...url, ...post, ...forged }))).toBe(
       "403 cross-origin",
     );
     expect(
-      await outcomeOf(
-        forwardAuth("user", token, { ...url, ...post, origin: "https://shop.example" }),
-      ),
+      await outcomeOf(auth("user", token, { ...url, ...post, origin: "https://shop.example" })),
     ).toBe("200 ada");
   });
 
   it("uses the default rule if the proxy names none, but not for an unknown one", async () => {
-    const { forwardAuth, logIn } = await startWorld({ proxy: { default_rule: "orders" } });
+    const { auth, logIn } = await startWorld({ proxy: { default_rule: "orders" } });
     const token = await logIn();
 
-    expect((await forwardAuth("", token)).headers.get("x-session-assertion")).toMatch(/^eyJ/);
-    expect(await outcomeOf(forwardAuth(""))).toBe("401 no-token");
-    expect(await outcomeOf(forwardAuth("unknown", token))).toBe("503 unavailable");
+    expect((await auth("", token)).headers.get("x-session-assertion")).toMatch(/^eyJ/);
+    expect(await outcomeOf(auth(""))).toBe("401 no-token");
+    expect(await outcomeOf(auth("unknown", token))).toBe("503 unavailable");
   });
 
   it("responds with 503 and keeps the cookie if a bound address is unknown", async () => {
-    const { forwardAuth, logIn, url } = await startWorld({
+    const { auth, logIn, url } = await startWorld({
       proxy: { address_header: "X-Real-IP" },
     });
     const device = { ipAddress: "2001:db8::1", userAgent: "Firefox" };
@@ -95,18 +93,16 @@ describe("proxy", () => {
 
     for (const headers of [{ "x-forwarded-for": device.ipAddress }, { "x-real-ip": "unix:" }]) {
       for (const rule of ["user", "public"]) {
-        const response = await forwardAuth(rule, token, headers);
+        const response = await auth(rule, token, headers);
         expect([response.status, response.headers.getSetCookie()]).toEqual([503, []]);
       }
     }
-    expect(await outcomeOf(forwardAuth("user", token, { "x-real-ip": "[2001:db8::1]:443" }))).toBe(
+    expect(await outcomeOf(auth("user", token, { "x-real-ip": "[2001:db8::1]:443" }))).toBe(
       "200 bob",
     );
-    expect(await outcomeOf(forwardAuth("user", await logIn()))).toBe("200 ada");
+    expect(await outcomeOf(auth("user", await logIn()))).toBe("200 ada");
     expect(
-      await outcomeOf(
-        forwardAuth("user", await logIn({ subject: "eve", policy: "browser", device })),
-      ),
+      await outcomeOf(auth("user", await logIn({ subject: "eve", policy: "browser", device }))),
     ).toBe("401 binding-mismatch");
     const post = { method: "POST", headers: { cookie: `__Host-session=${token}` } };
     const body = JSON.stringify({ token });
@@ -178,21 +174,17 @@ describe("login", () => {
 
 describe("strip_token", () => {
   it("follows the cookie's name, and can differ by rule", async () => {
-    const { forwardAuth, logIn } = await startWorld({
+    const { auth, logIn } = await startWorld({
       strip_token: true,
       cookie: { name: "__Host-a.b" },
       rules: { user: {}, account: { strip_token: false } },
     });
     const cookie = `__Host-a.b=${await logIn()}; __Host-aXb=1; __Secure-a.b-recovery=2; c=3,4`;
 
-    expect((await forwardAuth("user", "", { cookie })).headers.get("cookie")).toBe(
-      "__Host-aXb=1; c=3,4",
+    expect((await auth("user", "", { cookie })).headers.get("cookie")).toBe("__Host-aXb=1; c=3,4");
+    expect((await auth("account", "", { cookie })).headers.has("x-coatcheck-credentials")).toBe(
+      false,
     );
-    expect(
-      (await forwardAuth("account", "", { cookie })).headers.has("x-coatcheck-credentials"),
-    ).toBe(false);
-    expect((await forwardAuth("account?credentials", "", { cookie })).headers.get("cookie")).toBe(
-      cookie,
-    );
+    expect((await auth("account?credentials", "", { cookie })).headers.get("cookie")).toBe(cookie);
   });
 });

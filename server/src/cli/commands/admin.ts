@@ -66,9 +66,7 @@ export function addAdminCommands(program: Command, run: Runner): void {
     )
     .option("--once", "run only one cleanup round, even if more work remains")
     .action(async ({ once = false }: { readonly once?: boolean }) => {
-      await run(async (context) => {
-        await reap(context, once);
-      });
+      await run((context) => reap(context, once));
     });
   program
     .command("watchers")

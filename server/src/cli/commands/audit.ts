@@ -41,9 +41,7 @@ export function addAuditCommand(program: Command, run: Runner): void {
     .option("--limit <count>", "maximum number of entries to show", parseCount, 50)
     .addHelpText("after", INSTANT_HELP)
     .action(async (options: AuditOptions) => {
-      await run(async (context) => {
-        await printEvents(context, options);
-      });
+      await run((context) => printEvents(context, options));
     });
 }
 

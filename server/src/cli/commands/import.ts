@@ -84,9 +84,9 @@ export function addImportCommand(program: Command, run: Runner): void {
       ),
     )
     .action(async (tenantId: string, options: ImportOptions) => {
-      await run(async (context) => {
-        await importSessions(context, { ...options, tenantId }).catch(rethrowAsCommandError);
-      });
+      await run((context) =>
+        importSessions(context, { ...options, tenantId }).catch(rethrowAsCommandError),
+      );
     });
 }
 

@@ -48,17 +48,13 @@ export function addIncidentCommands(program: Command, run: Runner): void {
     .option("--stop-creating", "reject requests to create sessions, which blocks new logins")
     .action(async (options: IncidentOptions) => {
       requireRestriction(options);
-      await run(async (context) => {
-        await setIncident(context, options);
-      });
+      await run((context) => setIncident(context, options));
     });
   incident
     .command("end")
     .description("turn off incident mode now")
     .action(async () => {
-      await run(async (context) => {
-        await setIncident(context, { lasts: 0 });
-      });
+      await run((context) => setIncident(context, { lasts: 0 }));
     });
   addRevokeAll(incident, run);
 }

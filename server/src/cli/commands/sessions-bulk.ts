@@ -85,6 +85,7 @@ const YES = ["--yes", "skip the prompt that asks you to type the number of sessi
 export function addBulkSessionCommands(sessions: Command, run: Runner): void {
   addFind(sessions, run);
   addBulkRevocations(sessions, run);
+  addReencrypt(sessions, run);
 }
 
 function addFind(sessions: Command, run: Runner): void {
@@ -124,9 +125,7 @@ function addFind(sessions: Command, run: Runner): void {
     .option("--limit <count>", "stop searching after about this many matches", parseCount, 1000)
     .option("--ids", "print only the session ids, one per line, as input for revoke-listed")
     .action(async (options: FindOptions) => {
-      await run(async (context) => {
-        await find(context, options);
-      });
+      await run((context) => find(context, options));
     });
 }
 
@@ -144,9 +143,7 @@ function addBulkRevocations(sessions: Command, run: Runner): void {
       )
       .option(...YES),
   ).action(async (file: string, options: ListedOptions) => {
-    await run(async (context) => {
-      await revokeListed(context, file, options);
-    });
+    await run((context) => revokeListed(context, file, options));
   });
   withCauseOptions(
     sessions
@@ -159,13 +156,11 @@ function addBulkRevocations(sessions: Command, run: Runner): void {
       .option("--dry-run", "count the matching sessions without revoking them")
       .option(...YES),
   ).action(async (tenantId: string, options: TenantOptions) => {
-    await run(async (context) => {
-      await revokeTenant(context, tenantId, options);
-    });
+    await run((context) => revokeTenant(context, tenantId, options));
   });
 }
 
-export function addReencryptCommand(sessions: Command, run: Runner): void {
+function addReencrypt(sessions: Command, run: Runner): void {
   sessions
     .command("reencrypt")
     .description(
@@ -190,9 +185,7 @@ export function addReencryptCommand(sessions: Command, run: Runner): void {
       if ((options.to === undefined) === (options.decrypt === undefined)) {
         throw new CommandError(EXIT.usage, "Pass either --to <key-id> or --decrypt, but not both.");
       }
-      await run(async (context) => {
-        await reencrypt(context, options);
-      });
+      await run((context) => reencrypt(context, options));
     });
 }
 

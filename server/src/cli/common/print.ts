@@ -33,24 +33,12 @@ export interface Printer {
   note(sentence: string): void;
 }
 
+const BORDERS = [
+  ...["top", "top-mid", "top-left", "top-right", "left", "left-mid", "mid", "mid-mid"],
+  ...["bottom", "bottom-mid", "bottom-left", "bottom-right", "right", "right-mid"],
+];
 const BORDERLESS = {
-  chars: {
-    top: "",
-    "top-mid": "",
-    "top-left": "",
-    "top-right": "",
-    bottom: "",
-    "bottom-mid": "",
-    "bottom-left": "",
-    "bottom-right": "",
-    left: "",
-    "left-mid": "",
-    mid: "",
-    "mid-mid": "",
-    right: "",
-    "right-mid": "",
-    middle: "  ",
-  },
+  chars: { ...Object.fromEntries(BORDERS.map((name) => [name, ""])), middle: "  " },
   style: { head: [], border: [], "padding-left": 0, "padding-right": 0 },
 };
 
