@@ -52,7 +52,6 @@ import {
  * running-authority.ts starts and stops them, and grpc-server.ts registers the gRPC services.
  */
 
-/** The parts of an authority. */
 export interface AuthorityContext {
   /** The clock for the store and for watch streams. Call deadlines always use the system clock. */
   readonly clock: Clock;

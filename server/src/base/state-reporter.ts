@@ -73,7 +73,6 @@ export class StateReporter {
     this.#logChange();
   }
 
-  /** Stops all further reports. */
   stop(): void {
     this.#isStopped = true;
     this.#alarm.cancel();

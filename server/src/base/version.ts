@@ -1,6 +1,5 @@
 import { readFileSync } from "node:fs";
 
-/** The version of this server. */
 export const SERVER_VERSION = readVersion();
 
 function readVersion(): string {

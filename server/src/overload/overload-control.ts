@@ -9,7 +9,6 @@ import { Backpressure, type BackpressureLimits } from "./queues/backpressure.js"
 import { EventLoopDelay, SustainedDelay } from "./shedding/event-loop-delay.js";
 import { LoadShedder, type SheddingLimits } from "./shedding/load-shedder.js";
 
-/** The limits that `OverloadControl` enforces. */
 interface OverloadLimits
   extends BackpressureLimits, SheddingLimits, RateLimitSettings, ConnectionLimits, HeldBytesLimits {
   readonly metadataBytesMax: number;

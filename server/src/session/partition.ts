@@ -46,7 +46,6 @@ export function labelDigest(
   return keyDigest("label", tenantId, clientId, label);
 }
 
-/** The partition of a subject's sessions. */
 export function subjectPartition(tenantId: string, subject: string): number {
   return (hashParts(tenantId, subject)[0] ?? 0) & (PARTITION_COUNT - 1);
 }

@@ -18,7 +18,6 @@ export const LIMIT_ACTIONS = [
   "evict-all",
 ] as const;
 
-/** One of `LIMIT_ACTIONS`. */
 export type LimitAction = (typeof LIMIT_ACTIONS)[number];
 
 /**
@@ -27,7 +26,6 @@ export type LimitAction = (typeof LIMIT_ACTIONS)[number];
  */
 export const BINDING_MODES = ["off", "warn", "enforce"] as const;
 
-/** One of `BINDING_MODES`. */
 export type BindingMode = (typeof BINDING_MODES)[number];
 
 /** The rules for new sessions. A session keeps the values that applied when it was created. */

@@ -98,7 +98,6 @@ export function tokenDigest(token: string): string {
   return hash("sha256", token, "hex");
 }
 
-/** A new session id in a partition. */
 export function mintSessionId(partition: number): string {
   return partition.toString(16).padStart(2, "0") + randomBase62(SESSION_ID_CHARS - 2);
 }

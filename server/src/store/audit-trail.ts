@@ -172,7 +172,6 @@ export interface AuditTrail {
  * caller in one tenant. `share_of` in `server/lua/lib/trail.lua` computes the same digests.
  */
 
-/** Returns the digest of a caller. */
 export function callerDigest(caller: string): string {
   return digest(caller);
 }

@@ -15,7 +15,6 @@ const REST_PER_WORK = 9;
  */
 const PAUSE_MAX_MS = 5_000;
 
-/** The options of a sweeper. */
 interface SweeperOptions {
   readonly clock: Clock;
   /** The interval between checks of all partitions, in ms. 0 disables the sweeper. */

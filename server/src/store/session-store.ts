@@ -126,7 +126,6 @@ export interface SessionStore {
    * only once.
    */
   replace(command: ReplaceCommand): Promise<ReplaceResult>;
-  /** Revokes one session. */
   revoke(command: RevokeCommand): Promise<RevokeResult>;
   /** Revokes a group of sessions in one partition with a cutoff, in constant time. */
   revokeScope(command: RevokeScopeCommand): Promise<RevokeScopeResult>;

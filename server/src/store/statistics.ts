@@ -12,10 +12,8 @@
  * An hour without any change has neither `from` nor `peak`.
  */
 
-/** The length of a day, in ms. */
 export const DAY_MS = 86_400_000;
 
-/** The length of an hour, in ms. */
 export const HOUR_MS = 3_600_000;
 
 /** The days for which statistics are kept, today included: a month. */
@@ -73,7 +71,6 @@ export interface PartitionStatistics {
   readonly days: readonly DayCounts[];
 }
 
-/** Adds counts to a sum. */
 export function addCounts(sum: Map<string, number>, counts: Counts): Map<string, number> {
   for (const [name, count] of counts) sum.set(name, (sum.get(name) ?? 0) + count);
   return sum;

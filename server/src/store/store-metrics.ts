@@ -7,7 +7,6 @@ import type { Counts } from "./statistics.js";
  */
 export const IDLE_SAMPLES_MAX = 32;
 
-/** The size of one partition of a store. */
 export interface PartitionSize {
   readonly partition: number;
   /**
@@ -104,10 +103,8 @@ export const ROLLBACK_EVIDENCE = [
   "client",
 ] as const;
 
-/** One of `ROLLBACK_EVIDENCE`. */
 export type RollbackEvidence = (typeof ROLLBACK_EVIDENCE)[number];
 
-/** The health of a revocation journal. */
 export interface JournalHealth {
   /** The size of its files at the latest check. */
   readonly bytes: number;

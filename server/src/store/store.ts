@@ -36,7 +36,6 @@ export interface Store {
    * deployment.
    */
   deploymentId(): Promise<string>;
-  /** Returns the current health of the store. */
   health(): StoreHealth;
   /**
    * Returns the lowest reply latency since the previous call of this method, in ms, or 0 if no

@@ -11,7 +11,6 @@ import { idleBuckets } from "./session-ages.js";
  * number is unbounded and more people have access to metrics than to sessions.
  */
 
-/** One metric. */
 export interface Instrument {
   /** The name in OpenTelemetry; Prometheus shows dots as underscores. */
   readonly name: string;

@@ -9,7 +9,6 @@ import { prepareFatalOutput, stderr } from "./output.js";
 /** The levels of the log, from everything to nothing. */
 export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
 
-/** One of `LOG_LEVELS`. */
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
 /**

@@ -26,7 +26,6 @@ const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
  */
 const CONNECTIONS_MAX = 16;
 
-/** The options of a listener. */
 interface MetricsServerOptions extends Pick<
   MonitoringListenerOptions,
   "listen" | "setting" | "certificates"

@@ -13,7 +13,6 @@ import type { Socket } from "node:net";
  * own limit. If no callers are configured, each address counts as a caller.
  */
 
-/** The limits on open connections. */
 export interface ConnectionLimits {
   readonly connectionsMax: number;
   /** The maximum number of connections per caller, or 0 for no limit. */
@@ -61,7 +60,6 @@ export class Connections {
     this.#limits = limits;
   }
 
-  /** The number of connections now. */
   get size(): number {
     return this.#size;
   }

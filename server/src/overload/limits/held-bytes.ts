@@ -88,7 +88,6 @@ export class HeldBytes {
     this.#all = newScope("held_bytes_max", limits.heldBytesMax);
   }
 
-  /** The bytes that are held now. */
   get bytes(): number {
     return this.#all.bytes;
   }

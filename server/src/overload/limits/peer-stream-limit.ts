@@ -32,7 +32,6 @@ export class PeerStreamLimit {
     this.#max = max;
   }
 
-  /** The number of streams that were refused. */
   get refused(): number {
     return this.#refused;
   }

@@ -49,7 +49,6 @@ export interface RateLimitSettings {
   readonly missesPerCallerMax: number;
   readonly missesPerSessionMax: number;
   readonly emptyRevocationsPerCallerMax: number;
-  /** The window, in ms. */
   readonly rateWindowMs: number;
 }
 

@@ -22,7 +22,6 @@ const CALL_BYTES = 16 * 1024;
 
 const EMPTY: Buffer = Buffer.alloc(0);
 
-/** The dependencies of `Transfer`. */
 interface TransferContext {
   readonly heldBytes: HeldBytes;
   readonly clock: Clock;

@@ -10,7 +10,6 @@ import { CallQueue } from "./call-queue.js";
 import { type BudgetLimits, ConcurrencyBudget } from "./concurrency-budget.js";
 import { type CallKind, StreamLimit } from "./stream-limit.js";
 
-/** The limits that backpressure depends on. */
 export interface BackpressureLimits extends BudgetLimits {
   readonly streamsPerConnectionMax: number;
   readonly storeWaitMaxMs: number;

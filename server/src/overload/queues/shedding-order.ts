@@ -12,7 +12,6 @@
 /** The classes of calls, in the order they are shed. */
 export const SHEDDING_CLASSES = ["list", "create", "touch", "validate", "sync", "revoke"] as const;
 
-/** One of `SHEDDING_CLASSES`. */
 export type SheddingClass = (typeof SHEDDING_CLASSES)[number];
 
 /**

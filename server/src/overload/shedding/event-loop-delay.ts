@@ -50,7 +50,6 @@ export class EventLoopDelay {
     return this.#lateness.minMs;
   }
 
-  /** Starts sampling. */
   start(): void {
     const dueMs = this.#clock.monotonicMs() + SAMPLE_MS;
     this.#timer = this.#clock.setTimer(SAMPLE_MS, () => {
@@ -61,7 +60,6 @@ export class EventLoopDelay {
     });
   }
 
-  /** Stops sampling. */
   stop(): void {
     this.#timer?.cancel();
   }

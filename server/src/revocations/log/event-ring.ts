@@ -42,7 +42,6 @@ export class EventRing {
     return this.#head;
   }
 
-  /** The number of events in the buffer. */
   get size(): number {
     return this.#head.sequence - this.#start.sequence;
   }

@@ -12,7 +12,6 @@ const READS_MAX = 32;
 /** The number of cached 256-event pages: enough for all concurrent reads to finish together. */
 const PAGES_MAX = 32;
 
-/** The dependencies of `LogReader`. */
 interface LogReaderContext {
   readonly log: RevocationLog;
   readonly toEntry: (event: RevocationEvent) => RingEntry;

@@ -21,7 +21,6 @@ export interface PullUpdate {
   readonly hasMore: boolean;
 }
 
-/** The dependencies of `Puller`. */
 interface PullerContext {
   readonly clock: Clock;
   /** The minimum interval between pulls that only Syncs requested, in ms. */

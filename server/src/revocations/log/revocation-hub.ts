@@ -21,7 +21,6 @@ import type { WatchOptions } from "./watch-options.js";
  * each of them writes.
  */
 
-/** The dependencies of `RevocationHub`. */
 interface HubContext {
   readonly log: RevocationLog;
   readonly clock: Clock;

@@ -70,12 +70,10 @@ export class WatcherRegistry {
     this.#context = { ...context, codec: memoizingCodec(codec), pacer };
   }
 
-  /** The number of watchers now. */
   get size(): number {
     return this.#watchers.size;
   }
 
-  /** The maximum number of watchers. */
   get capacity(): number {
     return this.#context.options.watchersMax;
   }

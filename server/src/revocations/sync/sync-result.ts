@@ -31,7 +31,6 @@ interface SyncRequest {
   readonly filter: TenantFilter;
 }
 
-/** The dependencies of `buildSyncResult`. */
 interface SyncContext {
   readonly hub: Pick<RevocationHub, "tails" | "counters">;
   readonly clock: Clock;

@@ -53,7 +53,6 @@ export interface AuthorityStats {
   readonly incident: IncidentMode | undefined;
 }
 
-/** The dependencies of the admin service's handlers. */
 interface AdminContext extends IncidentContext, WatchersContext {
   readonly store: Store;
   readonly keyring: () => Keyring;

@@ -34,7 +34,6 @@ import type { RevokeContext } from "./revoke-all-sessions.js";
  * each audit entry is chained to the one before. The response says when they will have aged out.
  */
 
-/** The dependencies of an erasure. */
 export interface ErasureContext extends RevokeContext {
   readonly rates: Pick<RateLimits, "admitEmptyRevocation">;
   /** Reads the store's time. */

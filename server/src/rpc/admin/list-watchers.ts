@@ -11,7 +11,6 @@ import { millisToDuration, toWireRevision } from "../../session/codec/convert.js
 import { LIST_WATCHERS_RULES, WATCHERS_PAGE_MAX } from "../validation/admin-rules.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 
-/** The dependencies of the ListWatchers handler. */
 export interface WatchersContext {
   readonly watchers: WatcherRegistry;
   readonly instances: SyncClientRegistry;

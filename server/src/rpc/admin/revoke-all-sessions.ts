@@ -14,7 +14,6 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { REVOKE_ALL_RULES } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
 
-/** The dependencies of the admin handlers that revoke sessions. */
 export interface RevokeContext {
   readonly store: SessionStore;
   readonly counters: {

@@ -11,7 +11,6 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { incidentRules } from "../validation/admin-rules.js";
 import { enforceRules } from "../validation/field-rules.js";
 
-/** The dependencies of the SetIncidentMode handler. */
 export interface IncidentContext {
   readonly store: Pick<Store, "setIncident" | "stalePrimaryWindowMs">;
   /** The configured staleness bound L, which applies outside incident mode, in ms. */

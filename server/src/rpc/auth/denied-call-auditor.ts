@@ -46,7 +46,6 @@ interface Refusal {
   readonly code: GrpcCode;
 }
 
-/** The dependencies of `DeniedCallAuditor`. */
 interface AuditorContext {
   readonly trail: Pick<AuditTrail, "appendDenied">;
   readonly clock: Clock;

@@ -45,7 +45,6 @@ function isRefusal(failure: unknown): boolean {
   return failure instanceof StoreUnavailableError || failure instanceof RpcError;
 }
 
-/** A cutoff to write to every partition. */
 interface WideCutoff extends Pick<RevokeScopeCommand, "cause" | "audit"> {
   /** Returns the sessions to revoke in one partition. */
   readonly scopeIn: (partition: number) => Exclude<RevocationScope, { readonly kind: "subject" }>;

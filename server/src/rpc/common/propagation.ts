@@ -63,7 +63,6 @@ interface Reached {
   readonly effectiveWithin: Duration | undefined;
 }
 
-/** The options of `PropagationWaiter`. */
 interface PropagationOptions {
   readonly store: Pick<Store, "replicate" | "stalePrimaryWindowMs">;
   /** The clock used for call deadlines. */

@@ -103,7 +103,6 @@ export class HealthService {
     return this.#isReady === true;
   }
 
-  /** Registers the service. */
   addToServer(server: Server): void {
     server.addService(definition, { check: this.#check, watch: this.#watch, list: this.#list });
   }

@@ -35,7 +35,6 @@ import { refuseUndecodable } from "../validation/decode-errors.js";
  *   is no capacity is rejected at that point too (calls/refuse-unauthenticated.ts).
  */
 
-/** The dependencies of admission control. */
 interface AdmissionContext {
   readonly authentication: Authentication;
   readonly connections: Pick<ConnectionClaims, "claim">;

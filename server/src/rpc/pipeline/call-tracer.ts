@@ -49,7 +49,6 @@ interface TracedCall {
   readonly cancelled: boolean;
 }
 
-/** The options of `CallTracer`. */
 interface CallTracerOptions {
   readonly tracer: Tracer;
   readonly clock: Clock;

@@ -12,7 +12,6 @@ const REVIEW_MS = 1000;
  */
 const STREAMS_PER_CONNECTION = 2;
 
-/** The options of `ValidationStreamRegistry`. */
 interface RegistryOptions {
   readonly clock: Clock;
   readonly limits: { readonly connectionsMax: number; readonly connectionsPerCallerMax: number };

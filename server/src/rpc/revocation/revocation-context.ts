@@ -5,7 +5,6 @@ import type { RevocationHub } from "../../revocations/log/revocation-hub.js";
 import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.js";
 import type { SyncClientRegistry } from "../../revocations/sync/sync-client-registry.js";
 
-/** The counters of the revocation service. */
 export interface RevocationCounters {
   /** The number of Syncs served. */
   syncs: number;

@@ -179,7 +179,6 @@ type DataOfRequest = [Unmapped] extends [never]
   ? NewSession["data"]
   : { readonly "unmapped field": Unmapped };
 
-/** Extracts the session data from a creation request. */
 export function sessionDataOf(sessionId: string, request: CreateSessionRequest): DataOfRequest {
   return {
     sessionId,

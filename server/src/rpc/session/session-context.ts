@@ -13,7 +13,6 @@ import type { SessionStore } from "../../store/session-store.js";
 import type { PropagationWaiter } from "../common/propagation.js";
 import { RpcError } from "../wire/status.js";
 
-/** The counters of the session service. */
 interface SessionCounters {
   /** Counts the outcome of a ValidateSession call or of one batch item. */
   countOutcome(outcome: ValidationOutcome): void;

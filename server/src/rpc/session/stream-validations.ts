@@ -45,7 +45,6 @@ const ITEM_BYTES = 1024;
 
 type Call = ValidationCall<StreamValidationsRequest>;
 
-/** The dependencies of the handler. */
 interface StreamContext {
   readonly sessions: SessionContext;
   readonly pipeline: PipelineContext;
@@ -74,7 +73,6 @@ interface OpenItem {
   weight: number;
 }
 
-/** Creates the handler of StreamValidations. */
 export function streamValidations(
   context: StreamContext,
 ): handleBidiStreamingCall<StreamValidationsRequest, Buffer> {

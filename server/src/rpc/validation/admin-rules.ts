@@ -41,7 +41,6 @@ const AUDIT_PAGE_MAX = 500;
 /** The maximum duration of incident mode, in ms. For more than 7 days, change the configuration. */
 const INCIDENT_MS_MAX = 7 * 24 * 3_600_000;
 
-/** The rules of GetStats. */
 export const GET_STATS_RULES = rulesOf<GetStatsRequest>({
   days: [inRange("days", (m) => m.days, { min: 0, max: STATISTICS_DAYS_MAX })],
   tenantId: [
@@ -56,14 +55,12 @@ export const REAP_RULES = rulesOf<ReapSessionsRequest>({});
 /** The maximum page size of ListWatchers: entries of up to 1000 bytes in gRPC's default 4 MB. */
 export const WATCHERS_PAGE_MAX = 4000;
 
-/** The rules of ListWatchers. */
 export const LIST_WATCHERS_RULES = rulesOf<ListWatchersRequest>({
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: WATCHERS_PAGE_MAX })],
   // The handler validates the page token when it parses it.
   pageToken: [],
 });
 
-/** The rules of ListAuditEvents. */
 export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, { bytesMax: 128 })],
   subject: [identifier("subject", (m) => m.subject, { bytesMax: 256 })],
@@ -85,7 +82,6 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
   ],
 });
 
-/** The rules of FindSessions. */
 export const FIND_RULES = rulesOf<FindSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, NAME_BYTES)],
   subject: [identifier("subject", (m) => m.subject, { bytesMax: SUBJECT_BYTES_MAX })],
@@ -100,7 +96,6 @@ export const FIND_RULES = rulesOf<FindSessionsRequest>({
   pageToken: [],
 });
 
-/** The rules of RevokeAllSessions. */
 export const REVOKE_ALL_RULES = rulesOf<RevokeAllSessionsRequest>({
   confirm: [
     plain("confirm", `"${CONFIRM_REVOKE_ALL}"`, ({ confirm }) => confirm === CONFIRM_REVOKE_ALL),
@@ -151,7 +146,6 @@ function ifPresent<Message>(
   return { ...rule, holds: (message) => read(message) === "" || rule.holds(message) };
 }
 
-/** The rules of ReencryptSessions. */
 export const REENCRYPT_RULES = rulesOf<ReencryptSessionsRequest>({
   keyId: [identifier("key_id", (m) => m.keyId, { bytesMax: 64 })],
   // The handler validates the page token when it parses it.

@@ -361,7 +361,6 @@ export function revision<Message>(
   );
 }
 
-/** Returns the size of a string in UTF-8 bytes. */
 export function utf8Bytes(text: string): number {
   return Buffer.byteLength(text, "utf8");
 }

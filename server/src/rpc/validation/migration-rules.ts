@@ -23,7 +23,6 @@ const IMPORT_ITEMS_MAX = 64;
 /** The size of a session id from the old store. Fewer than 16 hex digits could be guessed. */
 const FOREIGN_ID_BYTES = { bytesMin: 16, bytesMax: 512 };
 
-/** The rules of ImportSessions. */
 export const IMPORT_RULES = rulesOf<ImportSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   items: [itemCount("items", (m) => m.items, IMPORT_ITEMS_MAX)],
@@ -61,7 +60,6 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
   ),
 ];
 
-/** The rules of ExchangeSession. */
 export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   // The id comes from a cookie and is only hashed. An invalid id is simply not found.
@@ -71,7 +69,6 @@ export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
   harmlessIfLate: [],
 });
 
-/** The rules of RevokeImportedSession. */
 export const REVOKE_IMPORTED_RULES = rulesOf<RevokeImportedSessionRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   // The id is only hashed, as in ExchangeSession.

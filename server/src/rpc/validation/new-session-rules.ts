@@ -24,7 +24,6 @@ interface WithLifetime {
   readonly lifetime?: SessionLifetime | undefined;
 }
 
-/** The rules of the `device` field. */
 export function device<Message extends WithDevice>(): FieldsOf<Device, Message> {
   return {
     id: [identifier("device.id", (m) => m.device?.id ?? "", { bytesMax: 128 })],

@@ -49,7 +49,6 @@ export function ownedSessionId<Message extends Owned>(
   ];
 }
 
-/** The rule of an optional tenant id. */
 export function ownTenant<Message>(
   field: string,
   read: (message: Message) => string,
@@ -57,7 +56,6 @@ export function ownTenant<Message>(
   return identifier(field, read, { bytesMax: TENANT_BYTES_MAX });
 }
 
-/** The rule of an optional session id. */
 export function sessionIdIfNamed<Message>(
   field: string,
   read: (message: Message) => string | undefined,

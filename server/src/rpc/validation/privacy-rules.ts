@@ -27,14 +27,12 @@ function subject<Message extends Subject>(): FieldsOf<Subject, Message> {
   };
 }
 
-/** The rules of ExportSubject. */
 export const EXPORT_SUBJECT_RULES = rulesOf<ExportSubjectRequest>({
   ...subject<ExportSubjectRequest>(),
   // The handler validates the page token when it parses it.
   pageToken: [],
 });
 
-/** The rules of EraseSubject. */
 export const ERASE_SUBJECT_RULES = rulesOf<EraseSubjectRequest>({
   ...subject<EraseSubjectRequest>(),
   reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, SENTENCE_BYTES)],

@@ -106,7 +106,6 @@ export function revokeTenantRules(nowMs: () => number): RuleTable<RevokeTenantSe
   });
 }
 
-/** The rules of BatchRevokeSessions. */
 export const BATCH_REVOKE_RULES = rulesOf<BatchRevokeSessionsRequest>({
   sessionIds: [
     itemCount("session_ids", (m) => m.sessionIds, REVOKED_IDS_MAX),

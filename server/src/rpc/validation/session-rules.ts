@@ -215,12 +215,10 @@ export const BATCH_RULES = rulesOf<BatchValidateSessionsRequest>({
   items: [itemCount("items", (m) => m.items, BATCH_ITEMS_MAX)],
 });
 
-/** The rules of TouchSessions as a whole. */
 export const TOUCH_RULES = rulesOf<TouchSessionsRequest>({
   items: [itemCount("items", (m) => m.items, TOUCH_ITEMS_MAX)],
 });
 
-/** The rules of each item of TouchSessions. */
 export const TOUCH_ITEM_RULES = rulesOf<TouchSessionsRequest_Item>({
   sessionId: [sessionId("items.session_id", (m) => m.sessionId)],
   tokenSha256: [
@@ -233,7 +231,6 @@ export const TOUCH_ITEM_RULES = rulesOf<TouchSessionsRequest_Item>({
   tenantId: [ownTenant("items.tenant_id", (m) => m.tenantId)],
 });
 
-/** The rules of GetSession. */
 export const GET_RULES = rulesOf<GetSessionRequest>({
   sessionId: [sessionId("session_id", (m) => m.sessionId)],
   ...owner<GetSessionRequest>(),
@@ -250,7 +247,6 @@ export const GET_RULES = rulesOf<GetSessionRequest>({
   includePrivate: [],
 });
 
-/** The rules of ListSessions. */
 export const LIST_RULES = rulesOf<ListSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   subject: [identifier("subject", (m) => m.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX })],
@@ -260,14 +256,12 @@ export const LIST_RULES = rulesOf<ListSessionsRequest>({
   deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BYTES)],
 });
 
-/** The rules of LookupSessions. */
 export const LOOKUP_RULES = rulesOf<LookupSessionsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
   clientId: [identifier("client_id", (m) => m.clientId, NAME_BYTES)],
   label: [freeText("label", (m) => m.label, { ...LABEL_BYTES, bytesMin: 1 })],
 });
 
-/** The rules of UpdateSession. */
 export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   sessionId: [
     sessionIdIfNamed("session_id", (m) => (m.ownedSessionId === "" ? m.sessionId : undefined)),
@@ -366,7 +360,6 @@ function withoutUnspecified(known: Readonly<Record<string, number>>): Record<str
   return Object.fromEntries(Object.entries(known).filter(([name]) => name !== "UNSPECIFIED"));
 }
 
-/** The rules of RecoverSession. */
 export const RECOVER_RULES = rulesOf<RecoverSessionRequest>({
   // A malformed token is not an error. The response has the outcome MALFORMED.
   recoveryToken: [],

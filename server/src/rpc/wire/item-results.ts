@@ -39,7 +39,6 @@ export function encodeBatchResponse(results: readonly ItemResult[]): Buffer {
   return encodeItems(results, BATCH_TAGS, 0);
 }
 
-/** Encodes a `StreamValidationsResponse`. */
 export function encodeStreamResponse(
   results: readonly ItemResult[],
   credit: number,

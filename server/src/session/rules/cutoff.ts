@@ -46,7 +46,6 @@ export interface IssuedSession {
   readonly createdAtMs: number;
 }
 
-/** True if the cutoff ends the session. */
 function isUnder(cutoff: Cutoff, session: IssuedSession): boolean {
   if (cutoff.createdBeforeMs !== undefined) {
     return session.createdAtMs < cutoff.createdBeforeMs;

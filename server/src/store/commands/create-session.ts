@@ -5,7 +5,6 @@ import type { StatedAuthentication } from "../../session/rules/checks.js";
 import type { Audited, IdempotentRequest, RequestIdReused } from "./common.js";
 import type { SessionRecord } from "./session-record.js";
 
-/** A session to create. */
 export interface CreateCommand extends Audited {
   /**
    * The id encodes the partition, which is the subject's, or an arbitrary one for an anonymous
@@ -89,7 +88,6 @@ export type CreateStep<Progress> =
       readonly progress: Progress;
     };
 
-/** The result of a creation. */
 export type CreateResult =
   | {
       readonly kind: "created";

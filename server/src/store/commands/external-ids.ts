@@ -76,7 +76,6 @@ export type ProviderIndexStep =
   /** Removes sessions. The list must not be empty. */
   | { readonly step: "remove"; readonly sessionIds: readonly string[] };
 
-/** The result of a step. */
 export interface ProviderIndexResult {
   /** True if, before the step, a logout at or after `issuedAtMs` was recorded. */
   readonly isLoggedOut: boolean;

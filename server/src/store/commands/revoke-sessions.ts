@@ -3,7 +3,6 @@ import type { Revision } from "../../session/revision.js";
 import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
 import type { ListCursor } from "./read-sessions.js";
 
-/** A command to revoke one session. */
 export interface RevokeCommand extends Audited, Conditional {
   readonly sessionId: string;
   /**
@@ -22,7 +21,6 @@ export interface RevokeCommand extends Audited, Conditional {
   readonly notifiesCaches?: boolean | undefined;
 }
 
-/** The result of a revocation. */
 export type RevokeResult =
   | {
       readonly kind: "revoked" | "already-revoked";

@@ -33,7 +33,6 @@ export interface RotateCommand extends Audited, Conditional {
   readonly eventId: string;
 }
 
-/** The result of a rotation. */
 export type RotateResult =
   | {
       readonly kind: "rotated";
@@ -74,7 +73,6 @@ export interface ReplaceCommand extends Audited {
   readonly eventId: string;
 }
 
-/** The result of a replacement. */
 export type ReplaceResult =
   /** The session was replaced by this successor, either now or in an earlier call. */
   | { readonly kind: "replaced"; readonly revision: Revision }

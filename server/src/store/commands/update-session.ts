@@ -27,7 +27,6 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly eventId: string;
 }
 
-/** The result of an update. */
 export type UpdateResult =
   | { readonly kind: "updated"; readonly record: SessionRecord; readonly revision: Revision }
   | { readonly kind: "version-conflict"; readonly version: number }

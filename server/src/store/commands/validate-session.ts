@@ -7,7 +7,6 @@ import type {
 } from "../../session/rules/checks.js";
 import type { SessionRecord } from "./session-record.js";
 
-/** A command to validate one token. */
 export interface ValidateCommand {
   readonly sessionId: string;
   /** SHA-256 of the token in lower-case hex. It is ignored if `tokenFamily` is set. */

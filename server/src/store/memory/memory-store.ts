@@ -61,7 +61,6 @@ import { touchSessions, validateSession } from "./validate-session.js";
  * although this one does so only after `close`.
  */
 
-/** The options of the memory store. */
 export interface MemoryStoreOptions extends StoreOptions {
   readonly clock: Clock;
   /**
@@ -94,7 +93,6 @@ interface MemoryStoreControl {
   recoveryDigest(sessionId: string): string | undefined;
 }
 
-/** A store in memory. */
 export interface MemoryStore extends Store {
   readonly control: MemoryStoreControl;
 }

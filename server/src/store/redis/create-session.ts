@@ -10,7 +10,6 @@ import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
 import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
-/** Creates a session. */
 export async function createSession(
   link: ScriptRunner,
   command: CreateCommand,

@@ -3,7 +3,6 @@ import { type Clock, systemClock } from "../../base/clock.js";
 /** The longest time that calls wait for the pull, in ms. It covers a whole search for a witness. */
 const WAIT_MAX_MS = 500;
 
-/** The dependencies of `PauseGate`. */
 interface PauseGateOptions {
   readonly clock: Clock;
   /** The time without any pull, successful or not, that counts as a pause, in ms. */

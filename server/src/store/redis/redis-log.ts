@@ -34,7 +34,6 @@ const DOWN_MS = 1000;
 /** With more concurrent revocations than this, a revocation no longer triggers its own pull. */
 const NOTIFYING_MAX = 4;
 
-/** The options of `RedisLog`. */
 interface LogOptions {
   readonly connections: RedisConnections;
   /** The staleness bound that this instance grants to clients, in ms. */

@@ -63,7 +63,6 @@ import { createValidate, touchSessions } from "./validate-session.js";
  * restored in the background.
  */
 
-/** The options of the Redis store. */
 export interface RedisStoreOptions extends StoreOptions, RepairSources {
   /** `redis[s]://…`, `redis[s]+sentinel://…` or `redis[s]+cluster://…`. */
   readonly url: string;

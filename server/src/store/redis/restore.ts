@@ -92,7 +92,6 @@ export async function applyJournals(
   return { ...restored, newestEventsMs };
 }
 
-/** Revokes every session. */
 export async function revokeEverything(options: RestoreOptions): Promise<Replication> {
   await readData(options);
   const eventId = randomBase62(22);

@@ -21,7 +21,6 @@ import {
 import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
 
-/** Revokes one session. */
 export async function revokeSession(
   link: ScriptRunner,
   command: RevokeCommand,

@@ -162,7 +162,6 @@ function matches(entry: AuditEntry, filter: AuditFilter | undefined): boolean {
   );
 }
 
-/** Counts the entries before an offset. */
 function countBefore(entries: readonly Held[], before: AuditOffset): number {
   let low = 0;
   let high = entries.length;

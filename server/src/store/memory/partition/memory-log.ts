@@ -47,7 +47,6 @@ export class MemoryLog {
     return this.#head;
   }
 
-  /** The number of events. */
   get size(): number {
     return this.#events.length;
   }

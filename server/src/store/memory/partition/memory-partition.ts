@@ -26,7 +26,6 @@ import { ReapQueue } from "./reap-queue.js";
 import { LabelIndex, SubjectIndex } from "./session-index.js";
 import { TenantCounts } from "./tenant-counts.js";
 
-/** The options of one partition. */
 interface PartitionOptions {
   readonly partition: number;
   readonly clock: Clock;
@@ -173,7 +172,6 @@ export class MemoryPartition {
     return kind === "current" || kind === "previous";
   }
 
-  /** Converts a record to the `SessionRecord` that the store returns. */
   snapshot(record: MemoryRecord, nowMs: number): SessionRecord {
     return toSessionRecord(record, this.statusOf(record, nowMs), nowMs);
   }

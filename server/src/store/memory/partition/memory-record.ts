@@ -107,7 +107,6 @@ export function isForeign(
   return !isOfTenant || !isOwner || !isHeld;
 }
 
-/** Converts a record to the `SessionRecord` that the store returns. */
 export function toSessionRecord(
   record: MemoryRecord,
   verdict: Verdict,

@@ -70,7 +70,6 @@ export class SubjectIndex {
     return this.#indexFrom({ createdAtMs: WAITING_FROM, sessionId: "" });
   }
 
-  /** Adds an id. */
   add(session: Indexed): void {
     const entry = listCursorOf(session);
     this.#entries.splice(this.#indexFrom(entry), 0, entry);

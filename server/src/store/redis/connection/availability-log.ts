@@ -186,7 +186,6 @@ export class ConnectionState {
     this.#state.connectionUp();
   }
 
-  /** Records that a script succeeded in a partition. */
   recordSuccess(script: ScriptName, partition: number): void {
     const key = script === PULL ? partition : script;
     const wasUnread = script === PULL && this.#unread.delete(partition);
@@ -195,7 +194,6 @@ export class ConnectionState {
     if ((wasUnread || hadProblem) && !this.#state.isDownWithoutReason) this.#state.report();
   }
 
-  /** Notes that a script failed in a partition. */
   failed(script: ScriptName, partition: number, reason: string): void {
     if (script !== PULL && (PASSING.has(reason) || !isRefusal(reason))) {
       return;

@@ -31,7 +31,6 @@ const DELAY_MIN_MS = 20;
  */
 const DELAY_MAX_MS = 80;
 
-/** The dependencies of `ClusterMoves`. */
 interface MoveOptions {
   readonly client: ScriptClient;
   readonly clock: Clock;

@@ -13,7 +13,6 @@ import type { RedisTarget } from "./redis-url.js";
 import { Sentinels, type SentinelsOptions } from "./sentinels.js";
 import { CONNECT_TIMEOUT_MS, socketOpener } from "./socket.js";
 
-/** The options of a connection. */
 export interface ConnectionOptions {
   /** The name of the connection in Redis's CLIENT LIST. */
   readonly name: string;

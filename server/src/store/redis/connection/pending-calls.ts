@@ -13,14 +13,12 @@ import type { Clock, Timer } from "../../../base/clock.js";
  * overdue reply arrives, and new calls are rejected without being sent.
  */
 
-/** The options of `Outstanding`. */
 interface OutstandingOptions {
   readonly clock: Clock;
   /** The timeout for callers, in ms. */
   readonly waitMaxMs: number;
 }
 
-/** A call that was sent. */
 interface SentCall {
   /**
    * Identifies the ordered queue of replies that the call is in. Cluster nodes reply independently

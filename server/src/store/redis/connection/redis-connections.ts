@@ -38,7 +38,6 @@ interface RedisConnectionsOptions extends Omit<
   readonly onNodes: () => void;
 }
 
-/** The connections to Redis. */
 export class RedisConnections {
   /** The connection for everything except revocations. */
   readonly calls: ScriptRunner;

@@ -58,7 +58,6 @@ const CLOCK_RATE_ERROR = 0.001;
 /** The Pub/Sub message of a probe. It names no partition, so it triggers no pull. */
 const NO_PARTITION = "-";
 
-/** A replication requirement. */
 interface ReplicaRequirement {
   readonly replicas: number;
   /** The longest time for which a replaced primary's replies are still trusted, in ms. */

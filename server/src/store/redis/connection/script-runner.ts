@@ -70,7 +70,6 @@ const OPENING: ReadonlySet<ScriptName> = new Set([
 /** Returns a fallback reply for a Redis error code, or undefined if there is no fallback. */
 type Fallback = (code: string) => Promise<Reply> | undefined;
 
-/** The options of a link. */
 export interface LinkOptions {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
@@ -94,7 +93,6 @@ export interface LinkOptions {
   readonly onDenied: () => void;
 }
 
-/** A call of a script in a partition. */
 export interface LinkCall extends ScriptCall {
   readonly partition: number;
   /** The action for error messages, such as "validate a token". */
@@ -175,7 +173,6 @@ export class ScriptRunner {
     return this.#disconnects;
   }
 
-  /** True if there is a connection. */
   get isConnected(): boolean {
     return this.#client.status === "ready";
   }

@@ -37,7 +37,6 @@ const OUTDATED =
   "The majority of the Sentinels keeps naming a Redis primary with a lower epoch than the previous " +
   "one. Coatcheck follows them, but that node may have outdated data. Check the Sentinels";
 
-/** The dependencies of `Sentinels`. */
 export interface SentinelsOptions {
   readonly credentials: () => RedisCredentials;
   /** Resolves to false if a Redis node does not reply, or has become a Redis replica. */

@@ -52,7 +52,6 @@ interface Missing {
   readonly features: readonly string[];
 }
 
-/** A permission that the store uses. */
 interface Need {
   readonly name: string;
   /** The ACL rule that grants it. */

@@ -16,7 +16,6 @@ import { findLost, type ReplayTarget, track } from "./track-journal.js";
 /** The time until a replay is repeated if part of a journal could not be read, in ms. */
 const RETRY_MS = 60_000;
 
-/** The dependencies of `JournalReplay`. */
 interface ReplayOptions {
   readonly directories: readonly JournalDirectory[];
   readonly clock: Clock;
@@ -25,7 +24,6 @@ interface ReplayOptions {
   readonly onReplayed: (partition: number, replayed: number) => void;
 }
 
-/** A running replay. */
 interface Target extends ReplayTarget {
   /** The number of replayed events that had an effect, or undefined while none was lost. */
   replayed?: number;

@@ -60,7 +60,6 @@ export interface RepairSources {
   readonly otherJournals?: readonly JournalDirectory[];
 }
 
-/** The options of `LossRepair`. */
 interface RepairOptions extends RepairSources, StoreOptions {
   readonly namespace: string;
   readonly clock: Clock;

@@ -27,7 +27,6 @@ const ROUND_MS = 50;
 /** The pause after a round that failed, in ms. */
 const RETRY_MS = 20;
 
-/** The dependencies of `ReplicaWaits`. */
 interface ReplicaWaitsOptions {
   readonly keys: KeySpace;
   /** The declared Redis replicas, if any. */
@@ -42,7 +41,6 @@ interface Wait {
   readonly resolve: (result: Replication) => void;
 }
 
-/** The results of one round. */
 interface Round {
   /** The head of the log in each partition that was read. */
   readonly heads: ReadonlyMap<number, Revision>;

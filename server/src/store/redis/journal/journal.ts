@@ -42,7 +42,6 @@ const INCOMPLETE =
   "The revocation journal is incomplete. Revocations still work, but restoring an earlier " +
   "backup of Redis could bring revoked sessions back";
 
-/** The options of `Journal`. */
 interface JournalOptions {
   readonly directory: JournalDirectory;
   readonly bytesMax: number;

@@ -18,7 +18,6 @@ const WAITING_LENGTH_MAX = 4 * SEGMENT_BYTES;
 
 const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_WRONLY } = constants;
 
-/** The dependencies of `SegmentWriter`. */
 interface WriterOptions {
   readonly directory: JournalDirectory;
   readonly clock: Clock;

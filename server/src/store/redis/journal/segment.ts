@@ -85,18 +85,15 @@ export function importLane(partition: number): number {
   return PARTITION_COUNT + partition;
 }
 
-/** Encodes an event as a line. */
 export function eventLine({ revision, atMs, effect }: JournalEvent): string {
   const { partition, generation, sequence } = revision;
   return toLine(`${partition} ${generation} ${sequence} ${atMs} ${JSON.stringify(effect)}`);
 }
 
-/** Encodes the state as a line. */
 export function stateLine(state: JournalState): string {
   return toLine(STATE + JSON.stringify(state));
 }
 
-/** Encodes a receipt as a line. */
 export function receiptLine(receipt: Receipt): string {
   return toLine(RECEIPT + JSON.stringify(receipt));
 }

@@ -88,7 +88,6 @@ export function decodeOutcome(code: number | undefined): ValidationOutcome {
   return outcome;
 }
 
-/** Decodes the name of an outcome. */
 export function parseOutcome(text: string): ValidationOutcome {
   return decodeOutcome(OUTCOMES.findIndex((outcome) => outcome === text));
 }
@@ -108,7 +107,6 @@ export function encodeState(state: SessionRecord["state"]): number {
   return STATES.indexOf(state);
 }
 
-/** Decodes a packed record. */
 export function decodeRecord(sessionId: string, packed: Buffer): SessionRecord {
   return readRecord(sessionId, new PackedReader(packed));
 }

@@ -12,7 +12,6 @@ export class PackedReader {
     this.#bytes = bytes;
   }
 
-  /** Reads one byte. */
   byte(): number {
     const value = this.#bytes.readUInt8(this.#offset);
     this.#offset += 1;

@@ -59,7 +59,6 @@ export const SCRIPT_NAMES = [
   "validate_session",
 ] as const;
 
-/** The name of a script. */
 export type ScriptName = (typeof SCRIPT_NAMES)[number];
 
 /** A connection on which the scripts are defined. */

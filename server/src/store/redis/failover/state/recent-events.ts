@@ -23,7 +23,6 @@ export interface RememberedEvent {
   readonly untilMs: number;
 }
 
-/** The options of `RecentEvents`. */
 interface EventMemoryOptions {
   readonly clock: Clock;
   /** The time for which an event is remembered, in ms. */

@@ -15,7 +15,6 @@ export interface WrittenMapping {
   readonly effect: object;
 }
 
-/** The options of `ImportMemory`. */
 interface ImportMemoryOptions {
   readonly clock: Clock;
   /** The time for which a mapping is remembered, in ms. */
