@@ -42,8 +42,8 @@ async function main(): Promise<void> {
   queueConsole();
   const config = readOrExit();
   const log = createProcessLog(config.logLevel);
-  for (const doubt of readEnvironmentWarnings()) {
-    log.warn({ doubt }, "an environment variable has an invalid value and is ignored");
+  for (const warning of readEnvironmentWarnings()) {
+    log.warn({ doubt: warning }, "an environment variable has an invalid value and is ignored");
   }
   let authority: Authority;
   try {
@@ -55,7 +55,7 @@ async function main(): Promise<void> {
   process.on("SIGHUP", () => {
     authority.reload();
   });
-  const started = {
+  const bannerInfo = {
     address: authority.address,
     version: SERVER_VERSION,
     config,
@@ -63,8 +63,8 @@ async function main(): Promise<void> {
     isFromSource: import.meta.filename.endsWith(".ts"),
     isColoured: process.stdout.isTTY,
   };
-  logStartWarnings(started, log);
-  stdout.write(formatBanner(started));
+  logStartWarnings(bannerInfo, log);
+  stdout.write(formatBanner(bannerInfo));
 }
 
 function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptions {
@@ -103,13 +103,10 @@ function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptio
 
 function exitCodeOf(error: unknown): number {
   if (error instanceof UnsafeRedisError) return 4;
-  return isMistake(error) ? 2 : 1;
+  return isConfigurationError(error) ? 2 : 1;
 }
 
-/**
- * True if the start failed because of invalid configuration, and not because of a runtime fault.
- */
-function isMistake(error: unknown): boolean {
+function isConfigurationError(error: unknown): boolean {
   return (
     error instanceof ConfigurationFileError ||
     error instanceof CertificateError ||

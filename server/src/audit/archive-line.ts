@@ -4,7 +4,7 @@ import { z } from "zod";
 import type { Keyring } from "../session/cipher.js";
 import { decryptSessionData, keyIdOf } from "../session/codec/encrypted-data.js";
 import type { SessionRecord } from "../store/commands/session-record.js";
-import { nameOf } from "./audit-file.js";
+import { toSnakeCase } from "./audit-file.js";
 
 const LINE = z.looseObject({ session_id: z.string().optional(), encrypted: z.string().optional() });
 
@@ -15,7 +15,7 @@ export function formatEnded(record: SessionRecord): string {
   const fields = {
     session_id: record.sessionId,
     state: record.state,
-    reason: nameOf(record.state === "expired" ? expiry : (end?.reason ?? "unspecified")),
+    reason: toSnakeCase(record.state === "expired" ? expiry : (end?.reason ?? "unspecified")),
     initiating_entity: end?.initiatingEntity === "unspecified" ? "" : end?.initiatingEntity,
     reason_user: end?.reasonUser,
     created_at: new Date(record.createdAtMs),
@@ -23,7 +23,7 @@ export function formatEnded(record: SessionRecord): string {
     ended_at: end && new Date(end.atMs),
     recorded_uses: record.recordedUses,
     version: record.version,
-    ...factsOf(record),
+    ...sessionFields(record),
   };
   return JSON.stringify(
     Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== "")),
@@ -39,25 +39,25 @@ export function decryptLine(keyring: Keyring, line: string): string | undefined 
     const { encrypted, ...rest } = LINE.parse(JSON.parse(line));
     if (encrypted === undefined) return line;
     const stored = { sessionId: rest.session_id ?? "", data: Buffer.from(encrypted, "base64") };
-    const facts = decryptSessionData(keyring, stored);
+    const data = decryptSessionData(keyring, stored);
     return (
-      facts &&
-      JSON.stringify({ ...rest, attributes: Object.fromEntries(Session.decode(facts).attributes) })
+      data &&
+      JSON.stringify({ ...rest, attributes: Object.fromEntries(Session.decode(data).attributes) })
     );
   } catch {
     return undefined;
   }
 }
 
-function factsOf({ data: facts }: SessionRecord): Readonly<Record<string, unknown>> {
+function sessionFields({ data }: SessionRecord): Readonly<Record<string, unknown>> {
   let session: Session;
   try {
-    session = Session.decode(facts);
+    session = Session.decode(data);
   } catch {
     // A damaged record must not block the export of the records after it.
-    return { unreadable: facts.toString("base64") };
+    return { unreadable: data.toString("base64") };
   }
-  const keyId = keyIdOf(facts);
+  const keyId = keyIdOf(data);
   const { device, authenticatedAt } = session;
   return {
     tenant_id: session.tenantId,
@@ -76,6 +76,6 @@ function factsOf({ data: facts }: SessionRecord): Readonly<Record<string, unknow
     replaces_session_id: session.replacesSessionId,
     ...(keyId === undefined
       ? { attributes: Object.fromEntries(session.attributes) }
-      : { key_id: keyId, encrypted: facts.toString("base64") }),
+      : { key_id: keyId, encrypted: data.toString("base64") }),
   };
 }

@@ -47,7 +47,7 @@ function formatEntry(entry: AuditEntry): string {
     tenant_id: entry.tenantId,
     subject: entry.subject,
     session_id: entry.sessionId,
-    reason: entry.reason === "unspecified" ? "" : nameOf(entry.reason),
+    reason: entry.reason === "unspecified" ? "" : toSnakeCase(entry.reason),
     initiating_entity: entry.initiatingEntity === "unspecified" ? "" : entry.initiatingEntity,
     reason_admin: entry.reasonAdmin,
     revision: revision && `${revision.partition}/${revision.generation}-${revision.sequence}`,
@@ -57,6 +57,6 @@ function formatEntry(entry: AuditEntry): string {
 }
 
 /** Converts a kebab-case name, such as "user-logout", to snake_case, as in the gRPC API. */
-export function nameOf(word: string): string {
+export function toSnakeCase(word: string): string {
   return word.replaceAll("-", "_");
 }

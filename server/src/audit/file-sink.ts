@@ -21,8 +21,8 @@ const MISSED_LINE_MS = 10_000;
 /** The maximum consecutive batches from one feed, so that a busy feed cannot starve others. */
 const TURN_BATCHES_MAX = 10;
 
-/** How a feed's turn ended. `away` means that the store failed, which is logged elsewhere. */
-type TurnEnd = "empty" | "more" | "away";
+/** How a feed's turn ended. A store failure is logged elsewhere. */
+type TurnResult = "empty" | "more" | "store-failed";
 
 /** Lines to be written. */
 export interface LineBatch {
@@ -75,7 +75,7 @@ export class FileSink {
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
   #written = 0;
-  #trouble: string | undefined;
+  #problem: string | undefined;
   #missed = 0;
   #missedLogged = 0;
   #missedLoggedAtMs = -Infinity;
@@ -83,12 +83,12 @@ export class FileSink {
   constructor(options: FileSinkOptions) {
     this.#options = options;
     this.#file = new LineFile(options.path);
-    this.#state = new StateReporter(options.clock, ({ problem: trouble }) => {
-      if (trouble === undefined) {
+    this.#state = new StateReporter(options.clock, ({ problem }) => {
+      if (problem === undefined) {
         options.log.info({}, `${options.words.whole} is now being written to its file`);
       } else {
         options.log.error(
-          { reason: trouble },
+          { reason: problem },
           `cannot write ${options.words.whole} to its file; retrying every ${RETRY_MS / 1000} ` +
             "s. Check the path, its permissions and free disk space, or the reader of a pipe",
         );
@@ -108,7 +108,7 @@ export class FileSink {
 
   /** True from a failed write until this or another instance has exported the backlog. */
   get isFailing(): boolean {
-    return this.#trouble !== undefined;
+    return this.#problem !== undefined;
   }
 
   /**
@@ -152,13 +152,13 @@ export class FileSink {
     try {
       // Open the file even without entries, so that a missing directory is reported early.
       await this.#append([]);
-      const ends = new Set<TurnEnd>();
+      const results = new Set<TurnResult>();
       do {
-        ends.clear();
-        for (const feed of this.#options.feeds) ends.add(await this.#writeFeed(feed));
+        results.clear();
+        for (const feed of this.#options.feeds) results.add(await this.#writeFeed(feed));
         this.#logMissed();
-      } while (ends.has("more"));
-      if (!ends.has("away")) this.#note(undefined);
+      } while (results.has("more"));
+      if (!results.has("store-failed")) this.#setProblem(undefined);
     } catch {
       // Nothing is lost: the next round begins where this one ended.
       this.#logMissed();
@@ -166,21 +166,21 @@ export class FileSink {
   }
 
   /** Writes up to `TURN_BATCHES_MAX` batches of one feed. */
-  async #writeFeed(feed: Feed): Promise<TurnEnd> {
+  async #writeFeed(feed: Feed): Promise<TurnResult> {
     const { partition, stream } = feed;
     const batches = feed.read({ exporter: this.#exporter, claimMs: CLAIM_MS });
-    for (let taken = 0; ; taken += 1) {
+    for (let batchCount = 0; ; batchCount += 1) {
       let next: IteratorResult<LineBatch, void>;
       try {
         next = await batches.next();
       } catch {
-        return "away";
+        return "store-failed";
       }
       if (next.done === true) {
         return "empty";
       }
       // This read acknowledged the previous batch. The store will return the current one again.
-      if (taken === TURN_BATCHES_MAX) return "more";
+      if (batchCount === TURN_BATCHES_MAX) return "more";
       const { lines, missed } = next.value;
       // Record a gap in the file too, so that it is visible without the server log.
       const gap = missed === 0 ? [] : [JSON.stringify({ missed, partition, stream })];
@@ -194,14 +194,14 @@ export class FileSink {
     try {
       await this.#file.append(lines);
     } catch (error) {
-      this.#note(codeOf(error));
+      this.#setProblem(codeOf(error));
       throw error;
     }
   }
 
-  #note(trouble: string | undefined): void {
-    this.#trouble = trouble;
-    this.#state.record(trouble);
+  #setProblem(problem: string | undefined): void {
+    this.#problem = problem;
+    this.#state.record(problem);
   }
 
   /** Logs the number of missed entries, at most every ten seconds. */

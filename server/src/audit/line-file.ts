@@ -48,7 +48,7 @@ export class LineFile {
       const { size } = await file.stat();
       // An empty file may be new, and the store forgets the lines once they are written.
       if (size === 0) await syncDirectory(dirname(await realpath(this.#path)));
-      const start = size > 0 && (await endsInLine(file, size)) ? "\n" : "";
+      const start = size > 0 && (await endsMidLine(file, size)) ? "\n" : "";
       await file.writeFile(`${start}${printableJson(lines.join("\n"))}\n`);
       await file.datasync();
     } finally {
@@ -57,8 +57,7 @@ export class LineFile {
   }
 }
 
-/** Returns true if the file does not end with a newline. */
-async function endsInLine(file: FileHandle, size: number): Promise<boolean> {
+async function endsMidLine(file: FileHandle, size: number): Promise<boolean> {
   const { buffer } = await file.read({ buffer: Buffer.alloc(1), position: size - 1 });
   return buffer[0] !== LINE_END;
 }

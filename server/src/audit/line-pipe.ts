@@ -18,7 +18,7 @@ const { O_NOCTTY, O_NONBLOCK, O_WRONLY } = constants;
 export class LinePipe {
   readonly inode: number;
   readonly #file: FileHandle;
-  #endsInLine = false;
+  #endsMidLine = false;
 
   private constructor(file: FileHandle, inode: number) {
     this.#file = file;
@@ -34,10 +34,10 @@ export class LinePipe {
   async append(lines: readonly string[]): Promise<void> {
     // A pipe takes a short write whole, so other writers cannot split a line that is written alone.
     for (const line of lines) {
-      let bytes = Buffer.from(`${this.#endsInLine ? "\n" : ""}${line}\n`);
+      let bytes = Buffer.from(`${this.#endsMidLine ? "\n" : ""}${line}\n`);
       while (bytes.length > 0) {
         bytes = bytes.subarray(await this.#writeSome(bytes));
-        this.#endsInLine = bytes.length > 0;
+        this.#endsMidLine = bytes.length > 0;
       }
     }
   }

@@ -70,9 +70,9 @@ export interface AuthorityContext {
   readonly calls: PipelineContext;
   readonly validationStreams: ValidationStreamRegistry;
   /** Tracks the revocations that wait for their requested propagation level. */
-  readonly waits: PropagationWaiter;
+  readonly propagation: PropagationWaiter;
   readonly incidents: IncidentTracker;
-  readonly instances: SyncClientRegistry;
+  readonly syncClients: SyncClientRegistry;
   readonly hub: RevocationHub;
   readonly watchers: WatcherRegistry;
   readonly health: HealthService;
@@ -85,7 +85,7 @@ export interface AuthorityContext {
   readonly archiveFile: FileSink | undefined;
 }
 
-/** Builds the parts. Throws if the configuration or the certificates are invalid. */
+/** Throws if the configuration or the certificates are invalid. */
 export function createAuthorityContext(options: AuthorityOptions): AuthorityContext {
   const {
     clock = systemClock,
@@ -93,19 +93,19 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     maxStalenessMs = MAX_STALENESS_MS.default,
   } = options;
   const measurements = new Measurements();
-  const grants = new StreamReauthorizer();
+  const reauthorizer = new StreamReauthorizer();
   const settings = openSettings({
     path: options.configurationPath,
     text: options.configurationText,
     policies: options.policies ?? {},
     onChange: () => {
-      grants.recheck();
+      reauthorizer.recheck();
     },
     log,
   });
   const limits = limitsOf(settings.current, options.limits);
   const certificates = options.tls && new CertificateFiles(options.tls, log);
-  const store = (options.createStore ?? memoryStoreWithin(limits))({
+  const store = (options.createStore ?? memoryStoreFactory(limits))({
     maxStalenessMs,
     logRetention: limits.logEvents,
     logRetentionMs: limits.logRetentionMs,
@@ -120,20 +120,22 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     readOr(() => store.takeMinLatencyMs(), 0),
   );
   const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;
-  const calls = buildCalls({ log, settings, overloadControl, store, measurements }, grants, tracer);
+  const calls = buildPipeline(
+    { log, settings, overloadControl, store, measurements },
+    reauthorizer,
+    tracer,
+  );
   const watch = buildWatch({ clock, limits, store, maxStalenessMs }, options.watch);
   return {
-    ...{
-      clock,
-      log,
-      maxStalenessMs,
-      settings,
-      limits,
-      certificates,
-      store,
-      overloadControl,
-      calls,
-    },
+    clock,
+    log,
+    maxStalenessMs,
+    settings,
+    limits,
+    certificates,
+    store,
+    overloadControl,
+    calls,
     ...watch,
     startedAtMs: systemClock.monotonicMs(),
     validationStreams: new ValidationStreamRegistry({
@@ -141,11 +143,15 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
       limits,
       credit: (stream) => {
         const { budget } = overloadControl.backpressure;
-        budget.use(stream);
+        budget.markActive(stream);
         return Math.min(OUTSTANDING_MAX, budget.slotsOf(stream.callerKey));
       },
     }),
-    waits: new PropagationWaiter({ store, clock: systemClock, waitingMax: REVOCATION_WAITS_MAX }),
+    propagation: new PropagationWaiter({
+      store,
+      clock: systemClock,
+      waitingMax: REVOCATION_WAITS_MAX,
+    }),
     deployment: new DeploymentId(store),
     health: buildHealth({ clock, log, hub: watch.hub, store }),
     measurements,
@@ -180,26 +186,29 @@ function buildTracer({ tracedCallsMax: callsMax }: Limits): CallTracer {
 }
 
 /** Builds the authentication, admission control and instrumentation that wrap every handler. */
-function buildCalls(
+function buildPipeline(
   context: Pick<
     AuthorityContext,
     "log" | "settings" | "overloadControl" | "store" | "measurements"
   >,
-  grants: StreamReauthorizer,
+  reauthorizer: StreamReauthorizer,
   tracer: CallTracer | undefined,
 ): PipelineContext {
   const { log, settings, overloadControl, store, measurements } = context;
   // The callers are looked up on every call, because a reload can change them.
   const authentication = new Authentication(() => settings.current.callers);
-  const { claims: connections, shedder: overload } = overloadControl;
-  const trail = { clock: systemClock, log, authentication, trail: store.audit };
+  const { claims: connections, shedder } = overloadControl;
+  const auditorContext = { clock: systemClock, log, authentication, trail: store.audit };
   return {
     clock: systemClock,
     log,
-    admission: new AdmissionControl({ authentication, connections, overload }),
-    reauthorizer: grants,
-    deniedCalls: new DeniedCallAuditor(trail),
-    reportedMismatches: new DeniedCallAuditor({ ...trail, capacity: REPORTED_MISMATCH_CAPACITY }),
+    admission: new AdmissionControl({ authentication, connections, overload: shedder }),
+    reauthorizer,
+    deniedCalls: new DeniedCallAuditor(auditorContext),
+    reportedMismatches: new DeniedCallAuditor({
+      ...auditorContext,
+      capacity: REPORTED_MISMATCH_CAPACITY,
+    }),
     meter: measurements.calls,
     tracer,
   };
@@ -228,14 +237,14 @@ function buildHealth({
 }
 
 /**
- * Returns `otherwise` if `read` throws. Timers call this, and an error in a timer would stop the
+ * Returns `fallback` if `read` throws. Timers call this, and an error in a timer would stop the
  * process.
  */
-function readOr<Value>(read: () => Value, otherwise: Value): Value {
+function readOr<Value>(read: () => Value, fallback: Value): Value {
   try {
     return read();
   } catch {
-    return otherwise;
+    return fallback;
   }
 }
 
@@ -243,7 +252,7 @@ function readOr<Value>(read: () => Value, otherwise: Value): Value {
 function buildWatch(
   context: Pick<AuthorityContext, "clock" | "limits" | "store" | "maxStalenessMs">,
   overrides: AuthorityOptions["watch"],
-): Pick<AuthorityContext, "incidents" | "instances" | "hub" | "watchers"> {
+): Pick<AuthorityContext, "incidents" | "syncClients" | "hub" | "watchers"> {
   const { clock, limits, store, maxStalenessMs } = context;
   const incidents = new IncidentTracker(clock, maxStalenessMs);
   const watch = {
@@ -260,12 +269,12 @@ function buildWatch(
   };
   const hub = new RevocationHub({ ...watch, log: incidents.observe(store.log) });
   const watchers = new WatcherRegistry({ ...watch, hub });
-  const instances = new SyncClientRegistry(clock, watchers.isStreaming.bind(watchers));
-  return { incidents, instances, hub, watchers };
+  const syncClients = new SyncClientRegistry(clock, watchers.isStreaming.bind(watchers));
+  return { incidents, syncClients, hub, watchers };
 }
 
 /** Returns a factory for a memory store with the configured limits. */
-function memoryStoreWithin({
+function memoryStoreFactory({
   memorySessionsMax: sessionsMax,
   memoryRequestsMax: requestsMax,
 }: Limits): (options: MemoryStoreOptions) => MemoryStore {

@@ -47,7 +47,7 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
 
 /** Registers SessionService, RevocationService and AdminService. */
 function addServices(server: Server, context: AuthorityContext): void {
-  const { calls, store, counters, waits } = context;
+  const { calls, store, counters, propagation } = context;
   const revocations = revocationContext(context);
   const sessions = sessionContext(context);
   server.addService(catchDecodeErrors(sessionServiceDefinition), {
@@ -58,7 +58,7 @@ function addServices(server: Server, context: AuthorityContext): void {
       pipeline: calls,
       streams: context.validationStreams,
       queue: context.overloadControl.backpressure.queue,
-      overload: context.overloadControl.shedder,
+      shedder: context.overloadControl.shedder,
     }),
   });
   server.addService(
@@ -72,7 +72,7 @@ function addServices(server: Server, context: AuthorityContext): void {
         ...revocations,
         store,
         counters,
-        waits,
+        propagation,
         keyring: () => context.settings.current.keyring,
         rates: context.overloadControl.rates,
         retentionMs: () => longestRetentionMs(context),
@@ -107,7 +107,7 @@ function sessionContext(context: AuthorityContext): SessionContext {
     },
     tenantRules: (tenantId: string) => settings.current.tenants.get(tenantId),
     rateLimits: context.overloadControl.rates,
-    propagation: context.waits,
+    propagation: context.propagation,
     incidents: context.incidents,
     counters: context.counters,
     onMismatch: calls.deniedCalls.recordMismatch.bind(calls.deniedCalls),
@@ -123,7 +123,7 @@ function revocationContext(context: AuthorityContext): RevocationContext {
     clock: context.clock,
     maxStalenessMs: context.maxStalenessMs,
     incidents: context.incidents,
-    instances: context.instances,
+    syncClients: context.syncClients,
     streams: context.overloadControl.streams,
     deploymentId: () => context.deployment.read(),
     counters: context.revocationCounters,
@@ -134,22 +134,22 @@ const WATCH = RevocationServiceService.watchRevocations.path;
 
 /** Returns the checks that limit connections and calls before grpc-js processes them. */
 export function listenerContext({
-  overloadControl: guards,
+  overloadControl,
   limits,
   calls,
   clock,
 }: AuthorityContext): ListenerContext {
-  const { connections, heldBytes: held, metadata, backpressure, shedder: overload } = guards;
+  const { connections, heldBytes, metadata, backpressure, shedder } = overloadControl;
   return {
     connections,
-    heldBytes: held,
+    heldBytes,
     backpressure,
     clock,
     connectionsMax: limits.connectionsMax,
     headerBytesMax: HEADER_LIST_BYTES_MAX,
     isWatch: (path) => path === WATCH,
     refuse: refuseLargeMetadata(metadata, calls.meter),
-    shed: shedQueued(overload, calls.meter),
+    shed: shedQueued(shedder, calls.meter),
     kindOf: callKinds([
       sessionServiceDefinition,
       RevocationServiceService,

@@ -45,8 +45,8 @@ type ProcessKey = "memory" | "cpuSeconds" | "logLinesDropped";
 function readCounters(
   context: AuthorityContext,
 ): Omit<MetricsSnapshot, WatchKey | ProcessKey | "sizes" | "eventLoopUtilization"> {
-  const { counters, revocationCounters, measurements: measured, store } = context;
-  const condition = store.health();
+  const { counters, revocationCounters, measurements, store } = context;
+  const storeHealth = store.health();
   return {
     version: SERVER_VERSION,
     store: store.kind,
@@ -62,9 +62,9 @@ function readCounters(
     cacheRefusals: counters.cacheRefusals,
     sessionsCreated: counters.sessionsCreated,
     sessionsEnded: counters.ended,
-    sessionsRejected: measured.calls.rejected,
+    sessionsRejected: measurements.calls.rejected,
     recoveries: counters.recoveries,
-    callFailures: measured.calls.failures,
+    callFailures: measurements.calls.failures,
     limitRefusals: readLimitRefusals(context),
     callsShed: context.overloadControl.shedder.counters.shed,
     deniedCallsDropped:
@@ -74,26 +74,26 @@ function readCounters(
     archiveExported: context.archiveFile?.written ?? 0,
     archiveMissed: context.archiveFile?.missed ?? 0,
     archiveExportFails: context.archiveFile?.isFailing ?? false,
-    propagationWaits: new Map(Object.entries(context.waits.results)),
+    propagationWaits: new Map(Object.entries(context.propagation.results)),
     certificateExpiries: context.certificates?.current.expiries ?? new Map(),
     tracedCalls: context.calls.tracer?.traced ?? 0,
     eventsAppended: counters.eventsAppended,
     syncs: revocationCounters.syncs,
     staleAccepts: revocationCounters.staleAccepts,
-    storeIsConnected: condition.isConnected,
-    storeOpenPartitions: condition.openPartitions,
-    storeOutstanding: condition.outstanding,
-    storeBreaks: condition.disconnects,
-    storeEventsLost: condition.eventsLost,
-    storeEventsReasserted: condition.eventsReplayed,
-    storeUnfitChecks: condition.failedChecks,
-    storeWentBack: condition.rollbackEvidence ?? [],
-    journal: condition.journal,
+    storeIsConnected: storeHealth.isConnected,
+    storeOpenPartitions: storeHealth.openPartitions,
+    storeOutstanding: storeHealth.outstanding,
+    storeDisconnects: storeHealth.disconnects,
+    storeEventsLost: storeHealth.eventsLost,
+    storeEventsReasserted: storeHealth.eventsReplayed,
+    storeFailedChecks: storeHealth.failedChecks,
+    storeRollbackEvidence: storeHealth.rollbackEvidence ?? [],
+    journal: storeHealth.journal,
   };
 }
 
-function readLimitRefusals({ overloadControl: guards, watchers }: AuthorityContext): Counts {
-  return new Map([...guards.refusals, ["watchers_max", watchers.counters.refused]]);
+function readLimitRefusals({ overloadControl, watchers }: AuthorityContext): Counts {
+  return new Map([...overloadControl.refusals, ["watchers_max", watchers.counters.refused]]);
 }
 
 function readWatch({ hub, watchers }: AuthorityContext): Pick<MetricsSnapshot, WatchKey> {

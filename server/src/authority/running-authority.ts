@@ -96,16 +96,8 @@ export class RunningAuthority implements Authority {
    * Starts all components and listens. Rejects if binding the address or starting the store fails.
    */
   async start(listen: ListenAddress): Promise<void> {
-    const {
-      settings,
-      overloadControl: guards,
-      certificates,
-      store,
-      hub,
-      health,
-      log,
-      auditFile,
-    } = this.#context;
+    const { settings, overloadControl, certificates, store, hub, health, log, auditFile } =
+      this.#context;
     refuseExposure({
       listen,
       storeKind: store.kind,
@@ -116,7 +108,7 @@ export class RunningAuthority implements Authority {
     // Loading OpenTelemetry blocks the event loop, which running guards would mistake for overload.
     this.#export = await exportTelemetry(this.#context, this.#options);
     settings.start();
-    guards.start();
+    overloadControl.start();
     certificates?.start();
     try {
       await this.#serveHealth();
@@ -171,13 +163,13 @@ export class RunningAuthority implements Authority {
   }
 
   async #drain(): Promise<void> {
-    const { health, watchers, overloadControl: guards, waits, log } = this.#context;
+    const { health, watchers, overloadControl, propagation, log } = this.#context;
     const deadline = systemClock.monotonicMs() + DRAIN_MS_MAX;
-    log.info({ watchers: watchers.size, calls: guards.shedder.inFlight }, "draining");
+    log.info({ watchers: watchers.size, calls: overloadControl.shedder.inFlight }, "draining");
     health.drain();
     const reconnectMs = this.#options.drainReconnectMs ?? DRAIN_RECONNECT_MS;
     await waitWithDeadline(deadline, watchers.drain(reconnectMs));
-    waits.end();
+    propagation.end();
     const stopped = new Promise<void>((resolve) => {
       this.#server.tryShutdown(() => {
         resolve();
@@ -192,25 +184,17 @@ export class RunningAuthority implements Authority {
   /** Resolves when the last validation stream or unary call has had time to send its response. */
   async #waitForResponses(): Promise<void> {
     await this.#context.validationStreams.drain();
-    const { backpressure, shedder: overload } = this.#context.overloadControl;
+    const { backpressure, shedder } = this.#context.overloadControl;
     while (backpressure.queue.size > 0) await sleep(RESPONSE_GRACE_MS);
-    await overload.idle();
+    await shedder.idle();
     await sleep(RESPONSE_GRACE_MS);
   }
 
   async #close(): Promise<void> {
-    const {
-      settings,
-      overloadControl: guards,
-      certificates,
-      health,
-      watchers,
-      hub,
-      store,
-      auditFile,
-    } = this.#context;
+    const { settings, overloadControl, certificates, health, watchers, hub, store, auditFile } =
+      this.#context;
     settings.stop();
-    guards.stop();
+    overloadControl.stop();
     certificates?.stop();
     health.drain();
     watchers.close();

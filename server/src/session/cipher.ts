@@ -40,7 +40,7 @@ const TAG_BYTES = 16;
 
 /** Encrypts bytes so that they can be decrypted only for the same tenant and session id. */
 export function encrypt(key: KeyObject, owner: Owner, plain: Uint8Array): Buffer {
-  const { sessionKey, associated } = bind(key, owner);
+  const { sessionKey, associated } = deriveSessionKey(key, owner);
   const nonce = randomBytes(NONCE_BYTES);
   const cipher = createCipheriv(ALGORITHM, sessionKey, nonce).setAAD(associated);
   return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
@@ -51,7 +51,7 @@ export function encrypt(key: KeyObject, owner: Owner, plain: Uint8Array): Buffer
  * modified.
  */
 export function decrypt(key: KeyObject, owner: Owner, sealed: Buffer): Buffer | undefined {
-  const { sessionKey, associated } = bind(key, owner);
+  const { sessionKey, associated } = deriveSessionKey(key, owner);
   const nonce = sealed.subarray(0, NONCE_BYTES);
   try {
     const decipher = createDecipheriv(ALGORITHM, sessionKey, nonce, { authTagLength: TAG_BYTES });
@@ -64,7 +64,7 @@ export function decrypt(key: KeyObject, owner: Owner, sealed: Buffer): Buffer | 
   }
 }
 
-function bind(key: KeyObject, { tenantId, sessionId, isPrivate = false }: Owner) {
+function deriveSessionKey(key: KeyObject, { tenantId, sessionId, isPrivate = false }: Owner) {
   const purpose = isPrivate ? "private attributes" : "attributes";
   // The newline is an unambiguous separator, because neither id can contain a control character.
   const associated = Buffer.from(`coatcheck ${purpose} 1\n${tenantId}\n${sessionId}`);

@@ -78,9 +78,10 @@ export function findDeniedName(attribute: string, denied: DeniedNames): string |
 function isMention(attribute: string, denied: string): boolean {
   const words = wordsOf(attribute.split("/").at(-1) ?? "");
   const { length } = lettersOf(denied);
-  let [taken, count] = ["", 0];
-  for (; taken.length < length && words.length > 0; count += 1) taken = (words.pop() ?? "") + taken;
-  const prefix = taken.slice(0, Math.max(0, taken.length - length));
+  let [suffix, count] = ["", 0];
+  for (; suffix.length < length && words.length > 0; count += 1)
+    suffix = (words.pop() ?? "") + suffix;
+  const prefix = suffix.slice(0, Math.max(0, suffix.length - length));
   // The match is a coincidence across a word boundary, like `ssn` in `address_n`.
   if (prefix !== "" && count > denied.split(" ").length) return true;
   return STATEMENT.test([...words, prefix].join(" "));

@@ -52,8 +52,8 @@ import type { SessionTouch, ValidateCommand, ValidateReply } from "./commands/va
  * not ended, is not covered by a cutoff, and has reached neither deadline. Mutations require a live
  * session, except that `revoke` accepts any unrevoked record and `rewrite` any record.
  *
- * `commands/` defines the arguments and results of each operation. `test/store/contract/` tests this
- * contract against every implementation.
+ * `commands/` defines the arguments and results of each operation. `test/store/contract/` tests
+ * this contract against every implementation.
  */
 export interface SessionStore {
   /**
@@ -74,7 +74,7 @@ export interface SessionStore {
    */
   touch(
     partition: number,
-    uses: readonly SessionTouch[],
+    touches: readonly SessionTouch[],
     tenantIds?: readonly string[],
   ): Promise<readonly ValidationOutcome[]>;
   /**

@@ -14,7 +14,7 @@ const REFUSALS = [StoreUnavailableError, StoreFullError, StoreBehindError, Unsup
  * Awaits a later step of a call that has already changed something. A store error is converted to
  * "outcome unknown", because it must not claim that nothing was applied (R5).
  */
-export async function afterFirstWrite<Answer>(step: Promise<Answer>): Promise<Answer> {
+export async function afterFirstWrite<Result>(step: Promise<Result>): Promise<Result> {
   try {
     return await step;
   } catch (error) {

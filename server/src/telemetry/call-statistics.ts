@@ -16,12 +16,12 @@ interface FinishedCall {
 
 const CREATE = "coatcheck.v1.SessionService/CreateSession";
 
-/** The status codes that count as a rejected session, unless the reason is `REPEAT`. */
+/** The status codes that count as a rejected session, unless the reason is `SUPERSEDED_RETRY`. */
 const REFUSALS: ReadonlySet<status> = new Set([
   status.RESOURCE_EXHAUSTED,
   status.FAILED_PRECONDITION,
 ]);
-const REPEAT = "REQUEST_SUPERSEDED";
+const SUPERSEDED_RETRY = "REQUEST_SUPERSEDED";
 
 /** Counts calls by how they ended, and how long they took. */
 export class CallStatistics {
@@ -44,7 +44,7 @@ export class CallStatistics {
     const reasons = this.failures.get(method) ?? new Map<string, number>();
     this.failures.set(method, reasons);
     countOne(reasons, reason);
-    if (method === CREATE && REFUSALS.has(code) && reason !== REPEAT) {
+    if (method === CREATE && REFUSALS.has(code) && reason !== SUPERSEDED_RETRY) {
       countOne(this.rejected, reason);
     }
   }

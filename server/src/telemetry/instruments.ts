@@ -112,7 +112,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: ["partition"],
     meaning:
       "How far the Redis clock is behind the time that Coatcheck uses for session deadlines in this partition. A value above 0 means that the Redis clock was set back. Coatcheck's own time keeps advancing, so sessions still expire",
-    read: ({ sizes }) => byPartition(sizes, ({ clockAheadMs: aheadMs }) => aheadMs / 1_000),
+    read: ({ sizes }) => byPartition(sizes, ({ clockAheadMs }) => clockAheadMs / 1_000),
   },
   {
     name: "coatcheck_sessions_kept",
@@ -121,7 +121,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: ["partition"],
     meaning:
       "Session records in the store, including ended sessions that the reaper has not deleted yet",
-    read: ({ sizes }) => byPartition(sizes, ({ storedSessions: keptSessions }) => keptSessions),
+    read: ({ sizes }) => byPartition(sizes, ({ storedSessions }) => storedSessions),
   },
   {
     name: "coatcheck_sessions_active_peak",
@@ -267,7 +267,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: ["partition", "stream"],
     meaning:
       "Audit entries evicted before the end of `audit_retention` because the audit trail was full",
-    read: ({ sizes }) => byAuditStream(sizes, ({ evicted: displaced }) => displaced),
+    read: ({ sizes }) => byAuditStream(sizes, ({ evicted }) => evicted),
   },
   {
     name: "coatcheck_audit_missed_total",
@@ -309,7 +309,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: ["source"],
     meaning:
       "Load as a fraction of its limit, for each source: `calls` (calls in flight), `weight` (their estimated cost), `event_loop` (event loop delay) and `store` (the wait for Redis). Load shedding starts when any source reaches 0.5",
-    read: ({ loadRatios: loadShares }) => byLabel(loadShares),
+    read: ({ loadRatios }) => byLabel(loadRatios),
   },
   {
     name: "coatcheck_queue_delay_seconds",
@@ -526,7 +526,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     unit: "{break}",
     labels: [],
     meaning: "Times that a Redis connection broke or moved to another Redis server",
-    read: ({ storeBreaks }) => [[storeBreaks]],
+    read: ({ storeDisconnects }) => [[storeDisconnects]],
   },
   {
     name: "coatcheck_store_events_lost_total",
@@ -553,8 +553,11 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: ["history"],
     meaning:
       "1 for an hour after this instance found [evidence](../operations/backup.md#when-redis-went-back) that Redis went back to older data",
-    read: ({ storeWentBack }) =>
-      ROLLBACK_EVIDENCE.map((history) => [Number(storeWentBack.includes(history)), history]),
+    read: ({ storeRollbackEvidence }) =>
+      ROLLBACK_EVIDENCE.map((history) => [
+        Number(storeRollbackEvidence.includes(history)),
+        history,
+      ]),
   },
   {
     name: "coatcheck_journal_incomplete",
@@ -588,7 +591,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: [],
     meaning:
       "Safety checks of `coatcheck doctor` that Redis failed when this instance last ran them. The log names the checks",
-    read: ({ storeUnfitChecks }) => [[storeUnfitChecks.length]],
+    read: ({ storeFailedChecks }) => [[storeFailedChecks.length]],
   },
   {
     name: "coatcheck_ready",

@@ -72,11 +72,11 @@ export interface MetricsSnapshot {
   readonly storeIsConnected: boolean;
   readonly storeOpenPartitions: number;
   readonly storeOutstanding: number;
-  readonly storeBreaks: number;
+  readonly storeDisconnects: number;
   readonly storeEventsLost: number;
   readonly storeEventsReasserted: number;
-  readonly storeUnfitChecks: readonly string[];
-  readonly storeWentBack: readonly RollbackEvidence[];
+  readonly storeFailedChecks: readonly string[];
+  readonly storeRollbackEvidence: readonly RollbackEvidence[];
   /** Undefined without a revocation journal. */
   readonly journal: JournalHealth | undefined;
   readonly memory: Counts;

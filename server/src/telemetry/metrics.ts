@@ -45,7 +45,7 @@ export function createMetrics(source: MetricsSource): Metrics {
 /** Creates a metric producer. "with-values" omits empty metrics, which OTLP receivers reject. */
 export function createProducer(
   source: MetricsSource,
-  which: "all" | "with-values",
+  selection: "all" | "with-values",
 ): MetricProducer {
   return {
     collect: async (): Promise<CollectionResult> => {
@@ -62,7 +62,7 @@ export function createProducer(
           durationBuckets(snapshot.sizes).map((value) => ({ ...times, attributes: {}, value })),
         ),
         ...OBSERVED_INSTRUMENTS.map((instrument) => observation(instrument, snapshot, times)),
-      ].filter(({ dataPoints }) => which === "all" || dataPoints.length > 0);
+      ].filter(({ dataPoints }) => selection === "all" || dataPoints.length > 0);
       return {
         resourceMetrics: {
           resource: emptyResource(),

@@ -16,8 +16,8 @@ export function idleBuckets(sizes: readonly PartitionSize[]): Sample[] {
   return [...AGE_BOUNDS_SECONDS, Infinity].map((seconds): Sample => {
     let sessions = 0;
     for (const { idleSamplesMs, liveSessions } of sizes) {
-      const within = idleSamplesMs.filter((idleMs) => idleMs <= 1_000 * seconds).length;
-      if (within > 0) sessions += (liveSessions * within) / idleSamplesMs.length;
+      const samplesInBucket = idleSamplesMs.filter((idleMs) => idleMs <= 1_000 * seconds).length;
+      if (samplesInBucket > 0) sessions += (liveSessions * samplesInBucket) / idleSamplesMs.length;
     }
     return [Math.round(sessions), seconds === Infinity ? "+Inf" : String(seconds)];
   });
@@ -28,11 +28,9 @@ export function idleBuckets(sizes: readonly PartitionSize[]): Sample[] {
  */
 export function durationBuckets(sizes: readonly PartitionSize[]): Histogram[] {
   if (sizes.length < PARTITION_COUNT) return [];
-  const all = sizes
-    .map(({ lifetimes: lasted }) => lasted)
-    .reduce(addCounts, new Map<string, number>());
+  const all = sizes.map(({ lifetimes }) => lifetimes).reduce(addCounts, new Map<string, number>());
   const counts = LIFETIME_BUCKETS.map((name) => all.get(name) ?? 0);
-  const count = counts.reduce((sum, some) => sum + some, 0);
+  const count = counts.reduce((sum, value) => sum + value, 0);
   return [
     {
       buckets: { boundaries: [...AGE_BOUNDS_SECONDS], counts },

@@ -131,14 +131,14 @@ export class Connections {
   }
 
   #evictionCandidate(): Connection | undefined {
-    let most = 0;
+    let largestCount = 0;
     let oldest: Connection | undefined;
     for (const fromAddress of this.#unclaimed.values()) {
       const [first] = fromAddress;
-      if (first === undefined || fromAddress.size < most) continue;
+      if (first === undefined || fromAddress.size < largestCount) continue;
       const isOlder = oldest === undefined || first.sequence < oldest.sequence;
-      if (fromAddress.size > most || isOlder) oldest = first;
-      most = fromAddress.size;
+      if (fromAddress.size > largestCount || isOlder) oldest = first;
+      largestCount = fromAddress.size;
     }
     return oldest;
   }

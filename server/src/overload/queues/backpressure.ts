@@ -75,10 +75,9 @@ export class Backpressure {
   readonly #clock: Clock;
   readonly #streamLimits = new Map<ServerHttp2Session, StreamLimit>();
   /** The limits that each sample checks for a raise. */
-  readonly #lowered = new Set<StreamLimit>();
+  readonly #loweredLimits = new Set<StreamLimit>();
   #outstanding = 0;
-  /** The number of samples since the last one that saw a flood. */
-  #calmSamples = Infinity;
+  #samplesSinceFlood = Infinity;
 
   constructor(limits: BackpressureLimits, clock: Clock) {
     this.#limits = limits;
@@ -146,10 +145,10 @@ export class Backpressure {
     const { queueDelayTargetMs, storeWaitMaxMs } = this.#limits;
     const ownRatio = Math.max(this.queue.delayMs, eventLoopMs) / queueDelayTargetMs;
     this.budget.adapt(Math.max(ownRatio, storeMs / (storeWaitMaxMs * STORE_FRACTION)));
-    this.#calmSamples += 1;
-    for (const limit of this.#lowered) {
+    this.#samplesSinceFlood += 1;
+    for (const limit of this.#loweredLimits) {
       this.#advertise(limit, false);
-      if (!limit.isLowered) this.#lowered.delete(limit);
+      if (!limit.isLowered) this.#loweredLimits.delete(limit);
     }
   }
 
@@ -172,27 +171,27 @@ export class Backpressure {
     // The connection may have been limited as an idle one.
     if (kind !== "budgeted" && !carried.budgeted && !carried.others) limit.restore();
     carried[kind === "budgeted" ? kind : "others"] = true;
-    if (kind === "budgeted") this.budget.use(limit);
+    if (kind === "budgeted") this.budget.markActive(limit);
     const isFlood = this.#outstanding >= FLOOD_CALLS;
-    if (isFlood && this.#calmSamples > 0) this.#onFlood();
+    if (isFlood && this.#samplesSinceFlood > 0) this.#onFlood();
     this.#advertise(limit, kind === "budgeted" && (isFlood || limit.isFull));
-    if (limit.isLowered) this.#lowered.add(limit);
+    if (limit.isLowered) this.#loweredLimits.add(limit);
   }
 
   /**
-   * A flood can delay the next sample by a second, so this does not wait for it. When a flood begins,
-   * the connections that seem idle may have any number of unread calls. Once their limits are
-   * lowered, HTTP/2 refuses the surplus without creating a stream for it.
+   * A flood can delay the next sample by a second, so this does not wait for it. When a flood
+   * begins, the connections that seem idle may have any number of unread calls. Once their limits
+   * are lowered, HTTP/2 refuses the surplus without creating a stream for it.
    */
   #onFlood(): void {
     this.budget.divide();
-    if (this.#calmSamples > 1 && this.#limits.queueDelayTargetMs > 0) {
+    if (this.#samplesSinceFlood > 1 && this.#limits.queueDelayTargetMs > 0) {
       const slots = Math.floor(FLOOD_CALLS / this.#streamLimits.size);
       for (const limit of this.#streamLimits.values()) {
         if (limit.open.budgeted === 0 && !limit.carried.others) limit.lower(slots);
       }
     }
-    this.#calmSamples = 0;
+    this.#samplesSinceFlood = 0;
   }
 
   /** A client that cancels calls is not paused, because that would delay its calls further. */

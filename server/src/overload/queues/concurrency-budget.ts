@@ -90,7 +90,7 @@ export class ConcurrencyBudget {
   }
 
   /** Records that a consumer has started work. */
-  use(consumer: Consumer): void {
+  markActive(consumer: Consumer): void {
     if (this.#isEnabled) this.#active.set(consumer, this.#samples);
   }
 
@@ -113,15 +113,15 @@ export class ConcurrencyBudget {
       else outstanding += consumer.outstanding;
     }
     const isLate = delayRatio > 1;
-    const isCalm = delayRatio < 0.5;
+    const isDelayLow = delayRatio < 0.5;
     if (isLate && this.#wasLate) {
       this.#size = Math.min(this.#size, Math.max(BUDGET_MIN, outstanding / delayRatio));
-    } else if (isCalm) {
+    } else if (isDelayLow) {
       this.#size = Math.min(this.#max, this.#size * GROWTH);
     }
     this.#wasLate = isLate;
     // A distant Redis never gives a calm sample, so a mostly unused budget also allows a rise.
-    this.divide(isCalm || outstanding < this.#size / 2);
+    this.divide(isDelayLow || outstanding < this.#size / 2);
   }
 
   /** Divides the budget by what the consumers have in progress. Slots rise only if `mayRaise`. */
@@ -144,8 +144,8 @@ export class ConcurrencyBudget {
     this.#throttled = 0;
     for (const [caller, each] of demands) {
       const before = this.#slots.get(caller) ?? Infinity;
-      const most = mayRaise ? Math.ceil(before * SLOTS_GROWTH) : before;
-      const slots = Math.min(most, toSlots(fairShare(perCaller, each)));
+      const slotsMax = mayRaise ? Math.ceil(before * SLOTS_GROWTH) : before;
+      const slots = Math.min(slotsMax, toSlots(fairShare(perCaller, each)));
       this.#slots.set(caller, slots);
       this.#throttled += each.filter((demand) => demand > slots).length;
     }

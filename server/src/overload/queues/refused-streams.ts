@@ -20,7 +20,9 @@ const ALLOWANCE = 400;
 export class RefusedStreams {
   #count = 0;
   #lastId = -1;
-  /** Only a gap that begins at or before this id counts. Clients also skip the ids of unsent calls. */
+  /**
+   * Only a gap that begins at or before this id counts. Clients also skip the ids of unsent calls.
+   */
   #untilId = Infinity;
 
   constructor(session: ServerHttp2Session) {
@@ -37,8 +39,7 @@ export class RefusedStreams {
     });
   }
 
-  /** The number of further refusals that the connection can afford. */
-  get affordable(): number {
+  get remainingAllowance(): number {
     return Math.max(0, ALLOWANCE - this.#count);
   }
 

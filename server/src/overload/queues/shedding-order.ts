@@ -2,11 +2,12 @@
  * Defines the order in which calls are shed under overload. Read-only lookups are shed first.
  * Revocations are shed last, and only at full capacity.
  *
- * Two assignments in methods.ts need explanation. Syncs are shed after validations because a Sync
- * renews an SDK's lease. Without a lease, the SDK sends every validation to the authority, which
- * worsens the overload. Syncs are still shed before revocations, because any validator can send
- * unlimited Syncs and revocations must get through. Rotations are shed together with validations,
- * because a rejected login leaves a fixated token valid no longer than a login that was never sent.
+ * Two assignments in method-table.ts need explanation. Syncs are shed after validations because a
+ * Sync renews an SDK's lease. Without a lease, the SDK sends every validation to the authority,
+ * which worsens the overload. Syncs are still shed before revocations, because any validator can
+ * send unlimited Syncs and revocations must get through. Rotations are shed together with
+ * validations, because a rejected login leaves a fixated token valid no longer than a login that
+ * was never sent.
  */
 
 /** The classes of calls, in the order they are shed. */

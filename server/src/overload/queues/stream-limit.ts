@@ -51,8 +51,8 @@ export class StreamLimit implements Consumer {
   }
 
   /**
-   * The key under which the connection takes turns in the call queue. Connections that may be paused
-   * wait long, so they queue apart from the same caller's validation streams and SDK calls.
+   * The key under which the connection takes turns in the call queue. Connections that may be
+   * paused wait long, so they queue apart from the same caller's validation streams and SDK calls.
    */
   get queueKey(): string {
     return this.carried.others ? this.callerKey : `${this.callerKey}\0unary`;
@@ -72,11 +72,11 @@ export class StreamLimit implements Consumer {
   /** Advertises the limit that allows `slots` budgeted calls. It is lowered only if `mayLower`. */
   advertise(slots: number, mayLower: boolean): void {
     const { priority, "long-lived": longLived } = this.open;
-    const wanted = Math.max(longLived + 1, Math.min(this.#max, longLived + priority + slots));
+    const targetLimit = Math.max(longLived + 1, Math.min(this.#max, longLived + priority + slots));
     // Each slot that is taken away can refuse one stream in transit.
     const limit = this.isFull
-      ? wanted
-      : Math.max(wanted, this.#advertised - this.#refused.affordable);
+      ? targetLimit
+      : Math.max(targetLimit, this.#advertised - this.#refused.remainingAllowance);
     if (limit === this.#advertised || (limit < this.#advertised && !mayLower)) return;
     // Node destroys a connection that has ten unacknowledged SETTINGS frames.
     if (!this.#session.pendingSettingsAck) this.#send(limit);

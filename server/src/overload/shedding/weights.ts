@@ -6,10 +6,10 @@ import { requestSize } from "../../rpc/validation/decode-errors.js";
  * validation. The in-flight limits count weight, so a batch of 256 tokens takes the capacity of 256
  * validations.
  *
- * The fractions in methods.ts are based on the Redis script times from `npm run bench:scripts`. A
- * batch item, a touch and a page entry each take a third to a half of the time of a single
- * validation. A batch item still weighs 1, because its response carries the whole session. A page
- * entry weighs 0.5, because most pages are shorter than the requested size.
+ * The fractions in method-table.ts are based on the Redis script times from `npm run
+ * bench:scripts`. A batch item, a touch and a page entry each take a third to a half of the time of
+ * a single validation. A batch item still weighs 1, because its response carries the whole session.
+ * A page entry weighs 0.5, because most pages are shorter than the requested size.
  *
  * A large request also has a minimum weight that is proportional to its size.
  */
@@ -33,11 +33,13 @@ export function callWeight(path: string, request: unknown): number {
     return 1;
   }
   const weight =
-    typeof row === "number" ? row : row.each * countOf(Reflect.get(request, row.of), row.otherwise);
-  const heavier = Math.ceil(
+    typeof row === "number"
+      ? row
+      : row.each * countOf(Reflect.get(request, row.of), row.defaultCount);
+  const adjustedWeight = Math.ceil(
     Math.max(weight + extraReadWeight(request), requestSize(request) / BYTES_PER_WEIGHT),
   );
-  return Math.min(Math.max(1, heavier), WEIGHT_MAX);
+  return Math.min(Math.max(1, adjustedWeight), WEIGHT_MAX);
 }
 
 /** Returns the weight of the optional extra reads that a request asks for. */
@@ -48,10 +50,10 @@ function extraReadWeight(request: object): number {
   return Reflect.get(request, "anyTenant") === undefined ? 0 : 1;
 }
 
-/** Returns the length of a list or a requested page size, or `otherwise` if there is neither. */
-function countOf(value: unknown, otherwise = PAGE_SIZE_DEFAULT): number {
+/** Returns the length of a list or a requested page size, or `defaultCount` if there is neither. */
+function countOf(value: unknown, defaultCount = PAGE_SIZE_DEFAULT): number {
   if (Array.isArray(value)) {
     return value.length;
   }
-  return typeof value === "number" && value > 0 ? value : otherwise;
+  return typeof value === "number" && value > 0 ? value : defaultCount;
 }

@@ -54,34 +54,34 @@ interface FrameSource {
 
 /** Builds one message within the limits on events and bytes. */
 export function assembleFrame(source: FrameSource, codec: WatchCodec): EventFrame {
-  const chosen: Uint8Array[] = [];
+  const events: Uint8Array[] = [];
   let bytes = 0;
-  let covered = source.announced;
+  let coveredThrough = source.announced;
   for (const entry of source.entries) {
     if (source.filter.admits(entry)) {
-      const full =
-        chosen.length === FRAME_EVENTS_MAX ||
-        (chosen.length > 0 && bytes + entry.bytes.length > FRAME_BYTES_MAX);
-      if (full) {
-        return frameOf(source.announced, covered, { chosen, codec });
+      const isFull =
+        events.length === FRAME_EVENTS_MAX ||
+        (events.length > 0 && bytes + entry.bytes.length > FRAME_BYTES_MAX);
+      if (isFull) {
+        return frameOf(source.announced, coveredThrough, { events, codec });
       }
-      chosen.push(entry.bytes);
+      events.push(entry.bytes);
       bytes += entry.bytes.length;
     }
-    covered = entry.revision;
+    coveredThrough = entry.revision;
   }
-  return frameOf(source.announced, source.through, { chosen, codec });
+  return frameOf(source.announced, source.through, { events, codec });
 }
 
 function frameOf(
   fromExclusive: Revision,
   through: Revision,
-  { chosen, codec }: { readonly chosen: readonly Uint8Array[]; readonly codec: WatchCodec },
+  { events, codec }: { readonly events: readonly Uint8Array[]; readonly codec: WatchCodec },
 ): EventFrame {
   return {
     through,
-    events: chosen.length,
-    bytes: chosen.length === 0 ? undefined : codec.batch({ fromExclusive, through }, chosen),
+    events: events.length,
+    bytes: events.length === 0 ? undefined : codec.batch({ fromExclusive, through }, events),
   };
 }
 

@@ -47,7 +47,7 @@ export class EventRing {
   }
 
   /** True if `revision` is the one right after the head. */
-  continues(revision: Revision): boolean {
+  isNext(revision: Revision): boolean {
     return (
       revision.generation === this.#head.generation && revision.sequence === this.#head.sequence + 1
     );
@@ -55,7 +55,7 @@ export class EventRing {
 
   /** Appends an event. Throws unless it directly follows the head. */
   append(entry: RingEntry): void {
-    if (!this.continues(entry.revision)) {
+    if (!this.isNext(entry.revision)) {
       throw new Error(
         `Cannot append event ${entry.revision.sequence} to the ring buffer of partition ` +
           `${this.#head.partition}: expected event ${this.#head.sequence + 1} of generation ` +
@@ -71,7 +71,7 @@ export class EventRing {
   }
 
   /** Evicts the events up to the time `dueMs`. Returns true if there were any. */
-  age(dueMs: number): boolean {
+  evictUpTo(dueMs: number): boolean {
     const { size } = this;
     while (this.size > 0) {
       const slot = (this.#start.sequence + 1) % this.#slots.length;

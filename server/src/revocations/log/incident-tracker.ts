@@ -23,7 +23,7 @@ import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
  */
 export const INCIDENT_MODE_MAX_AGE_MS = 500;
 
-interface Recorded {
+interface RecordedMode {
   readonly mode: IncidentMode;
   readonly untilMs: number;
 }
@@ -32,7 +32,7 @@ interface Recorded {
 export class IncidentTracker {
   readonly #clock: Clock;
   readonly #maxStalenessMs: number;
-  readonly #recorded = new Map<number, Recorded>();
+  readonly #recorded = new Map<number, RecordedMode>();
   // The latest pull applied per partition, because pulls can complete out of order.
   readonly #recordedPulls = new Map<number, number>();
   #pulls = 0;
@@ -46,7 +46,7 @@ export class IncidentTracker {
 
   /** The staleness bound to grant, in ms. It is 0 if caching is stopped. */
   get maxStalenessMs(): number {
-    return this.#running().reduce(
+    return this.#activeModes().reduce(
       (bound, { mode }) =>
         mode.stopCaching ? 0 : Math.min(bound, mode.maxStalenessMs ?? this.#maxStalenessMs),
       this.#maxStalenessMs,
@@ -57,29 +57,29 @@ export class IncidentTracker {
   get allowsCaching(): boolean {
     const ageMs = this.#clock.monotonicMs() - this.#receivedAtMs;
     return (
-      ageMs <= INCIDENT_MODE_MAX_AGE_MS && !this.#running().some(({ mode }) => mode.stopCaching)
+      ageMs <= INCIDENT_MODE_MAX_AGE_MS && !this.#activeModes().some(({ mode }) => mode.stopCaching)
     );
   }
 
   /** The remaining time for which session creation is paused, in ms, or 0 if it is allowed. */
   get creationStoppedForMs(): number {
-    const stops = this.#running().filter(({ mode }) => mode.stopCreating);
+    const creationStops = this.#activeModes().filter(({ mode }) => mode.stopCreating);
     const nowMs = this.#clock.monotonicMs();
-    return Math.max(0, ...stops.map(({ untilMs }) => untilMs - nowMs));
+    return Math.max(0, ...creationStops.map(({ untilMs }) => untilMs - nowMs));
   }
 
   /** The active mode, combined over all partitions, or undefined if there is none. */
   get mode(): IncidentMode | undefined {
-    const running = this.#running();
-    if (running.length === 0) {
+    const activeModes = this.#activeModes();
+    if (activeModes.length === 0) {
       return undefined;
     }
     const nowMs = this.#clock.monotonicMs();
     return {
       maxStalenessMs: this.maxStalenessMs,
-      stopCaching: running.some(({ mode }) => mode.stopCaching),
+      stopCaching: activeModes.some(({ mode }) => mode.stopCaching),
       stopCreating: this.creationStoppedForMs > 0,
-      leftMs: Math.max(...running.map(({ untilMs }) => untilMs - nowMs)),
+      leftMs: Math.max(...activeModes.map(({ untilMs }) => untilMs - nowMs)),
     };
   }
 
@@ -118,13 +118,13 @@ export class IncidentTracker {
   }
 
   /** Returns the unexpired modes. It runs on every validation, so the empty case must be cheap. */
-  #running(): readonly Recorded[] {
+  #activeModes(): readonly RecordedMode[] {
     if (this.#recorded.size === 0) {
-      return QUIET;
+      return NO_MODES;
     }
     const nowMs = this.#clock.monotonicMs();
     return [...this.#recorded.values()].filter(({ untilMs }) => nowMs < untilMs);
   }
 }
 
-const QUIET: readonly Recorded[] = [];
+const NO_MODES: readonly RecordedMode[] = [];

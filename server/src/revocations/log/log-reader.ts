@@ -57,16 +57,16 @@ export class LogReader {
    */
   async read(cursor: Revision, caller: string): Promise<LogPage> {
     const key = `${cursor.generation}-${cursor.sequence}`;
-    const shared = this.#reads.get(key);
-    if (shared !== undefined) {
-      return await shared.page;
+    const sharedRead = this.#reads.get(key);
+    if (sharedRead !== undefined) {
+      return await sharedRead.page;
     }
     const { size } = this.#reads;
-    const own = [...this.#reads.values()].filter((read) => read.caller === caller).length;
-    if (own >= READS_MAX - size) {
+    const callerReads = [...this.#reads.values()].filter((read) => read.caller === caller).length;
+    if (callerReads >= READS_MAX - size) {
       throw new StoreUnavailableError(
         `Cannot read the log of partition ${this.#partition}: too many concurrent reads ` +
-          `(${size} of at most ${READS_MAX}, ${own} of them for this caller)`,
+          `(${size} of at most ${READS_MAX}, ${callerReads} of them for this caller)`,
         "no",
       );
     }
@@ -78,7 +78,7 @@ export class LogReader {
   }
 
   /** Drops the cached pages that have an event up to the time `dueMs`. Returns true if any had. */
-  age(dueMs: number): boolean {
+  evictUpTo(dueMs: number): boolean {
     const { length } = this.#pages;
     this.#pages = this.#pages.filter(({ entries }) => (entries[0]?.atMs ?? Infinity) > dueMs);
     return this.#pages.length < length;

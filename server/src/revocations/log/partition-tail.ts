@@ -106,9 +106,9 @@ export class PartitionTail {
     return this.#puller.freshHead();
   }
 
-  /** Abandons a pull that has been pending for `silentMs`. Its late result is ignored. */
-  abandonStalledPull(silentMs: number): void {
-    this.#puller.abandonStalledPull(silentMs);
+  /** Abandons a pull that has been pending for `timeoutMs`. Its late result is ignored. */
+  abandonStalledPull(timeoutMs: number): void {
+    this.#puller.abandonStalledPull(timeoutMs);
   }
 
   /**
@@ -174,7 +174,7 @@ export class PartitionTail {
           "was already read",
       );
     }
-    this.#age();
+    this.#evictExpired();
     const before = this.#ring?.head;
     const ring = this.#extend(result);
     this.#logHead = result.head;
@@ -189,11 +189,11 @@ export class PartitionTail {
    * Forgets events that are older than the log's retention, so that no client is sent a name that
    * the store has deleted. A wrong clock is harmless, because the store then decides.
    */
-  #age(): void {
+  #evictExpired(): void {
     const { clock, options } = this.#context;
     const dueMs = clock.wallMs() - options.logRetentionMs;
-    const hasAgedPages = this.#reader.age(dueMs);
-    if (this.#ring?.age(dueMs) === true || hasAgedPages) this.#frames = new FrameCache();
+    const hasEvictedPages = this.#reader.evictUpTo(dueMs);
+    if (this.#ring?.evictUpTo(dueMs) === true || hasEvictedPages) this.#frames = new FrameCache();
   }
 
   #extend(result: PullResult): EventRing {

@@ -20,7 +20,7 @@
  */
 
 /** The fields that all states except `stopped` have. */
-interface Started {
+interface PullHistory {
   /** The number of pulls started, and so the number of the last one. */
   readonly pulls: number;
   /** The start time of the last pull that served callers, in ms. */
@@ -32,20 +32,20 @@ interface Started {
  *
  * - `idle`: no pull is in flight or requested.
  * - `spacing`: callers are waiting, and their pull starts at `startsAtMs`.
- * - `pulling`: a pull is in flight. `isCalled` means that callers wait for the next pull, and
+ * - `pulling`: a pull is in flight. `hasCallers` means that callers wait for the next pull, and
  *   `isUpdateWanted` means that the next pull starts immediately.
  * - `stopped`: there will be no more pulls.
  */
 export type PullQueue =
-  | (Started & { readonly kind: "idle" })
-  | (Started & { readonly kind: "spacing"; readonly startsAtMs: number })
+  | (PullHistory & { readonly kind: "idle" })
+  | (PullHistory & { readonly kind: "spacing"; readonly startsAtMs: number })
   | Pulling
   | { readonly kind: "stopped" };
 
-type Pulling = Started & {
+type Pulling = PullHistory & {
   readonly kind: "pulling";
   readonly startedAtMs: number;
-  readonly isCalled: boolean;
+  readonly hasCallers: boolean;
   readonly isUpdateWanted: boolean;
 };
 
@@ -86,9 +86,9 @@ export function pullInFlight(queue: PullQueue): number | undefined {
   return queue.kind === "pulling" ? queue.pulls : undefined;
 }
 
-/** True if the pull in flight has been pending for at least `silentMs`. */
-export function isSilent(queue: PullQueue, silentMs: number, nowMs: number): boolean {
-  return queue.kind === "pulling" && nowMs - queue.startedAtMs >= silentMs;
+/** True if the pull in flight has been pending for at least `timeoutMs`. */
+export function isStalled(queue: PullQueue, timeoutMs: number, nowMs: number): boolean {
+  return queue.kind === "pulling" && nowMs - queue.startedAtMs >= timeoutMs;
 }
 
 /** Returns the queue after an event. If `pullInFlight` has a new number, start that pull. */
@@ -125,17 +125,17 @@ type Running = Exclude<PullQueue, { kind: "stopped" }>;
 function afterCall(queue: Running, timing: PullTiming): PullQueue {
   switch (queue.kind) {
     case "idle":
-      return space(queue, timing);
+      return startOrDefer(queue, timing);
     case "spacing":
       return queue;
     case "pulling":
-      return { ...queue, isCalled: true };
+      return { ...queue, hasCallers: true };
   }
 }
 
 function afterResponse(queue: Pulling, hasMore: boolean, timing: PullTiming): PullQueue {
   return queue.isUpdateWanted || hasMore
-    ? start(queue, queue.isCalled, timing)
+    ? start(queue, queue.hasCallers, timing)
     : afterPull(queue, timing);
 }
 
@@ -144,11 +144,11 @@ function afterResponse(queue: Pulling, hasMore: boolean, timing: PullTiming): Pu
  */
 function afterPull(queue: Pulling, timing: PullTiming): PullQueue {
   const { pulls, lastCalledAtMs } = queue;
-  return queue.isCalled ? space(queue, timing) : { kind: "idle", pulls, lastCalledAtMs };
+  return queue.hasCallers ? startOrDefer(queue, timing) : { kind: "idle", pulls, lastCalledAtMs };
 }
 
 /** Starts a pull for waiting callers, or defers it until the spacing has elapsed. */
-function space({ pulls, lastCalledAtMs }: Started, timing: PullTiming): PullQueue {
+function startOrDefer({ pulls, lastCalledAtMs }: PullHistory, timing: PullTiming): PullQueue {
   const startsAtMs = lastCalledAtMs + timing.spacingMs;
   return startsAtMs <= timing.nowMs
     ? start({ pulls, lastCalledAtMs }, true, timing)
@@ -156,16 +156,16 @@ function space({ pulls, lastCalledAtMs }: Started, timing: PullTiming): PullQueu
 }
 
 function start(
-  { pulls, lastCalledAtMs }: Started,
-  isCalled: boolean,
+  { pulls, lastCalledAtMs }: PullHistory,
+  hasCallers: boolean,
   { nowMs }: PullTiming,
 ): PullQueue {
   return {
     kind: "pulling",
     pulls: pulls + 1,
-    lastCalledAtMs: isCalled ? nowMs : lastCalledAtMs,
+    lastCalledAtMs: hasCallers ? nowMs : lastCalledAtMs,
     startedAtMs: nowMs,
-    isCalled: false,
+    hasCallers: false,
     isUpdateWanted: false,
   };
 }

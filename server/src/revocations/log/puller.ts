@@ -5,7 +5,7 @@ import type { PullResult } from "../../store/revocation-log.js";
 import { StoreUnavailableError } from "../../store/store-error.js";
 import {
   servingPull,
-  isSilent,
+  isStalled,
   nextQueue,
   NO_PULLS,
   type PullQueue,
@@ -51,13 +51,13 @@ export class Puller {
     this.#partition = partition;
     this.#context = context;
     this.#alarm = new Alarm(context.clock, () => {
-      this.#move({ kind: "spaced" });
+      this.#transition({ kind: "spaced" });
     });
   }
 
   /** Asks for a pull that starts after this call. */
   request(): void {
-    this.#move({ kind: "request" });
+    this.#transition({ kind: "request" });
   }
 
   /** Returns the log's head from a pull that starts after this call. Rejects if that pull fails. */
@@ -68,27 +68,30 @@ export class Puller {
     }
     const waiter = this.#waiters.get(pull) ?? createWaiter();
     this.#waiters.set(pull, waiter);
-    this.#move({ kind: "call" });
+    this.#transition({ kind: "call" });
     return waiter.promise;
   }
 
-  /** Abandons a pull that has been pending for `silentMs`. Its late result is ignored. */
-  abandonStalledPull(silentMs: number): void {
+  /** Abandons a pull that has been pending for `timeoutMs`. Its late result is ignored. */
+  abandonStalledPull(timeoutMs: number): void {
     const pull = pullInFlight(this.#queue);
-    if (pull !== undefined && isSilent(this.#queue, silentMs, this.#context.clock.monotonicMs())) {
-      this.#onFailure(pull, this.#unavailable(`the store did not respond within ${silentMs} ms`));
+    if (
+      pull !== undefined &&
+      isStalled(this.#queue, timeoutMs, this.#context.clock.monotonicMs())
+    ) {
+      this.#onFailure(pull, this.#unavailable(`the store did not respond within ${timeoutMs} ms`));
     }
   }
 
   /** Stops pulling and rejects all waiters with `StoreUnavailableError`. */
   stop(): void {
-    this.#move({ kind: "stop" });
+    this.#transition({ kind: "stop" });
     for (const pull of this.#waiters.keys()) {
       this.#takeWaiter(pull)?.reject(this.#unavailable("the authority instance is shutting down"));
     }
   }
 
-  #move(event: PullQueueEvent): void {
+  #transition(event: PullQueueEvent): void {
     const { clock, spacingMs } = this.#context;
     const before = pullInFlight(this.#queue);
     this.#queue = nextQueue(this.#queue, event, { nowMs: clock.monotonicMs(), spacingMs });
@@ -127,7 +130,7 @@ export class Puller {
       return;
     }
     this.#takeWaiter(pull)?.resolve(update.head);
-    this.#move({ kind: "answered", pull, hasMore: update.hasMore });
+    this.#transition({ kind: "answered", pull, hasMore: update.hasMore });
   }
 
   #onFailure(pull: number, error: unknown): void {
@@ -136,7 +139,7 @@ export class Puller {
     }
     this.#context.counters.pullsFailed += 1;
     this.#takeWaiter(pull)?.reject(error);
-    this.#move({ kind: "failed", pull });
+    this.#transition({ kind: "failed", pull });
   }
 
   #takeWaiter(pull: number): Waiter | undefined {

@@ -103,7 +103,7 @@ export class RevocationHub {
    * its pull fails or takes longer than `timeoutMs`.
    */
   async freshHeads(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
-    return await collect(
+    return await collectWithTimeout(
       this.tails.map(async (tail) => await tail.freshHead()),
       { clock: this.#context.clock, timeoutMs },
     );
@@ -139,13 +139,13 @@ export class RevocationHub {
  * Collects the results by index until all promises have settled or `timeoutMs` has elapsed.
  * Rejected and late promises are omitted.
  */
-export async function collect<Value>(
+export async function collectWithTimeout<Value>(
   promises: readonly Promise<Value>[],
   { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number },
 ): Promise<ReadonlyMap<number, Value>> {
   const results = new Map<number, Value>();
-  let missing = promises.length;
-  if (missing === 0) {
+  let pendingCount = promises.length;
+  if (pendingCount === 0) {
     return results;
   }
   await new Promise<void>((resolve) => {
@@ -157,8 +157,8 @@ export async function collect<Value>(
         })
         .catch(() => undefined)
         .finally(() => {
-          missing -= 1;
-          if (missing === 0) {
+          pendingCount -= 1;
+          if (pendingCount === 0) {
             timer.cancel();
             resolve();
           }

@@ -121,7 +121,7 @@ function progress(cursors: readonly PartitionCursor[]): StreamMessage {
 /** Collects events from the partitions in round-robin order until the message is full. */
 function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: number): NextStep {
   const changes: CursorChange[] = [];
-  const context: BatchPart[] = [];
+  const parts: BatchPart[] = [];
   let events = 0;
   let bytes = 0;
   let readAtMs = Infinity;
@@ -129,7 +129,7 @@ function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: numbe
     const partition = (state.nextPartition + offset) % PARTITION_COUNT;
     const cursor = state.cursors[partition];
     const tail = tails[partition];
-    if (cursor === undefined || tail === undefined || isAtRest(cursor, tail)) continue;
+    if (cursor === undefined || tail === undefined || canSkipScan(cursor, tail)) continue;
     const scan = scanPartition(cursor, tail, { filter: state.filter, nowMs });
     if (scan.cursor !== cursor) {
       changes.push({ partition, cursor: scan.cursor });
@@ -137,13 +137,13 @@ function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: numbe
     if (scan.batch !== undefined) {
       events += scan.batch.events;
       bytes += scan.batch.bytes.length;
-      if (context.length > 0 && (events > FRAME_EVENTS_MAX || bytes > FRAME_BYTES_MAX)) break;
-      context.push(scan.batch);
+      if (parts.length > 0 && (events > FRAME_EVENTS_MAX || bytes > FRAME_BYTES_MAX)) break;
+      parts.push(scan.batch);
     }
     readAtMs = Math.min(readAtMs, scan.readAtMs ?? Infinity);
   }
-  return context.length > 0
-    ? { kind: "say", message: { kind: "batch", context }, changes }
+  return parts.length > 0
+    ? { kind: "say", message: { kind: "batch", context: parts }, changes }
     : afterScan(state, { changes, readAtMs, nowMs });
 }
 
@@ -172,7 +172,7 @@ function afterScan(
 }
 
 /** True if the partition needs no scan. Most partitions do not, so this check must be cheap. */
-function isAtRest(cursor: PartitionCursor, { ring }: TailView): boolean {
+function canSkipScan(cursor: PartitionCursor, { ring }: TailView): boolean {
   switch (cursor.kind) {
     case "absent":
       return false;

@@ -21,8 +21,8 @@ import type { CloseCause } from "./watcher-types.js";
  * A stream's cursor in one partition.
  *
  * - `absent`: the stream does not follow the partition yet. It joins at the client's revision,
- *   `named`, once the tail has reached it. Without one, it joins at the tail's head once that is
- *   known. `aheadSinceMs` is when the client was first found to be ahead of the tail.
+ *   `clientRevision`, once the tail has reached it. Without one, it joins at the tail's head once
+ *   that is known. `aheadSinceMs` is when the client was first found to be ahead of the tail.
  * - `following`: the client has been sent everything up to `announced`, and the log has been
  *   scanned up to `scanned`. They differ if events were filtered out, and the range of the next
  *   batch or Progress covers the difference. After a failed log read, `readAfterMs` is the earliest
@@ -36,7 +36,7 @@ export type PartitionCursor = AbsentCursor | FollowingCursor | ReadingCursor | R
 /** The cursor of a partition that the stream has not joined yet. */
 interface AbsentCursor {
   readonly kind: "absent";
-  readonly named: Revision | undefined;
+  readonly clientRevision: Revision | undefined;
   readonly aheadSinceMs: number | undefined;
 }
 
@@ -128,7 +128,7 @@ export function createStreamState(start: {
     maxStalenessMs: start.maxStalenessMs,
     cursors: Array.from({ length: PARTITION_COUNT }, (_, partition) => ({
       kind: "absent",
-      named: start.position.get(partition),
+      clientRevision: start.position.get(partition),
       aheadSinceMs: undefined,
     })),
     phase: { kind: "opening" },
@@ -162,7 +162,7 @@ export function joinTail(
   if (ring === undefined) {
     return cursor;
   }
-  const at = cursor.named ?? ring.head;
+  const at = cursor.clientRevision ?? ring.head;
   if (ring.locate(at) === "after") {
     return cursor.aheadSinceMs === undefined ? { ...cursor, aheadSinceMs: nowMs } : cursor;
   }
@@ -205,7 +205,7 @@ export function joinAtStart(
       state.cursors[partition] = joinTail(cursor, ring, nowMs);
     }
   }
-  putOffProgress(state, nowMs);
+  postponeProgress(state, nowMs);
 }
 
 /** Records that a message has been passed to the transport. */
@@ -234,7 +234,7 @@ export function finishWriting(state: StreamState, nowMs: number): void {
       for (const { through } of message.ranges) {
         markAnnounced(state, through);
       }
-      putOffProgress(state, nowMs);
+      postponeProgress(state, nowMs);
       return;
     case "reset":
       for (const at of message.at) {
@@ -292,7 +292,7 @@ export function plannedEndMs(closePlan: ClosePlan): number {
 const READY: StreamPhase = { kind: "ready" };
 
 // Use L/4, to leave a margin for late timers within the promised Progress interval of L/3.
-function putOffProgress(state: StreamState, nowMs: number): void {
+function postponeProgress(state: StreamState, nowMs: number): void {
   state.progressAtMs = nowMs + state.maxStalenessMs / 4;
 }
 

@@ -109,8 +109,8 @@ export class WatcherRegistry {
   /** Serves one stream until it ends. Rejects as `admit` and `Watcher.run` do. */
   async serve(start: WatchStart, sink: WatchSink): Promise<CloseCause> {
     this.admit();
-    const ageShare = (this.counters.opened * GOLDEN_RATIO) % 1;
-    const watcher = new Watcher(this.#context, { ...start, ageShare }, sink);
+    const ageJitter = (this.counters.opened * GOLDEN_RATIO) % 1;
+    const watcher = new Watcher(this.#context, { ...start, ageJitter }, sink);
     this.counters.opened += 1;
     const { opened: number } = this.counters;
     this.#watchers.set(watcher, { number, openedAtMs: this.#context.clock.monotonicMs() });

@@ -70,10 +70,10 @@ export class Watcher {
   #resume: (() => void) | undefined;
   #mustReportStoreLost = false;
 
-  /** `start.ageShare`, from 0 to 1, is jitter that shortens the maximum age by up to 10 %. */
+  /** `start.ageJitter`, from 0 to 1, is jitter that shortens the maximum age by up to 10 %. */
   constructor(
     context: WatcherContext & { readonly pacer: StreamPacer },
-    start: WatchStart & { readonly ageShare: number },
+    start: WatchStart & { readonly ageJitter: number },
     sink: WatchSink,
   ) {
     const { clock, options } = context;
@@ -90,7 +90,7 @@ export class Watcher {
       filter: start.filter,
       position: start.position,
       maxStalenessMs: options.maxStalenessMs,
-      ageAtMs: clock.monotonicMs() + options.watchAgeMaxMs * (1 - start.ageShare / 10),
+      ageAtMs: clock.monotonicMs() + options.watchAgeMaxMs * (1 - start.ageJitter / 10),
     });
   }
 
@@ -136,7 +136,7 @@ export class Watcher {
         (partition) => [partition, hub.tails[partition]?.ring] as const,
       );
       joinAtStart(this.#state, new Map(rings), this.#nowMs());
-      return await this.#follow();
+      return await this.#writeLoop();
     } finally {
       this.close("ended");
       unsubscribe();
@@ -170,8 +170,7 @@ export class Watcher {
     return this.#context.clock.monotonicMs();
   }
 
-  /** The write loop. */
-  async #follow(): Promise<CloseCause> {
+  async #writeLoop(): Promise<CloseCause> {
     let keepsTurn = false;
     for (;;) {
       const turn = keepsTurn ? undefined : this.#pacer.admit();
@@ -209,12 +208,12 @@ export class Watcher {
     const step = nextMessage(this.#state, hub.tails, this.#nowMs());
     changeCursors(this.#state, step.changes, this.#nowMs());
     for (const change of step.changes) {
-      this.#followUp(change);
+      this.#onCursorChange(change);
     }
     return step;
   }
 
-  #followUp({ partition, cursor }: CursorChange): void {
+  #onCursorChange({ partition, cursor }: CursorChange): void {
     if (cursor.kind === "reading") {
       this.#read(partition, cursor.scanned);
     } else if (cursor.kind === "reset") {
@@ -276,11 +275,11 @@ export class Watcher {
   }
 
   #onAlarm(): void {
-    const passed = passedDeadline(this.#state, this.#nowMs());
-    if (passed === "aged") {
+    const deadline = passedDeadline(this.#state, this.#nowMs());
+    if (deadline === "aged") {
       this.goaway(this.#context.options.reconnectWithinMs);
-    } else if (passed !== undefined) {
-      this.close(passed);
+    } else if (deadline !== undefined) {
+      this.close(deadline);
     }
     if (this.#state.phase.kind !== "closed") {
       this.#alarm.set(nextDeadlineMs(this.#state));

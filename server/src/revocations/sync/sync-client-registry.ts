@@ -13,13 +13,13 @@ import { clientKey, type WatcherIdentity } from "../stream/watcher-types.js";
  */
 
 /** The maximum number of tracked clients, which matches the default limit on watchers. */
-const INSTANCES_MAX = 10_000;
+const CLIENTS_MAX = 10_000;
 
 /** The maximum per caller, so that one caller that invents ids cannot fill the table. */
-const INSTANCES_PER_CALLER_MAX = 2500;
+const CLIENTS_PER_CALLER_MAX = 2500;
 
 /** How long a client is tracked after its last Sync, in ms. */
-const SILENT_MS_MAX = 60_000;
+const IDLE_MS_MAX = 60_000;
 
 /** The data that a Sync reports about the client that sent it. */
 export interface SyncReport {
@@ -36,18 +36,18 @@ export interface SyncClient extends SyncReport {
   readonly lastSyncAgeMs: number;
 }
 
-interface Seen extends SyncReport {
+interface LastSync extends SyncReport {
   readonly atMs: number;
 }
 
 /** One caller's clients by key, least recently seen first. */
-type Instances = Map<string, Seen>;
+type Clients = Map<string, LastSync>;
 
 /** Tracks the SDK clients that sent a Sync within the last minute. */
 export class SyncClientRegistry {
   readonly #clock: Clock;
   readonly #isStreaming: (key: string) => boolean;
-  readonly #callers = new Map<string, Instances>();
+  readonly #callers = new Map<string, Clients>();
   #size = 0;
 
   /** `isStreaming` receives a client's `clientKey`. */
@@ -60,11 +60,11 @@ export class SyncClientRegistry {
   record(report: SyncReport): void {
     const { caller } = report.identity;
     const key = clientKey(report.identity);
-    const own = this.#callers.get(caller) ?? new Map<string, Seen>();
-    this.#callers.set(caller, own);
-    const before = own.get(key);
-    this.#delete(own, key);
-    own.set(key, {
+    const callerClients = this.#callers.get(caller) ?? new Map<string, LastSync>();
+    this.#callers.set(caller, callerClients);
+    const before = callerClients.get(key);
+    this.#delete(callerClients, key);
+    callerClients.set(key, {
       ...report,
       // The counts are untrusted, so cap their sum at a safe integer.
       staleAccepts: Math.min(
@@ -74,56 +74,56 @@ export class SyncClientRegistry {
       atMs: this.#clock.monotonicMs(),
     });
     this.#size += 1;
-    if (before === undefined) this.#forgetSilent();
-    if (own.size > INSTANCES_PER_CALLER_MAX) this.#forgetOne(own);
-    else if (this.#size > INSTANCES_MAX) this.#forgetOne(this.#largest(own));
+    if (before === undefined) this.#evictIdle();
+    if (callerClients.size > CLIENTS_PER_CALLER_MAX) this.#evictOne(callerClients);
+    else if (this.#size > CLIENTS_MAX) this.#evictOne(this.#largest(callerClients));
   }
 
   /** Lists the clients of the last minute, each caller's least recently seen first. */
   list(): readonly SyncClient[] {
     const nowMs = this.#clock.monotonicMs();
-    this.#forgetSilent();
-    return [...this.#callers.values()].flatMap((instances) =>
-      [...instances.values()].map(({ atMs, ...report }) => ({
+    this.#evictIdle();
+    return [...this.#callers.values()].flatMap((clients) =>
+      [...clients.values()].map(({ atMs, ...report }) => ({
         ...report,
         lastSyncAgeMs: nowMs - atMs,
       })),
     );
   }
 
-  #forgetSilent(): void {
+  #evictIdle(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [caller, instances] of this.#callers) {
-      for (const [key, { atMs }] of instances) {
-        if (nowMs - atMs <= SILENT_MS_MAX) break;
-        this.#delete(instances, key);
+    for (const [caller, clients] of this.#callers) {
+      for (const [key, { atMs }] of clients) {
+        if (nowMs - atMs <= IDLE_MS_MAX) break;
+        this.#delete(clients, key);
       }
-      if (instances.size === 0) this.#callers.delete(caller);
+      if (clients.size === 0) this.#callers.delete(caller);
     }
   }
 
-  #largest(own: Instances): Instances {
-    let largest = own;
-    for (const instances of this.#callers.values()) {
-      if (instances.size > largest.size) largest = instances;
+  #largest(callerClients: Clients): Clients {
+    let largest = callerClients;
+    for (const clients of this.#callers.values()) {
+      if (clients.size > largest.size) largest = clients;
     }
     return largest;
   }
 
   /** Evicts the least recently seen client, preferring one that has no stream. */
-  #forgetOne(instances: Instances): void {
-    let forgotten: string | undefined;
-    for (const key of instances.keys()) {
-      forgotten ??= key;
+  #evictOne(clients: Clients): void {
+    let evictedKey: string | undefined;
+    for (const key of clients.keys()) {
+      evictedKey ??= key;
       if (!this.#isStreaming(key)) {
-        forgotten = key;
+        evictedKey = key;
         break;
       }
     }
-    if (forgotten !== undefined) this.#delete(instances, forgotten);
+    if (evictedKey !== undefined) this.#delete(clients, evictedKey);
   }
 
-  #delete(instances: Instances, key: string): void {
-    if (instances.delete(key)) this.#size -= 1;
+  #delete(clients: Clients, key: string): void {
+    if (clients.delete(key)) this.#size -= 1;
   }
 }

@@ -4,7 +4,7 @@ import { StoreUnavailableError } from "../../store/store-error.js";
 import { entriesAfter } from "../log/event-frame.js";
 import type { RingEntry } from "../log/event-ring.js";
 import type { PartitionTail } from "../log/partition-tail.js";
-import { collect, type RevocationHub } from "../log/revocation-hub.js";
+import { collectWithTimeout, type RevocationHub } from "../log/revocation-hub.js";
 import type { TenantFilter } from "../log/tenant-filter.js";
 import type { EventRange, ResetReason } from "../log/watch-codec.js";
 import { SYNC_EVENTS_MAX } from "../log/watch-options.js";
@@ -64,7 +64,7 @@ export async function buildSyncResult(
   { hub, clock, maxStalenessMs }: SyncContext,
   request: SyncRequest,
 ): Promise<SyncResult> {
-  const results = await collect(
+  const results = await collectWithTimeout(
     hub.tails.map(async (tail) => await syncPartition(tail, request)),
     { clock, timeoutMs: maxStalenessMs / 6 },
   );
@@ -76,7 +76,7 @@ export async function buildSyncResult(
   }
   // Use partition order rather than arrival order, so that the response is deterministic.
   const inOrder = hub.tails.map((_, index) => results.get(index));
-  const result = compose(inOrder.filter((each) => each !== undefined));
+  const result = mergePartitions(inOrder.filter((each) => each !== undefined));
   for (const [reason, at] of result.resets) {
     hub.counters.resets[reason] += at.length;
   }
@@ -95,23 +95,23 @@ async function syncPartition(
   if (compareRevisions(from, head) > 0) {
     return undefined;
   }
-  const caught = await readBacklog(tail, from, identity.caller);
-  if (caught.reset !== undefined) {
-    const { reason } = caught.reset;
+  const backlog = await readBacklog(tail, from, identity.caller);
+  if (backlog.reset !== undefined) {
+    const { reason } = backlog.reset;
     // A shared read may have started before this request arrived, so its head may be out of date.
-    const at = laterRevision(head, caught.reset.at);
+    const at = laterRevision(head, backlog.reset.at);
     return { head: at, from: at, through: at, entries: [], reset: reason };
   }
   const { ring } = tail;
-  const isInRing = ring?.locate(caught.through) === "inside";
-  const newest = isInRing ? ring.slice(caught.through, ring.head, SYNC_SCAN_MAX) : [];
-  const through = newest.at(-1)?.revision ?? caught.through;
+  const isInRing = ring?.locate(backlog.through) === "inside";
+  const ringEntries = isInRing ? ring.slice(backlog.through, ring.head, SYNC_SCAN_MAX) : [];
+  const through = ringEntries.at(-1)?.revision ?? backlog.through;
   return {
     // The ring buffer may have grown since the pull. All of its events are also in the log.
     head: laterRevision(head, through),
     from,
     through,
-    entries: [...caught.entries, ...newest].filter((entry) => filter.admits(entry)),
+    entries: [...backlog.entries, ...ringEntries].filter((entry) => filter.admits(entry)),
     reset: undefined,
   };
 }
@@ -140,21 +140,21 @@ async function readBacklog(tail: PartitionTail, from: Revision, caller: string):
   return { through, entries, reset: undefined };
 }
 
-function compose(results: readonly PartitionResult[]): SyncResult {
+function mergePartitions(results: readonly PartitionResult[]): SyncResult {
   const ranges: EventRange[] = [];
   const events: Uint8Array[] = [];
   const heads: Revision[] = [];
   const resets = new Map<ResetReason, Revision[]>();
   // Start with the partitions that have the fewest events, so that others get their unused share.
-  const byNeed = results.toSorted((a, b) => a.entries.length - b.entries.length);
-  for (const [index, result] of byNeed.entries()) {
-    const share = Math.floor((SYNC_EVENTS_MAX - events.length) / (byNeed.length - index));
+  const smallestFirst = results.toSorted((a, b) => a.entries.length - b.entries.length);
+  for (const [index, result] of smallestFirst.entries()) {
+    const share = Math.floor((SYNC_EVENTS_MAX - events.length) / (smallestFirst.length - index));
     const entries = result.entries.slice(0, share);
     for (const { bytes } of entries) {
       events.push(bytes);
     }
     heads.push(result.head);
-    ranges.push({ fromExclusive: result.from, through: cutThrough(result, entries) });
+    ranges.push({ fromExclusive: result.from, through: lastCoveredRevision(result, entries) });
     if (result.reset !== undefined) {
       resets.set(result.reset, [...(resets.get(result.reset) ?? []), result.head]);
     }
@@ -162,7 +162,7 @@ function compose(results: readonly PartitionResult[]): SyncResult {
   return { ranges, events, heads, resets };
 }
 
-function cutThrough(result: PartitionResult, entries: readonly RingEntry[]): Revision {
+function lastCoveredRevision(result: PartitionResult, entries: readonly RingEntry[]): Revision {
   return entries.length === result.entries.length
     ? result.through
     : (entries.at(-1)?.revision ?? result.from);

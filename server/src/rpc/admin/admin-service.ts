@@ -57,7 +57,7 @@ interface AdminContext extends IncidentContext, WatchersContext {
   readonly store: Store;
   readonly keyring: () => Keyring;
   readonly counters: RevokeContext["counters"];
-  readonly waits: RevokeContext["waits"];
+  readonly propagation: RevokeContext["propagation"];
   readonly rates: ErasureContext["rates"];
   readonly retentionMs: ErasureContext["retentionMs"];
   readonly stats: () => Promise<AuthorityStats>;
@@ -68,9 +68,9 @@ export function createAdminService(
   context: AdminContext,
   calls: PipelineContext,
 ): Required<AdminServiceServer> {
-  const { store, counters, waits, rates, retentionMs } = context;
-  const revoking = { store: store.sessions, counters, waits };
-  const erasing = { ...revoking, rates, retentionMs, nowMs: () => store.now() };
+  const { store, counters, propagation, rates, retentionMs } = context;
+  const revokeContext = { store: store.sessions, counters, propagation };
+  const erasureContext = { ...revokeContext, rates, retentionMs, nowMs: () => store.now() };
   return {
     getStats: unary(calls, async (request, call) => {
       enforceRules(GET_STATS_RULES, request);
@@ -82,7 +82,7 @@ export function createAdminService(
     }),
     reapSessions: unary(calls, (request, call) => reapSessions(store, request, call)),
     listAuditEvents: unary(calls, (request, call) =>
-      listAuditEvents(store.audit, datedBy(store, request), call),
+      listAuditEvents(store.audit, resolveMaxAge(store, request), call),
     ),
     listWatchers: unary(calls, (request) => Promise.resolve(listWatchers(context, request))),
     findSessions: unary(calls, (request, call) =>
@@ -92,19 +92,21 @@ export function createAdminService(
       reencryptSessions({ store: store.sessions, keyring: context.keyring() }, request, call),
     ),
     batchRevokeSessions: unary(calls, (request, call) =>
-      batchRevokeSessions(revoking, request, call),
+      batchRevokeSessions(revokeContext, request, call),
     ),
-    revokeAllSessions: unary(calls, (request, call) => revokeAllSessions(revoking, request, call)),
+    revokeAllSessions: unary(calls, (request, call) =>
+      revokeAllSessions(revokeContext, request, call),
+    ),
     setIncidentMode: unary(calls, (request, call) => setIncidentMode(context, request, call)),
     exportSubject: unary(calls, (request, call) =>
       exportSubject({ store, keyring: context.keyring() }, request, call),
     ),
-    eraseSubject: unary(calls, (request, call) => eraseSubject(erasing, request, call)),
+    eraseSubject: unary(calls, (request, call) => eraseSubject(erasureContext, request, call)),
   };
 }
 
 /** Converts `max_age` to `since` by the store's clock, which also timestamps the entries. */
-function datedBy(store: Store, request: ListAuditEventsRequest): ListAuditEventsRequest {
+function resolveMaxAge(store: Store, request: ListAuditEventsRequest): ListAuditEventsRequest {
   enforceRules(LIST_AUDIT_RULES, request);
   const { maxAge } = request;
   if (maxAge === undefined) return request;

@@ -19,8 +19,7 @@ import { enforceRules } from "../validation/field-rules.js";
 import { BATCH_REVOKE_RULES } from "../validation/revoke-rules.js";
 import type { RevokeContext } from "./revoke-all-sessions.js";
 
-/** The revocation results for one partition. */
-interface Ended {
+interface PartitionTotals {
   readonly revoked: number;
   readonly alreadyRevoked: number;
   /** The latest revision among the results, or undefined if there is none yet. */
@@ -35,16 +34,21 @@ interface Ended {
  * admin can fill the log by revoking tenants anyway.
  */
 export async function batchRevokeSessions(
-  { store, counters, waits }: RevokeContext,
+  { store, counters, propagation }: RevokeContext,
   request: BatchRevokeSessionsRequest,
   call: AdmittedCall,
 ): Promise<BatchRevokeSessionsResponse> {
   enforceRules(BATCH_REVOKE_RULES, request);
   const sessionIds = [...new Set(request.sessionIds)];
-  const caused = { ...request, initiatingEntity: InitiatingEntity.ADMIN };
-  const cause = causeOf(caused);
-  async function revokeIn(partition: number): Promise<Ended> {
-    let ended: Ended = { revoked: 0, alreadyRevoked: 0, revision: undefined, leaseMaxMs: 0 };
+  const adminRequest = { ...request, initiatingEntity: InitiatingEntity.ADMIN };
+  const cause = causeOf(adminRequest);
+  async function revokeInPartition(partition: number): Promise<PartitionTotals> {
+    let totals: PartitionTotals = {
+      revoked: 0,
+      alreadyRevoked: 0,
+      revision: undefined,
+      leaseMaxMs: 0,
+    };
     for (const sessionId of sessionIds.filter((id) => partitionOf(id) === partition)) {
       const step = store.revoke({
         sessionId,
@@ -56,19 +60,21 @@ export async function batchRevokeSessions(
           method: "BatchRevokeSessions",
           scope: [sessionId],
           requestId: request.requestId,
-          effect: causeEffect(caused),
+          effect: causeEffect(adminRequest),
         }),
         eventId: randomBase62(22),
         audit: call.origin,
       });
-      const result = refuseReusedId(ended.revoked === 0 ? await step : await afterFirstWrite(step));
+      const result = refuseReusedId(
+        totals.revoked === 0 ? await step : await afterFirstWrite(step),
+      );
       if (result.kind === "caches-notified") counters.countEvents(1);
-      if ("revision" in result) ended = add(ended, result);
+      if ("revision" in result) totals = add(totals, result);
     }
-    return ended;
+    return totals;
   }
   const partitions = [...new Set(sessionIds.map(partitionOf))];
-  const all = await inEveryPartition("revoke sessions", revokeIn, partitions);
+  const all = await inEveryPartition("revoke sessions", revokeInPartition, partitions);
   const revoked = all.reduce((sum, one) => sum + one.revoked, 0);
   const alreadyRevoked = all.reduce((sum, one) => sum + one.alreadyRevoked, 0);
   counters.countEvents(revoked);
@@ -80,17 +86,20 @@ export async function batchRevokeSessions(
     alreadyRevoked,
     notFound: sessionIds.length - revoked - alreadyRevoked,
     revisions: revisions.map(toWireRevision),
-    ...(await waits.waitFor(request.propagation, { revisions, leaseMaxMs }, call)),
+    ...(await propagation.waitFor(request.propagation, { revisions, leaseMaxMs }, call)),
   };
 }
 
 /** Adds the result of one revocation. */
-function add(ended: Ended, result: Extract<RevokeResult, { readonly revision: Revision }>): Ended {
+function add(
+  totals: PartitionTotals,
+  result: Extract<RevokeResult, { readonly revision: Revision }>,
+): PartitionTotals {
   const { kind, revision, leaseMaxMs } = result;
   return {
-    revoked: ended.revoked + (kind === "revoked" ? 1 : 0),
-    alreadyRevoked: ended.alreadyRevoked + (kind === "already-revoked" ? 1 : 0),
-    revision: laterRevision(ended.revision ?? revision, revision),
-    leaseMaxMs: Math.max(ended.leaseMaxMs, leaseMaxMs),
+    revoked: totals.revoked + (kind === "revoked" ? 1 : 0),
+    alreadyRevoked: totals.alreadyRevoked + (kind === "already-revoked" ? 1 : 0),
+    revision: laterRevision(totals.revision ?? revision, revision),
+    leaseMaxMs: Math.max(totals.leaseMaxMs, leaseMaxMs),
   };
 }

@@ -100,7 +100,7 @@ export async function eraseSubject(
     completeAt: next ? undefined : millisToTimestamp(Math.ceil(completeAtMs / 1000) * 1000),
     revision: toWireRevision(revision),
     nextPageToken: next === undefined ? "" : [cutoff, next.scan, next.after ?? ""].join("."),
-    ...(await context.waits.waitFor(stage, { revisions: [revision], leaseMaxMs }, call)),
+    ...(await context.propagation.waitFor(stage, { revisions: [revision], leaseMaxMs }, call)),
   };
 }
 
@@ -176,9 +176,9 @@ async function eraseStep(erasure: Erasure, { scan, after }: Cursor): Promise<Cur
   const results = await Promise.allSettled([
     ...step.sessionIds.map(async (sessionId) => {
       const record = await store.read(sessionId);
-      if (record !== undefined) await eraseOwn(erasure, record);
+      if (record !== undefined) await eraseWithLinkedData(erasure, record);
     }),
-    ...step.archived.map((record) => eraseOwn(erasure, record)),
+    ...step.archived.map((record) => eraseWithLinkedData(erasure, record)),
   ]);
   for (const result of results) if (result.status === "rejected") throw result.reason;
   if (step.next !== undefined) return { scan, after: step.next };
@@ -187,7 +187,7 @@ async function eraseStep(erasure: Erasure, { scan, after }: Cursor): Promise<Cur
 }
 
 /** Erases one of the subject's sessions last, because only its record leads to the other data. */
-async function eraseOwn(erasure: Erasure, record: SessionRecord): Promise<void> {
+async function eraseWithLinkedData(erasure: Erasure, record: SessionRecord): Promise<void> {
   const { store, request, tally } = erasure;
   const { sessionId } = record;
   const { tenantId, subject, provider } = Session.decode(record.data);

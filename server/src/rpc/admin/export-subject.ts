@@ -31,7 +31,7 @@ const STEPS_MAX = 64;
 const PAGE_BYTES = 1_000_000;
 
 const AUDIT_PAGE_SIZE = 500;
-const WHOLE = { history: true, privateData: true };
+const FULL_RECORD = { history: true, privateData: true };
 
 /** A store that returns session data without decrypting it, and the keys. */
 interface ExportContext {
@@ -86,11 +86,11 @@ async function readSessions(
       continue;
     }
     // The id may come from the page token, so the store must check its owner.
-    const record = await store.read(sessionId, { tenantIds: [tenantId], subject }, WHOLE);
+    const record = await store.read(sessionId, { tenantIds: [tenantId], subject }, FULL_RECORD);
     if (record === undefined) continue;
     records.push(record);
     for (const anonymousId of await anonymousPredecessors(store, record)) {
-      const anonymous = await store.read(anonymousId, undefined, WHOLE);
+      const anonymous = await store.read(anonymousId, undefined, FULL_RECORD);
       if (anonymous !== undefined) records.push(anonymous);
     }
   }
@@ -143,9 +143,9 @@ function parsePageToken(text: string): ScanCursor {
   const match = text.length > SCAN_TOKEN_CHARS_MAX ? null : SCAN_TOKEN.exec(text);
   const [, after, cursor = "0", ids = ""] = match ?? [];
   const pending = ids.split(".").slice(1);
-  const isSound =
+  const isValid =
     BigInt(cursor) < 2n ** 64n && pending.every((id) => parseSessionId(id) !== undefined);
-  if (after === undefined || !isSound) {
+  if (after === undefined || !isValid) {
     throw invalidField("page_token", "empty or the next_page_token of the previous response");
   }
   return { pending, after: after === "end" ? undefined : after };

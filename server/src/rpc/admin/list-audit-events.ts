@@ -56,13 +56,13 @@ interface Cursor extends AuditOffset {
 }
 
 /** A stream that may have more entries to read. */
-interface Reading extends Pick<AuditQuery, "partition" | "stream"> {
+interface StreamScan extends Pick<AuditQuery, "partition" | "stream"> {
   readonly source: number;
   /** The oldest position read so far, or undefined before the first read. */
   readonly end: Cursor | undefined;
 }
 
-interface Listed extends Cursor {
+interface ListedEntry extends Cursor {
   readonly entry: AuditEntry;
 }
 
@@ -75,9 +75,9 @@ export async function listAuditEvents(
   enforceRules(LIST_AUDIT_RULES, request);
   const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const start = parsePageToken(request.pageToken);
-  let readings = readingsOf(request);
+  let scans = streamsToScan(request);
   const scanLimit = isFiltered(request)
-    ? Math.min(AUDIT_SCAN_MAX, Math.floor(SCAN_MAX / readings.length))
+    ? Math.min(AUDIT_SCAN_MAX, Math.floor(SCAN_MAX / scans.length))
     : Math.min(BATCH_MAX, pageSize + 1);
   const query = {
     filter: request,
@@ -86,22 +86,21 @@ export async function listAuditEvents(
     scanLimit,
   };
 
-  const listed: Listed[] = [];
+  const listed: ListedEntry[] = [];
   let scannedTotal = 0;
   for (;;) {
-    const [next, ...others] = readings.toSorted(leastReadFirst);
-    const ready = listed.filter((one) => next === undefined || isAbove(one, next.end));
+    const [next, ...others] = scans.toSorted(leastReadFirst);
+    const ready = listed.filter((one) => next === undefined || isAtOrNewerThan(one, next.end));
     if (next === undefined || ready.length > pageSize || scannedTotal + scanLimit > SCAN_MAX) {
       return toPage(ready.sort(newestFirst), pageSize, next?.end);
     }
     call.check();
-    const { partition, stream, source, end = startOf(start, source) } = next;
+    const { partition, stream, source, end = resumeOffset(start, source) } = next;
     const page = await trail.read({ ...query, partition, stream, before: end });
     const { entries, through, scanned } = page;
     scannedTotal += scanned;
     listed.push(...entries.map((entry) => ({ ...entry.offset, source, entry })));
-    readings =
-      through === undefined ? others : [...others, { ...next, end: { ...through, source } }];
+    scans = through === undefined ? others : [...others, { ...next, end: { ...through, source } }];
   }
 }
 
@@ -113,7 +112,11 @@ function isFiltered({ tenantId, subject, sessionId }: ListAuditEventsRequest): b
  * Lists the streams that can contain matches. The changes of a session or subject are all in one
  * partition. Denials are stored in their caller's partition and have no subject.
  */
-function readingsOf({ tenantId, subject, sessionId }: ListAuditEventsRequest): readonly Reading[] {
+function streamsToScan({
+  tenantId,
+  subject,
+  sessionId,
+}: ListAuditEventsRequest): readonly StreamScan[] {
   const partitions = [
     ...(sessionId === "" ? [] : [partitionOf(sessionId)]),
     ...(tenantId === "" || subject === "" ? [] : [subjectPartition(tenantId, subject)]),
@@ -124,14 +127,14 @@ function readingsOf({ tenantId, subject, sessionId }: ListAuditEventsRequest): r
 }
 
 /** Orders streams for reading: unread ones first, then the one read least far back. */
-function leastReadFirst(a: Reading, b: Reading): number {
+function leastReadFirst(a: StreamScan, b: StreamScan): number {
   if (a.end === undefined || b.end === undefined) {
     return Number(a.end !== undefined) - Number(b.end !== undefined);
   }
   return newestFirst(a.end, b.end);
 }
 
-function isAbove(listed: Cursor, end: Cursor | undefined): boolean {
+function isAtOrNewerThan(listed: Cursor, end: Cursor | undefined): boolean {
   return end !== undefined && newestFirst(listed, end) <= 0;
 }
 
@@ -139,7 +142,7 @@ function isAbove(listed: Cursor, end: Cursor | undefined): boolean {
  * Builds a page from sorted entries. `end` is where reading stopped, or undefined if it is done.
  */
 function toPage(
-  ready: readonly Listed[],
+  ready: readonly ListedEntry[],
   pageSize: number,
   end: Cursor | undefined,
 ): ListAuditEventsResponse {
@@ -170,7 +173,7 @@ function toWireAuditEvent(entry: AuditEntry): AuditEvent {
 }
 
 /** Returns where to resume a stream. At the cursor's timestamp, earlier streams are finished. */
-function startOf(cursor: Cursor | undefined, source: number): AuditOffset | undefined {
+function resumeOffset(cursor: Cursor | undefined, source: number): AuditOffset | undefined {
   if (cursor === undefined || source === cursor.source) {
     return cursor;
   }

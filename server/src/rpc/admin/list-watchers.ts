@@ -13,12 +13,12 @@ import { enforceRules, invalidField } from "../validation/field-rules.js";
 
 export interface WatchersContext {
   readonly watchers: WatcherRegistry;
-  readonly instances: SyncClientRegistry;
+  readonly syncClients: SyncClientRegistry;
   readonly hub: RevocationHub;
 }
 
 /** One row of the list. It is converted only if it is on the requested page. */
-interface Line {
+interface Row {
   /** The row's sort key, compared as a string. */
   readonly sortKey: string;
   readonly toWire: () => Watcher;
@@ -35,32 +35,33 @@ export function listWatchers(
 ): ListWatchersResponse {
   enforceRules(LIST_WATCHERS_RULES, request);
   const after = parsePageToken(request.pageToken);
-  const lines = linesOf(context);
-  const left = lines
+  const rows = listRows(context);
+  const remaining = rows
     .filter(({ sortKey }) => sortKey > after)
     .sort((a, b) => (a.sortKey < b.sortKey ? -1 : 1));
-  const page = left.slice(0, request.pageSize === 0 ? WATCHERS_PAGE_MAX : request.pageSize);
+  const page = remaining.slice(0, request.pageSize === 0 ? WATCHERS_PAGE_MAX : request.pageSize);
   return {
     watchers: page.map(({ toWire }) => toWire()),
-    nextPageToken: left.length > page.length ? formatPageToken(page.at(-1)?.sortKey ?? "") : "",
-    totalSize: lines.length,
+    nextPageToken:
+      remaining.length > page.length ? formatPageToken(page.at(-1)?.sortKey ?? "") : "",
+    totalSize: rows.length,
   };
 }
 
-function linesOf({ watchers, instances, hub }: WatchersContext): Line[] {
-  const synced = new Map(instances.list().map((one) => [clientKey(one.identity), one]));
-  const streams = watchers.list().map(({ number, identity, position, lagEvents }): Line => ({
+function listRows({ watchers, syncClients, hub }: WatchersContext): Row[] {
+  const clientsByKey = new Map(syncClients.list().map((one) => [clientKey(one.identity), one]));
+  const streamRows = watchers.list().map(({ number, identity, position, lagEvents }): Row => ({
     sortKey: `1 ${String(number).padStart(SORT_KEY_DIGITS, "0")}`,
     toWire: () => ({
-      ...describe(identity, synced.get(clientKey(identity))),
+      ...describe(identity, clientsByKey.get(clientKey(identity))),
       position: position.map(toWireRevision),
       lagEvents: BigInt(lagEvents),
       streaming: true,
     }),
   }));
-  const others = [...synced]
+  const syncOnlyRows = [...clientsByKey]
     .filter(([key]) => !watchers.isStreaming(key))
-    .map(([key, instance]): Line => ({
+    .map(([key, instance]): Row => ({
       sortKey: `2 ${key}`,
       toWire: () => ({
         ...describe(instance.identity, instance),
@@ -70,7 +71,7 @@ function linesOf({ watchers, instances, hub }: WatchersContext): Line[] {
         streaming: false,
       }),
     }));
-  return [...streams, ...others];
+  return [...streamRows, ...syncOnlyRows];
 }
 
 function describe(

@@ -44,7 +44,7 @@ export async function readPeriod(
   }
   const hourly = parts.map(hourlyPeaks);
   const peaks = Array.from({ length: days * HOURS }, (_, hour) =>
-    sum(hourly.map((of) => of[hour])),
+    sum(hourly.map((partitionPeaks) => partitionPeaks[hour])),
   );
   function span(from: number, until: number, subjects: number): PeriodStats {
     const read = parts.flatMap((part) => part.days.slice(from, until));
@@ -74,11 +74,11 @@ export async function readPeriod(
  */
 function hourlyPeaks({ counted, days }: PartitionStatistics): readonly number[] {
   const latestFirst: number[] = [];
-  let level = counted;
+  let sessionCount = counted;
   for (const { counts } of days.toReversed()) {
     for (let hour = HOURS - 1; hour >= 0; hour -= 1) {
-      latestFirst.push(counts.get(`peak:${hour}`) ?? level);
-      level = counts.get(`from:${hour}`) ?? level;
+      latestFirst.push(counts.get(`peak:${hour}`) ?? sessionCount);
+      sessionCount = counts.get(`from:${hour}`) ?? sessionCount;
     }
   }
   return latestFirst.reverse();
@@ -90,12 +90,12 @@ function toWireCounts(
   function count(name: string): bigint {
     return BigInt(counts.get(name) ?? 0);
   }
-  const timed = sum(LIFETIME_BUCKETS.map((name) => counts.get(name)));
-  const averageMs = Math.round((1_000 * (counts.get("lasted") ?? 0)) / timed);
+  const lifetimeCount = sum(LIFETIME_BUCKETS.map((name) => counts.get(name)));
+  const averageMs = Math.round((1_000 * (counts.get("lasted") ?? 0)) / lifetimeCount);
   return {
     created: count("created"),
     rejected: count("rejected"),
-    ended: BigInt(sum([...counts].map(([name, some]) => (name.startsWith("ended:") ? some : 0)))),
+    ended: BigInt(sum([...counts].map(([name, value]) => (name.startsWith("ended:") ? value : 0)))),
     revoked: Object.entries(RevocationReason)
       .map(([name, reason]) => ({
         reason,
@@ -104,7 +104,7 @@ function toWireCounts(
       .filter((revoked) => revoked.count > 0n),
     expiredIdle: count("ended:expired-idle"),
     expiredAbsolute: count("ended:expired-absolute"),
-    averageDuration: timed === 0 ? undefined : millisToDuration(averageMs),
+    averageDuration: lifetimeCount === 0 ? undefined : millisToDuration(averageMs),
     durations: LIFETIME_BUCKETS.map((name, bucket) => {
       const seconds = AGE_BOUNDS_SECONDS[bucket];
       const upTo = seconds === undefined ? undefined : millisToDuration(1_000 * seconds);

@@ -22,7 +22,12 @@ const PAGE_SESSIONS = 32;
 /** The maximum number of attempts to rewrite a session that is being updated concurrently. */
 const REWRITE_ATTEMPTS_MAX = 3;
 
-const ALL = { tenantId: undefined, state: undefined, createdBeforeMs: undefined, dataContains: [] };
+const NO_FILTER = {
+  tenantId: undefined,
+  state: undefined,
+  createdBeforeMs: undefined,
+  dataContains: [],
+};
 
 /** The keys, and a store that returns session data without decrypting it. */
 interface ReencryptContext {
@@ -47,7 +52,7 @@ export async function reencryptSessions(
     );
   }
   const cursor = parsePageToken(request.pageToken);
-  const found = await context.store.find({ ...cursor, filter: ALL, limit: PAGE_SESSIONS });
+  const found = await context.store.find({ ...cursor, filter: NO_FILTER, limit: PAGE_SESSIONS });
   const counts = { rewritten: 0, unchanged: 0, unreadable: 0, contended: 0 };
   for (const { sessionId } of found.records) {
     call.check();
@@ -72,18 +77,18 @@ async function reencrypt({ store, keyring }: ReencryptContext, sessionId: string
     const privateData = part && reencryptSessionData(keyring, part);
     let isChanged = data !== record.data;
     isChanged ||= privateData !== undefined && privateData !== record.privateData;
-    let isWhole = part === undefined || privateData !== undefined;
+    let isComplete = part === undefined || privateData !== undefined;
     const history: EarlierVersion[] = [];
     for (const entry of record.history ?? []) {
       // A history version whose key is lost must not prevent re-encrypting the rest.
       const resealed = reencryptSessionData(keyring, { sessionId, data: entry.data });
-      isWhole &&= resealed !== undefined;
+      isComplete &&= resealed !== undefined;
       isChanged ||= resealed !== undefined && resealed !== entry.data;
       history.push({ ...entry, data: resealed ?? entry.data });
     }
     const command = { sessionId, expectedVersion: record.version, data, privateData, history };
     const result = isChanged ? await store.rewrite(command) : "unchanged";
-    if (result !== "overtaken") return isWhole ? result : "unreadable";
+    if (result !== "overtaken") return isComplete ? result : "unreadable";
   }
   return "contended";
 }

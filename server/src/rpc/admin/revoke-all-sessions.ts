@@ -20,31 +20,31 @@ export interface RevokeContext {
     countEvents(events: number): void;
     countEnded(reason: RevocationReason, sessions: number): void;
   };
-  readonly waits: PropagationWaiter;
+  readonly propagation: PropagationWaiter;
 }
 
 /** Ends every session of every tenant, by one cutoff in each partition. */
 export async function revokeAllSessions(
-  { store, counters, waits }: RevokeContext,
+  { store, counters, propagation }: RevokeContext,
   request: RevokeAllSessionsRequest,
   call: AdmittedCall,
 ): Promise<RevokeAllSessionsResponse> {
   enforceRules(REVOKE_ALL_RULES, request);
-  const caused = { ...request, initiatingEntity: InitiatingEntity.ADMIN };
-  const cut = await revokeInEveryPartition(store, {
+  const adminRequest = { ...request, initiatingEntity: InitiatingEntity.ADMIN };
+  const cutoff = await revokeInEveryPartition(store, {
     scopeIn: () => ({ kind: "all" }),
-    cause: causeOf(caused),
+    cause: causeOf(adminRequest),
     call: {
       method: "RevokeAllSessions",
       scope: [],
       requestId: request.requestId,
-      effect: causeEffect(caused),
+      effect: causeEffect(adminRequest),
     },
     audit: call.origin,
   });
-  counters.countEvents(cut.revisions.length);
+  counters.countEvents(cutoff.revisions.length);
   return {
-    revisions: cut.revisions.map(toWireRevision),
-    ...(await waits.waitFor(request.propagation, cut, call)),
+    revisions: cutoff.revisions.map(toWireRevision),
+    ...(await propagation.waitFor(request.propagation, cutoff, call)),
   };
 }

@@ -38,13 +38,17 @@ export async function setIncidentMode(
     stopCreating: request.stopCreating,
     eventId: randomBase62(22),
   };
-  const set = await setEverywhere(store, { ...mode, audit: origin, reasonAdmin: describe(mode) });
-  const ends = set.flatMap(({ endsAtMs }) => (endsAtMs === undefined ? [] : [endsAtMs]));
-  const leaseMaxMs = Math.max(...set.map((one) => one.leaseMaxMs));
+  const results = await setEverywhere(store, {
+    ...mode,
+    audit: origin,
+    reasonAdmin: describe(mode),
+  });
+  const endTimesMs = results.flatMap(({ endsAtMs }) => (endsAtMs === undefined ? [] : [endsAtMs]));
+  const leaseMaxMs = Math.max(...results.map((one) => one.leaseMaxMs));
   const deliveryMs =
     effectiveWithinMs(leaseMaxMs, store.stalePrimaryWindowMs()) + INCIDENT_MODE_MAX_AGE_MS;
   return {
-    endsAt: ends.length === 0 ? undefined : millisToTimestamp(Math.max(...ends)),
+    endsAt: endTimesMs.length === 0 ? undefined : millisToTimestamp(Math.max(...endTimesMs)),
     effectiveWithin: toEffectiveWithin(deliveryMs),
   };
 }
@@ -55,13 +59,13 @@ async function setEverywhere(
   store: IncidentContext["store"],
   setting: Setting,
 ): Promise<readonly SetIncidentResult[]> {
-  const lead = await setRanked(store, setting, 0);
-  if (lead.highest === lead.rank) {
-    return lead.set;
+  const first = await setRanked(store, setting, 0);
+  if (first.highest === first.rank) {
+    return first.results;
   }
   // Another partition has a higher rank, because a concurrent call overtook this one or partition 0
   // lost its rank counter in a failover. Write the mode again with a rank above it.
-  return (await setRanked(store, { ...setting, audit: undefined }, lead.highest + 1)).set;
+  return (await setRanked(store, { ...setting, audit: undefined }, first.highest + 1)).results;
 }
 
 /** Takes a rank from partition 0, then writes the mode to the others with that rank. */
@@ -69,15 +73,15 @@ async function setRanked(
   store: IncidentContext["store"],
   setting: Setting,
   rankMin: number,
-): Promise<{ set: readonly SetIncidentResult[]; rank: number; highest: number }> {
+): Promise<{ results: readonly SetIncidentResult[]; rank: number; highest: number }> {
   const first = await store.setIncident({ ...setting, partition: 0, rank: rankMin, leads: true });
   const { rank } = first;
-  const set = await inEveryPartition("set the incident mode", async (partition) => {
+  const results = await inEveryPartition("set the incident mode", async (partition) => {
     return partition === 0
       ? first
       : await store.setIncident({ ...setting, partition, rank, leads: false, audit: undefined });
   });
-  return { set, rank, highest: Math.max(...set.map((one) => one.rank)) };
+  return { results, rank, highest: Math.max(...results.map((one) => one.rank)) };
 }
 
 /** Describes the settings for the audit trail entry. */

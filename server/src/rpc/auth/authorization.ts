@@ -38,8 +38,8 @@ export function requireTenant(caller: Caller, tenantId: string): void {
 }
 
 /**
- * Returns the tenants whose events a caller receives, or undefined for all tenants. `requested` lists
- * the requested tenants. If it is empty, the caller gets all tenants that it may access.
+ * Returns the tenants whose events a caller receives, or undefined for all tenants. `requested`
+ * lists the requested tenants. If it is empty, the caller gets all tenants that it may access.
  */
 export function tenantsToWatch(
   { tenants }: Caller,
@@ -51,8 +51,10 @@ export function tenantsToWatch(
 /** True if the stream covers the same tenants under the caller's old and new permissions. */
 export function hasSameAccess(request: unknown, before: Caller, now: Caller): boolean {
   const requested = tenantIdsIn(request);
-  const [then, today] = [before, now].map((caller) => tenantsToWatch(caller, requested));
-  return JSON.stringify(then) === JSON.stringify(today);
+  const [tenantsBefore, tenantsNow] = [before, now].map((caller) =>
+    tenantsToWatch(caller, requested),
+  );
+  return JSON.stringify(tenantsBefore) === JSON.stringify(tenantsNow);
 }
 
 function requireTenants(caller: Caller, scope: TenantScope, request: unknown): void {
@@ -92,7 +94,7 @@ function notAllowed(message: string): RpcError {
 }
 
 /** The request fields that state who must own the session. */
-interface Named extends Added<{
+interface OwnerFields extends Added<{
   /** If empty, the session may belong to any tenant that the caller can access. */
   readonly tenantId: string;
 }> {
@@ -107,7 +109,7 @@ interface Named extends Added<{
  */
 export function preconditionOf(
   caller: Caller,
-  { tenantId, subject }: Named,
+  { tenantId, subject }: OwnerFields,
 ): Precondition | undefined {
   const tenantIds = allowedTenantIds(caller, tenantId);
   return tenantIds && { tenantIds, subject };

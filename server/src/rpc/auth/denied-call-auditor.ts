@@ -17,17 +17,17 @@ interface Capacity {
    * The limit per caller, so that one caller's flood cannot hide the denials of others. All
    * unauthenticated peers count as one caller.
    */
-  readonly ofCaller: number;
+  readonly perCaller: number;
 }
 
 /** The queue size for calls that this authority instance denies, at one entry per call. */
-const CALLS: Capacity = { all: 256, ofCaller: 64 };
+const DEFAULT_CAPACITY: Capacity = { all: 256, perCaller: 64 };
 
 /**
  * The queue size for binding mismatches that SDKs report. A report has up to 65 entries, and a
  * service's processes may report at the same time, so 16 full reports per caller fit.
  */
-export const REPORTED_MISMATCH_CAPACITY: Capacity = { all: 4_160, ofCaller: 1_040 };
+export const REPORTED_MISMATCH_CAPACITY: Capacity = { all: 4_160, perCaller: 1_040 };
 
 /** The interval between batches, in ms. With the batch size, it limits what a flood can write. */
 const FLUSH_MS = 100;
@@ -51,7 +51,7 @@ interface AuditorContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly authentication: Pick<Authentication, "identify">;
-  /** @default `CALLS` */
+  /** @default `DEFAULT_CAPACITY` */
   readonly capacity?: Capacity;
 }
 
@@ -65,7 +65,7 @@ interface AuditorContext {
 export class DeniedCallAuditor {
   readonly #context: AuditorContext;
   #waiting: DeniedCall[] = [];
-  readonly #waitingOf = new Map<string, number>();
+  readonly #waitingByCaller = new Map<string, number>();
   #dropped = 0;
   #isFlushing = false;
 
@@ -104,13 +104,13 @@ export class DeniedCallAuditor {
     { tenantId, sessionId }: CallTarget,
     { reason, code }: Refusal,
   ): void {
-    const waitingOf = this.#waitingOf.get(origin.caller) ?? 0;
-    const { capacity = CALLS } = this.#context;
-    if (this.#waiting.length >= capacity.all || waitingOf >= capacity.ofCaller) {
+    const callerWaiting = this.#waitingByCaller.get(origin.caller) ?? 0;
+    const { capacity = DEFAULT_CAPACITY } = this.#context;
+    if (this.#waiting.length >= capacity.all || callerWaiting >= capacity.perCaller) {
       this.#dropped += 1;
       return;
     }
-    this.#waitingOf.set(origin.caller, waitingOf + 1);
+    this.#waitingByCaller.set(origin.caller, callerWaiting + 1);
     this.#waiting.push({
       ...origin,
       eventId: randomBase62(22),
@@ -131,10 +131,10 @@ export class DeniedCallAuditor {
     }
   }
 
-  #leave(caller: string): void {
-    const left = (this.#waitingOf.get(caller) ?? 0) - 1;
-    if (left > 0) this.#waitingOf.set(caller, left);
-    else this.#waitingOf.delete(caller);
+  #releaseSlot(caller: string): void {
+    const left = (this.#waitingByCaller.get(caller) ?? 0) - 1;
+    if (left > 0) this.#waitingByCaller.set(caller, left);
+    else this.#waitingByCaller.delete(caller);
   }
 
   #schedule(): void {
@@ -142,13 +142,13 @@ export class DeniedCallAuditor {
       return;
     }
     this.#isFlushing = true;
-    const next = this.#goOn.bind(this);
+    const next = this.#afterFlush.bind(this);
     this.#context.clock.setTimer(FLUSH_MS, () => {
       this.#flush().then(next, next);
     });
   }
 
-  #goOn(): void {
+  #afterFlush(): void {
     this.#isFlushing = false;
     this.#schedule();
   }
@@ -157,7 +157,7 @@ export class DeniedCallAuditor {
     const batch = this.#waiting.splice(0, DENIED_BATCH_MAX);
     const groups = new Map<number, DeniedCall[]>();
     for (const call of batch) {
-      this.#leave(call.caller);
+      this.#releaseSlot(call.caller);
       const partition = partitionOfCaller(call);
       groups.set(partition, [...(groups.get(partition) ?? []), call]);
     }
@@ -194,9 +194,9 @@ function targetIn(request: unknown): CallTarget {
 
 /** Returns the tenant that a request names, or an empty string if it names several. */
 function tenantIn(request: unknown): string {
-  const several = fieldOf(request, "tenantIds");
-  return Array.isArray(several) && several.length === 1
-    ? toText(several[0])
+  const tenantIds = fieldOf(request, "tenantIds");
+  return Array.isArray(tenantIds) && tenantIds.length === 1
+    ? toText(tenantIds[0])
     : toText(fieldOf(request, "tenantId"));
 }
 

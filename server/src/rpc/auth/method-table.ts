@@ -40,7 +40,7 @@ interface PerItem<Field> {
   readonly of: Field;
   readonly each: number;
   /** The count to assume if the request gives none. @default PAGE_SIZE_DEFAULT */
-  readonly otherwise?: number;
+  readonly defaultCount?: number;
 }
 
 /** How a unary call counts towards the load. Streams have their own limits. */
@@ -68,7 +68,7 @@ type RequestOf<Method extends MethodName> = Required<
 >;
 
 /** The methods that identify a session by id or token. Their tenant field is a precondition. */
-type OfSessions =
+type SessionScopedMethod =
   | "getSession"
   | "updateSession"
   | "rotateSession"
@@ -91,7 +91,7 @@ type ScopeOf<Request> = Request extends { readonly tenantId: string }
 
 type MethodTable = {
   readonly [Method in MethodName]: MethodRow & {
-    readonly tenants: Method extends OfSessions ? "record" : ScopeOf<RequestOf<Method>>;
+    readonly tenants: Method extends SessionScopedMethod ? "record" : ScopeOf<RequestOf<Method>>;
   } & (Method extends StreamMethod ? unknown : Load<keyof RequestOf<Method>>);
 };
 
@@ -172,7 +172,7 @@ export const RPC_METHODS: MethodTable = {
     roles: OBSERVERS,
     tenants: "optional",
     shed: "sync",
-    weight: { of: "days", each: 4, otherwise: 0 },
+    weight: { of: "days", each: 4, defaultCount: 0 },
   },
   // Runs sequential steps of 25 sessions each.
   reapSessions: { roles: ["admin"], tenants: "deployment", shed: "list", weight: 128 },

@@ -10,15 +10,15 @@ export class StreamReauthorizer {
   readonly #open = new Set<() => void>();
 
   /**
-   * Runs `serve`, and calls `confirm` on every `recheck`. If `confirm` throws, the returned promise
-   * rejects with that error.
+   * Runs `serve`, and calls `reauthorize` on every `recheck`. If `reauthorize` throws, the returned
+   * promise rejects with that error.
    */
-  async run<T>(confirm: () => void, serve: () => Promise<T>): Promise<T> {
-    let check: () => void = confirm;
-    const lost = new Promise<never>((_, reject) => {
+  async run<T>(reauthorize: () => void, serve: () => Promise<T>): Promise<T> {
+    let check: () => void = reauthorize;
+    const accessLost = new Promise<never>((_, reject) => {
       check = () => {
         try {
-          confirm();
+          reauthorize();
         } catch (error) {
           reject(error instanceof Error ? error : new Error("The stream is no longer authorized"));
         }
@@ -26,7 +26,7 @@ export class StreamReauthorizer {
     });
     this.#open.add(check);
     try {
-      return await Promise.race([serve(), lost]);
+      return await Promise.race([serve(), accessLost]);
     } finally {
       this.#open.delete(check);
     }

@@ -45,14 +45,14 @@ function isRefusal(failure: unknown): boolean {
   return failure instanceof StoreUnavailableError || failure instanceof RpcError;
 }
 
-interface WideCutoff extends Pick<RevokeScopeCommand, "cause" | "audit"> {
+interface CrossPartitionCutoff extends Pick<RevokeScopeCommand, "cause" | "audit"> {
   /** Returns the sessions to revoke in one partition. */
   readonly scopeIn: (partition: number) => Exclude<RevocationScope, { readonly kind: "subject" }>;
   readonly call: IdempotentCall;
 }
 
 /** The result of a cutoff that was written to every partition. */
-interface CutEverywhere {
+interface CutoffResult {
   readonly revisions: readonly Revision[];
   readonly countEstimate: number;
   /** The largest staleness bound ever granted, in ms. */
@@ -66,10 +66,10 @@ interface CutEverywhere {
  */
 export async function revokeInEveryPartition(
   store: Pick<SessionStore, "revokeScope">,
-  { scopeIn, call, cause, audit }: WideCutoff,
-): Promise<CutEverywhere> {
+  { scopeIn, call, cause, audit }: CrossPartitionCutoff,
+): Promise<CutoffResult> {
   const eventId = randomBase62(22);
-  const cut = await inEveryPartition("revoke sessions", async (partition) => {
+  const results = await inEveryPartition("revoke sessions", async (partition) => {
     const step = store.revokeScope({
       partition,
       scope: scopeIn(partition),
@@ -90,9 +90,9 @@ export async function revokeInEveryPartition(
     }
   });
   return {
-    revisions: cut.map(({ revision }) => revision),
-    countEstimate: cut.reduce((sum, one) => sum + one.countEstimate, 0),
-    leaseMaxMs: Math.max(...cut.map((one) => one.leaseMaxMs)),
+    revisions: results.map(({ revision }) => revision),
+    countEstimate: results.reduce((sum, one) => sum + one.countEstimate, 0),
+    leaseMaxMs: Math.max(...results.map((one) => one.leaseMaxMs)),
   };
 }
 

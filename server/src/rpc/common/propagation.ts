@@ -16,15 +16,15 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
  *
  * After a failover, the old Redis primary may not know that it was replaced, and may still serve an
  * authority instance on its side of a network partition. Until the old primary stops, that instance
- * sees no new revocations and keeps granting leases. `replacedForMs` accounts for this.
+ * sees no new revocations and keeps granting leases. `stalePrimaryWindowMs` accounts for this.
  */
 
 /** The greatest clock-rate error of either side (ρ in docs/guarantees.md). */
 const CLOCK_RATE_ERROR = 0.0005;
 
 /** Returns how long a cache may still accept a revoked session, rounded up to whole ms. */
-export function effectiveWithinMs(leaseMaxMs: number, replacedForMs: number): number {
-  return Math.ceil(leaseMaxMs * (1 + 2 * CLOCK_RATE_ERROR) + replacedForMs);
+export function effectiveWithinMs(leaseMaxMs: number, stalePrimaryWindowMs: number): number {
+  return Math.ceil(leaseMaxMs * (1 + 2 * CLOCK_RATE_ERROR) + stalePrimaryWindowMs);
 }
 
 /** Converts the time for a response. Returns undefined if the time is unbounded. */
@@ -48,8 +48,7 @@ export function toEffectiveWithin(ms: number): Duration | undefined {
  * deadline, or when the server stops, it returns the level reached so far.
  */
 
-/** A revocation that the store has committed. */
-interface Committed {
+interface CommittedRevocation {
   /** The revocation's revision in each partition that it affects. */
   readonly revisions: readonly Revision[];
   /** The largest staleness bound ever granted, in ms. */
@@ -57,7 +56,7 @@ interface Committed {
 }
 
 /** The response fields that report how far a revocation has propagated. */
-interface Reached {
+interface PropagationResult {
   readonly achieved: Propagation;
   /** Undefined if there is no bound, because a replaced Redis primary may keep serving calls. */
   readonly effectiveWithin: Duration | undefined;
@@ -88,7 +87,7 @@ export class PropagationWaiter {
   /** Counts the calls that requested more than COMMITTED, by whether they reached that level. */
   readonly results = { reached: 0, short: 0 };
   readonly #options: PropagationOptions;
-  readonly #ends = new Set<() => void>();
+  readonly #endListeners = new Set<() => void>();
   #hasEnded = false;
 
   constructor(options: PropagationOptions) {
@@ -98,32 +97,32 @@ export class PropagationWaiter {
   /** Ends all current waits and makes future ones return immediately. */
   end(): void {
     this.#hasEnded = true;
-    for (const end of this.#ends) end();
+    for (const end of this.#endListeners) end();
   }
 
   /** Waits until a revocation reaches `stage`, the deadline is near or the server stops. */
   async waitFor(
     stage: Propagation,
-    { revisions, leaseMaxMs }: Committed,
+    { revisions, leaseMaxMs }: CommittedRevocation,
     call: Pick<AdmittedCall, "leave" | "leftMs">,
-  ): Promise<Reached> {
+  ): Promise<PropagationResult> {
     const { store, clock, waitingMax } = this.#options;
     const leftMs = call.leftMs() - RESPONSE_MS;
     let waitedMs = 0;
     let replication: Replication = "pending";
-    const replacedForMs = store.stalePrimaryWindowMs();
+    const stalePrimaryWindowMs = store.stalePrimaryWindowMs();
     function effectiveInMs(): number {
       // A bound that appears or shrinks during the wait does not cover the time before.
-      const longestMs = Math.max(replacedForMs, store.stalePrimaryWindowMs());
+      const longestMs = Math.max(stalePrimaryWindowMs, store.stalePrimaryWindowMs());
       return Math.max(0, effectiveWithinMs(leaseMaxMs, longestMs) - waitedMs);
     }
     const isRequested = stage > Propagation.COMMITTED && leftMs > 0;
-    if (isRequested && this.#ends.size < waitingMax && !this.#hasEnded) {
+    if (isRequested && this.#endListeners.size < waitingMax && !this.#hasEnded) {
       // A call that only waits should not count towards the in-flight limit.
       call.leave();
       const committedAtMs = clock.monotonicMs();
       const pauseMs =
-        replacedForMs === Infinity ? effectiveWithinMs(leaseMaxMs, 0) : effectiveInMs();
+        stalePrimaryWindowMs === Infinity ? effectiveWithinMs(leaseMaxMs, 0) : effectiveInMs();
       const confirm = async (): Promise<void> => {
         const withinMs = leftMs - (clock.monotonicMs() - committedAtMs);
         const requestedMs = Math.min(withinMs, leftMs * REPLICATION_SHARE, REPLICATION_WAIT_MAX_MS);
@@ -171,10 +170,10 @@ export class PropagationWaiter {
   /** Waits until `work` settles or `end` is called. */
   async #untilEnd(work: () => Promise<void>): Promise<void> {
     await new Promise<void>((resolve) => {
-      this.#ends.add(resolve);
+      this.#endListeners.add(resolve);
       work()
         .finally(() => {
-          this.#ends.delete(resolve);
+          this.#endListeners.delete(resolve);
         })
         .then(resolve, resolve);
     });

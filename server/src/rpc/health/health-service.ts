@@ -153,7 +153,7 @@ export class HealthService {
 
   readonly #watch: handleServerStreamingCall<HealthRequest, HealthResponse> = (call) => {
     try {
-      this.#hold(call);
+      this.#addWatch(call);
       call.write(this.#respond(call.request.service));
     } catch (error) {
       call.emit("error", toServiceError(toRpcError(error)));
@@ -180,7 +180,7 @@ export class HealthService {
     return Math.min(...unservedMs()) >= clock.monotonicMs() - sinceMs;
   }
 
-  #hold(call: HealthStream): void {
+  #addWatch(call: HealthStream): void {
     const { length } = call.request.service;
     // Limit the name, because the call retains its request for as long as the stream is open.
     if (length > NAME_CHARS_MAX) {

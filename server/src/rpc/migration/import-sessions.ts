@@ -24,7 +24,7 @@ import type { SessionPolicy } from "../../session/policy.js";
 import { mintSessionId } from "../../session/token.js";
 import { afterFirstWrite } from "../../store/steps.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { CREATION_ALLOWANCE_MS, termsOf } from "../session/effective-policy.js";
+import { CREATION_ALLOWANCE_MS, effectivePolicy } from "../session/effective-policy.js";
 import {
   checkAttributes,
   countCreation,
@@ -74,7 +74,7 @@ interface ImportCall {
 }
 
 /** The data needed to import one session. */
-interface Import extends ImportCall {
+interface ImportJob extends ImportCall {
   readonly id: ForeignId;
   readonly session: CreateSessionRequest;
   readonly idleExpiresAt: Timestamp | undefined;
@@ -84,7 +84,7 @@ interface Import extends ImportCall {
 }
 
 /** A result, with the session's record if it still has one. */
-interface Found {
+interface ResultWithRecord {
   readonly result: ImportResult;
   readonly record?: Created["record"] | undefined;
 }
@@ -99,7 +99,7 @@ export async function importSession(call: ImportCall, item: ForeignSession): Pro
   const { session: input = CreateSessionRequest.create(), foreignId, idleExpiresAt } = item;
   const { tenantId } = request;
   const leftMs = Math.min(msUntil(call, idleExpiresAt), msUntil(call, input.lifetime?.notAfter));
-  if (leftMs <= 0) return answer(ImportOutcome.EXPIRED);
+  if (leftMs <= 0) return toResult(ImportOutcome.EXPIRED);
 
   const id = { tenantId, foreignId };
   const mappingKey = creationMappingKey(id, input.subject);
@@ -107,30 +107,30 @@ export async function importSession(call: ImportCall, item: ForeignSession): Pro
   enforceRules(call.rules, session);
   const mapping = { partition: partitionFor(session), mappingKey };
   const keepMs = Math.min(leftMs, FOREIGN_LIFE_MAX_MS) + MAPPING_MARGIN_MS;
-  const one = { ...call, id, session, idleExpiresAt, mapping, keepMs };
-  if (request.dryRun) return await preview(one);
+  const job = { ...call, id, session, idleExpiresAt, mapping, keepMs };
+  if (request.dryRun) return await preview(job);
 
   const known = await context.store.upsertImportMapping({ ...mapping, keepMs });
-  const found = known === undefined ? await create(one) : await lookUp(one, known);
-  return await afterFirstWrite(publish(one, found));
+  const found = known === undefined ? await create(job) : await lookUp(job, known);
+  return await afterFirstWrite(publish(job, found));
 }
 
-async function preview(one: Import): Promise<ImportResult> {
-  const { store } = one.context;
-  const known = await store.upsertImportMapping(one.mapping);
-  const published = await store.upsertImportMapping(exchangeMapping(one.id));
-  if (known === VOID_MAPPING) return answer(ImportOutcome.ENDED);
+async function preview(job: ImportJob): Promise<ImportResult> {
+  const { store } = job.context;
+  const known = await store.upsertImportMapping(job.mapping);
+  const published = await store.upsertImportMapping(exchangeMapping(job.id));
+  if (known === VOID_MAPPING) return toResult(ImportOutcome.ENDED);
   if (published !== undefined) {
-    return published === known ? (await lookUp(one, known)).result : answer(ImportOutcome.ENDED);
+    return published === known ? (await lookUp(job, known)).result : toResult(ImportOutcome.ENDED);
   }
-  return { ...answer(ImportOutcome.MISSING), shortened: isShortened(one, admitTerms(one)) };
+  return { ...toResult(ImportOutcome.MISSING), shortened: isShortened(job, importPolicy(job)) };
 }
 
-function isShortened(one: Import, { idleTimeoutMs, absoluteTimeoutMs }: SessionPolicy): boolean {
+function isShortened(job: ImportJob, { idleTimeoutMs, absoluteTimeoutMs }: SessionPolicy): boolean {
   const policyMs = Math.min(idleTimeoutMs === 0 ? Infinity : idleTimeoutMs, absoluteTimeoutMs);
   return (
     policyMs <
-    Math.min(msUntil(one, one.idleExpiresAt), msUntil(one, one.session.lifetime?.notAfter))
+    Math.min(msUntil(job, job.idleExpiresAt), msUntil(job, job.session.lifetime?.notAfter))
   );
 }
 
@@ -138,19 +138,19 @@ function isShortened(one: Import, { idleTimeoutMs, absoluteTimeoutMs }: SessionP
  * Returns the policy for an imported session, or throws if the session is not allowed. An import
  * never evicts existing sessions, because they are newer and in use.
  */
-function admitTerms({ context, session }: Import): SessionPolicy {
-  const policy = termsOf(context, session);
+function importPolicy({ context, session }: ImportJob): SessionPolicy {
+  const policy = effectivePolicy(context, session);
   checkAttributes(context, session);
   return { ...policy, limitAction: "deny", deviceLimitAction: "deny" };
 }
 
-async function create(one: Import): Promise<Found> {
-  const { context, call, session, mapping, keepMs } = one;
+async function create(job: ImportJob): Promise<ResultWithRecord> {
+  const { context, call, session, mapping, keepMs } = job;
   const { tenantId, subject } = session;
   refuseWhileStopped(context);
-  const policy = admitTerms(one);
+  const policy = importPolicy(job);
   await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });
-  const unusedMs = Math.max(0, policy.idleTimeoutMs - msUntil(one, one.idleExpiresAt));
+  const unusedMs = Math.max(0, policy.idleTimeoutMs - msUntil(job, job.idleExpiresAt));
   const result = await storeNewSession(
     context,
     {
@@ -158,7 +158,7 @@ async function create(one: Import): Promise<Found> {
       privateAttributes: session.privateAttributes,
       policy,
       nonce: randomBytes(32),
-      tokenDigest: foreignDigest(one.id),
+      tokenDigest: foreignDigest(job.id),
       recoveryToken: undefined,
       request: undefined,
       imported: { mappingKey: mapping.mappingKey, keepMs, unusedMs },
@@ -166,23 +166,23 @@ async function create(one: Import): Promise<Found> {
     },
     call,
   );
-  if (result.kind === "claimed") return await lookUp(one, result.sessionId);
+  if (result.kind === "claimed") return await lookUp(job, result.sessionId);
   if (result.kind === "limit-reached" || result.kind === "device-full") {
     // Void the mapping so that later imports also skip this session. Otherwise it could be imported
     // after "log out everywhere" frees capacity.
-    const held = await context.store.upsertImportMapping({
+    const mappedId = await context.store.upsertImportMapping({
       ...mapping,
       keepMs,
       sessionId: VOID_MAPPING,
     });
-    return held === VOID_MAPPING
-      ? { result: answer(ImportOutcome.OVER_LIMIT) }
-      : await lookUp(one, held);
+    return mappedId === VOID_MAPPING
+      ? { result: toResult(ImportOutcome.OVER_LIMIT) }
+      : await lookUp(job, mappedId);
   }
   const created = refuseUnlessCreated(result);
   countCreation(context, created);
-  const imported = answer(ImportOutcome.IMPORTED, created.sessionId);
-  return { result: { ...imported, shortened: isShortened(one, policy) }, record: created.record };
+  const imported = toResult(ImportOutcome.IMPORTED, created.sessionId);
+  return { result: { ...imported, shortened: isShortened(job, policy) }, record: created.record };
 }
 
 async function recordOf({ store }: SessionContext, sessionId: string) {
@@ -190,10 +190,10 @@ async function recordOf({ store }: SessionContext, sessionId: string) {
   return await store.read(sessionId, undefined, { decrypt: false });
 }
 
-async function lookUp({ context }: Import, sessionId = VOID_MAPPING): Promise<Found> {
+async function lookUp({ context }: ImportJob, sessionId = VOID_MAPPING): Promise<ResultWithRecord> {
   const record = await recordOf(context, sessionId);
   const outcome = record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED;
-  return { result: answer(outcome, sessionId), record };
+  return { result: toResult(outcome, sessionId), record };
 }
 
 /**
@@ -201,10 +201,13 @@ async function lookUp({ context }: Import, sessionId = VOID_MAPPING): Promise<Fo
  * logged out in the meantime or the old id now belongs to another subject, who must not get the
  * first subject's session. Both the mapped session and this one are then revoked.
  */
-async function publish(one: Import, { result, record }: Found): Promise<ImportResult> {
-  const { context, session, mapping, keepMs } = one;
+async function publish(
+  job: ImportJob,
+  { result, record }: ResultWithRecord,
+): Promise<ImportResult> {
+  const { context, session, mapping, keepMs } = job;
   const { sessionId } = result;
-  const command = { ...exchangeMapping(one.id), keepMs };
+  const command = { ...exchangeMapping(job.id), keepMs };
   const imported = record && {
     ...{ mappingKey: mapping.mappingKey, keepMs, sessionId },
     ...{ tenantId: session.tenantId, clientId: session.clientId, subject: session.subject },
@@ -216,12 +219,12 @@ async function publish(one: Import, { result, record }: Found): Promise<ImportRe
     (isNew ? undefined : await context.store.upsertImportMapping(command)) ??
     (await context.store.upsertImportMapping({ ...command, sessionId, imported }));
   if (published === sessionId) return result;
-  await end(one, published);
-  await end(one, sessionId);
-  return answer(ImportOutcome.ENDED);
+  await end(job, published);
+  await end(job, sessionId);
+  return toResult(ImportOutcome.ENDED);
 }
 
-async function end({ context, call }: Import, sessionId = VOID_MAPPING): Promise<void> {
+async function end({ context, call }: ImportJob, sessionId = VOID_MAPPING): Promise<void> {
   // Skip a session whose record is gone. Revoking it would append a log event on every import.
   if ((await recordOf(context, sessionId)) === undefined) return;
   const request = RevokeSessionRequest.create({
@@ -241,6 +244,6 @@ function msUntil({ context }: ImportCall, at: Timestamp | undefined): number {
   return Math.floor(floorMillis(at) - context.clock.wallMs() - CREATION_ALLOWANCE_MS);
 }
 
-function answer(outcome: ImportOutcome, sessionId = VOID_MAPPING): ImportResult {
+function toResult(outcome: ImportOutcome, sessionId = VOID_MAPPING): ImportResult {
   return { outcome, sessionId, error: undefined, shortened: false };
 }

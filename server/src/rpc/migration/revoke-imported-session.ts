@@ -30,11 +30,11 @@ export async function revokeImportedSession(
   call: AdmittedCall,
 ): Promise<RevokeImportedSessionResponse> {
   enforceRules(REVOKE_IMPORTED_RULES, request);
-  const { store, rateLimits: rates } = context;
+  const { store, rateLimits } = context;
   const mapping = exchangeMapping(request);
   let sessionId = await store.upsertImportMapping(mapping);
   if (sessionId === undefined) {
-    await rates.admitUnknownSession(call.callerKey, 1);
+    await rateLimits.admitUnknownSession(call.callerKey, 1);
     sessionId = await store.upsertImportMapping({
       ...mapping,
       sessionId: VOID_MAPPING,

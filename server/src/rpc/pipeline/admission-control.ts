@@ -11,28 +11,28 @@ import { refuseUndecodable } from "../validation/decode-errors.js";
  * continue or throws the error that the caller receives.
  *
  * 1. Metadata size: oversized metadata is rejected as soon as it arrives, for every method
- *    (metadata-limit.ts, calls/refuse-early.ts). From then on the call's bytes are counted
- *    (transport/transfers.ts).
- * 2. Decoding: a request that cannot be decoded is rejected (readable.ts).
+ *    (metadata-limit.ts, refuse-early.ts). From then on the call's bytes are counted
+ *    (transfers.ts).
+ * 2. Decoding: a request that cannot be decoded is rejected (decode-errors.ts).
  * 3. Authentication: the certificate or service key identifies the caller (authentication.ts), and
- *    the connection counts towards that caller from then on (transport/connections.ts).
+ *    the connection counts towards that caller from then on (connection-claims.ts).
  * 4. Authorization: the caller's roles and tenants must allow the call (authorization.ts).
  * 5. Load: there must be capacity for the call, given its shedding class, its caller and its weight
- *    (overload.ts, weights.ts).
- * 6. Deadline: the call must not be cancelled or expired (`CallContext.check`).
+ *    (load-shedder.ts, weights.ts).
+ * 6. Deadline: the call must not be cancelled or expired (`AdmittedCall.check`).
  *
  * Rate limits are not in this list. A handler applies them once it knows the tenant, subject or
  * session to count (rate-limits.ts).
  *
  * The steps depend on the kind of call:
  *
- * - A unary call passes all six (calls/unary.ts).
- * - A stream passes 1 to 4 (calls/stream.ts), and 3 and 4 again whenever the configuration changes.
- *   Its handler counts the streams of each caller (held-streams.ts).
+ * - A unary call passes all six (unary.ts).
+ * - A stream passes 1 to 4 (server-stream.ts), and 3 and 4 again whenever the configuration
+ *   changes. Its handler counts the streams of each caller (peer-stream-limit.ts).
  * - Health and reflection pass only 1, because they need no authentication.
  * - Without client certificates, step 3 also runs before the message is read, so that
  *   unauthenticated peers cannot fill memory with incomplete messages. A unary call for which there
- *   is no capacity is rejected at that point too (calls/refuse-unauthenticated.ts).
+ *   is no capacity is rejected at that point too (refuse-unauthenticated.ts).
  */
 
 interface AdmissionContext {
@@ -45,12 +45,12 @@ interface AdmissionContext {
 export class AdmissionControl {
   readonly #authentication: Authentication;
   readonly #connections: AdmissionContext["connections"];
-  readonly #overload: LoadShedder;
+  readonly #shedder: LoadShedder;
 
   constructor({ authentication, connections, overload }: AdmissionContext) {
     this.#authentication = authentication;
     this.#connections = connections;
-    this.#overload = overload;
+    this.#shedder = overload;
   }
 
   /** Rejects an undecodable request, then authenticates, authorizes and returns the caller. */
@@ -76,17 +76,17 @@ export class AdmissionControl {
   /** Checks the load and returns the call's weight. The call is in flight until `leave`. */
   enter(path: string, request: unknown, callerKey: string): number {
     const weight = callWeight(path, request);
-    this.#overload.enter(path, callerKey, weight);
+    this.#shedder.enter(path, callerKey, weight);
     return weight;
   }
 
   /** Checks the load before the call's weight is known, without counting the call as in flight. */
   requireCapacity(path: string, callerKey: string): void {
-    this.#overload.requireCapacity(path, callerKey);
+    this.#shedder.requireCapacity(path, callerKey);
   }
 
   /** Stops counting a call that `enter` admitted. */
   leave(callerKey: string, weight: number): void {
-    this.#overload.leave(callerKey, weight);
+    this.#shedder.leave(callerKey, weight);
   }
 }

@@ -34,7 +34,7 @@ export class AdmittedUnaryCall<Request, Response> implements AdmittedCall {
   readonly callerKey: string;
   readonly #call: ServerUnaryCall<Request, Response>;
   readonly #clock: Clock;
-  #inside: { readonly admission: AdmissionControl; readonly weight: number } | undefined;
+  #slot: { readonly admission: AdmissionControl; readonly weight: number } | undefined;
 
   constructor(call: ServerUnaryCall<Request, Response>, clock: Clock, caller: Caller) {
     this.#call = call;
@@ -50,21 +50,21 @@ export class AdmittedUnaryCall<Request, Response> implements AdmittedCall {
   /** Counts the call as in flight, or throws if there is no capacity for it. */
   enter(admission: AdmissionControl): void {
     const weight = admission.enter(this.#call.getPath(), this.#call.request, this.callerKey);
-    this.#inside = { admission, weight };
+    this.#slot = { admission, weight };
   }
 
   leave(): void {
-    this.#inside?.admission.leave(this.callerKey, this.#inside.weight);
-    this.#inside = undefined;
+    this.#slot?.admission.leave(this.callerKey, this.#slot.weight);
+    this.#slot = undefined;
   }
 
   isAwaited(): boolean {
-    return !this.#isLate() && !this.#call.cancelled;
+    return !this.#isPastDeadline() && !this.#call.cancelled;
   }
 
   check(): void {
     if (!this.isAwaited()) {
-      throw new NotStartedError(!this.#isLate());
+      throw new NotStartedError(!this.#isPastDeadline());
     }
   }
 
@@ -74,7 +74,7 @@ export class AdmittedUnaryCall<Request, Response> implements AdmittedCall {
     return atMs - this.#clock.wallMs();
   }
 
-  #isLate(): boolean {
+  #isPastDeadline(): boolean {
     return this.leftMs() <= 0;
   }
 }

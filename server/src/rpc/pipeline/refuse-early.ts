@@ -40,11 +40,11 @@ export function refuseLargeMetadata(
 
 /** Returns a function that rejects a call for which the call queue has no capacity. */
 export function shedQueued(
-  overload: Pick<LoadShedder, "shed">,
+  shedder: Pick<LoadShedder, "shed">,
   meter: CallMeter,
 ): (stream: ServerHttp2Stream, path: string) => void {
   return (stream, path) => {
-    refuse(stream, { path, rpcError: overload.shed(path) }, meter);
+    refuse(stream, { path, rpcError: shedder.shed(path) }, meter);
   };
 }
 

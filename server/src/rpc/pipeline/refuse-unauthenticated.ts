@@ -20,7 +20,7 @@ import type { PipelineContext } from "./pipeline-context.js";
  * costs more than rejecting it.
  *
  * Passing this check does not admit a call. The caller is identified again once the message has
- * arrived (admission/admission-control.ts). If TLS verifies client certificates, the early check is
+ * arrived (admission-control.ts). If TLS verifies client certificates, the early check is
  * unnecessary and is skipped.
  */
 

@@ -15,12 +15,12 @@ import type { PipelineContext } from "./pipeline-context.js";
  * Wraps the handler of every streaming method. In addition to the pitfalls listed in unary.ts, a
  * grpc-js stream has three of its own:
  *
- * - A write may never complete. call-sink.ts handles that.
+ * - A write may never complete. grpc-watch-sink.ts handles that.
  * - A stream that is dropped during server shutdown ends with CANCELLED, which clients do not
  *   retry. Here, a stream ends with a status that the handler chose.
  * - The status is queued behind the data. If the client does not read, the stream keeps its buffers
  *   and counts towards the stream limit forever. A stream whose status is not delivered within a
- *   second is therefore reset (stuck-stream.ts).
+ *   second is therefore reset (reset-stream.ts).
  */
 
 /** The context that the handler of a stream receives. */
@@ -32,12 +32,12 @@ export interface AdmittedStream {
 }
 
 /** Serves one stream until the promise settles. A rejection becomes the gRPC status. */
-type StreamWork<Request> = (request: Request, admitted: AdmittedStream) => Promise<void>;
+type StreamHandler<Request> = (request: Request, admitted: AdmittedStream) => Promise<void>;
 
-/** Wraps `work` as a grpc-js handler for a server-streaming method. */
+/** Wraps `handler` as a grpc-js handler for a server-streaming method. */
 export function stream<Request, Response>(
   context: PipelineContext,
-  work: StreamWork<Request>,
+  handler: StreamHandler<Request>,
 ): handleServerStreamingCall<Request, Response | Buffer> {
   return (call) => {
     const sink = new CallSink(call);
@@ -63,8 +63,8 @@ export function stream<Request, Response>(
       try {
         const caller = context.admission.admit(call, call.request);
         const admitted = { sink, caller, streamKey: streamKey(caller, call.getPeer()) };
-        await holdWhileGranted(context, { call, stream: admitted }, async () => {
-          await work(call.request, admitted);
+        await serveWhileAuthorized(context, { call, stream: admitted }, async () => {
+          await handler(call.request, admitted);
         });
       } finally {
         sink.release();
@@ -79,12 +79,12 @@ interface OpenStream {
 }
 
 /** Serves the stream until the caller loses its permission or its set of tenants changes. */
-async function holdWhileGranted(
-  { admission, reauthorizer: grants }: PipelineContext,
+async function serveWhileAuthorized(
+  { admission, reauthorizer }: PipelineContext,
   { call, stream: admitted }: OpenStream,
   serve: () => Promise<void>,
 ): Promise<void> {
-  await grants.run(() => {
+  await reauthorizer.run(() => {
     const now = admission.authorizeCall(call, call.request);
     if (!hasSameAccess(call.request, admitted.caller, now)) {
       throw new RpcError("DRAINING", "The caller's allowed tenants have changed; reconnect");

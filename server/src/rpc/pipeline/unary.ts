@@ -14,29 +14,29 @@ import type { PipelineContext } from "./pipeline-context.js";
  * promise, and none of the three can happen.
  *
  * Cancellation and the deadline are checked before the handler starts. A handler with several steps
- * checks them again with `context.check()` (R7, S-41). The checks that run before the handler are
- * listed in admission/admission-control.ts.
+ * checks them again with `call.check()` (R7, S-41). The checks that run before the handler are
+ * listed in admission-control.ts.
  */
 
 /** The handler of one method. It may reject with any value; `status.ts` maps that to a status. */
-type UnaryWork<Request, Response> = (request: Request, call: AdmittedCall) => Promise<Response>;
+type UnaryHandler<Request, Response> = (request: Request, call: AdmittedCall) => Promise<Response>;
 
-/** Wraps `work` as a grpc-js handler for a unary method. */
+/** Wraps `handler` as a grpc-js handler for a unary method. */
 export function unary<Request, Response>(
   context: PipelineContext,
-  work: UnaryWork<Request, Response>,
+  handler: UnaryHandler<Request, Response>,
 ): handleUnaryCall<Request, Response> {
   return (call, callback) => {
-    const finished = measureCall(context, call);
-    start(context, work, call).then(
+    const recordResult = measureCall(context, call);
+    admitAndRun(context, handler, call).then(
       (response) => {
-        finished();
+        recordResult();
         context.tracer?.end(call);
         callback(null, response);
       },
       (error: unknown) => {
         const rpcError = toLoggedRpcError(error, call.getPath(), context.log);
-        finished(rpcError);
+        recordResult(rpcError);
         context.tracer?.end(call, rpcError);
         context.deniedCalls.recordCall(call, call.request, rpcError);
         callback(toServiceError(rpcError));
@@ -45,24 +45,24 @@ export function unary<Request, Response>(
   };
 }
 
-async function start<Request, Response>(
+async function admitAndRun<Request, Response>(
   { clock, admission, tracer }: PipelineContext,
-  work: UnaryWork<Request, Response>,
+  handler: UnaryHandler<Request, Response>,
   call: ServerUnaryCall<Request, Response>,
 ): Promise<Response> {
   const caller = admission.admit(call, call.request);
   // Start the trace only after admission, so that an unauthenticated peer cannot start one (S-60).
   const span = tracer?.start(call);
-  const context = new AdmittedUnaryCall(call, clock, caller);
-  context.enter(admission);
+  const admitted = new AdmittedUnaryCall(call, clock, caller);
+  admitted.enter(admission);
   const transfer = transferOf(http2StreamOf(call));
   transfer?.retainRequest();
   try {
-    context.check();
-    if (span !== undefined) return await span.run(() => work(call.request, context));
-    return await work(call.request, context);
+    admitted.check();
+    if (span !== undefined) return await span.run(() => handler(call.request, admitted));
+    return await handler(call.request, admitted);
   } finally {
     transfer?.releaseRequest();
-    context.leave();
+    admitted.leave();
   }
 }

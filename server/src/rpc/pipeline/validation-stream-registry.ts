@@ -4,7 +4,7 @@ import { RpcError } from "../wire/status.js";
 import { type ValidationCall, ValidationStream } from "./validation-stream.js";
 
 /** The interval at which streams are checked for idleness and for a closing connection. */
-const REVIEW_MS = 1000;
+const RETIRE_CHECK_MS = 1000;
 
 /**
  * The streams allowed per allowed connection. A client has one stream, or two while one retires.
@@ -19,7 +19,9 @@ interface RegistryOptions {
   readonly credit: (stream: ValidationStream) => number;
 }
 
-/** Tracks the open StreamValidations calls: it limits their number, and flushes and retires them. */
+/**
+ * Tracks the open StreamValidations calls: it limits their number, and flushes and retires them.
+ */
 export class ValidationStreamRegistry {
   readonly clock: Clock;
   readonly credit: RegistryOptions["credit"];
@@ -37,13 +39,13 @@ export class ValidationStreamRegistry {
 
   /** Accepts a call and greets its client. Throws RATE_LIMITED if there are too many streams. */
   open(call: ValidationCall, callerKey: string): ValidationStream {
-    const ofCaller = this.#openByCaller.get(callerKey) ?? 0;
-    requireBelow(ofCaller, "connections_per_caller_max", this.#limits.connectionsPerCallerMax);
+    const callerStreams = this.#openByCaller.get(callerKey) ?? 0;
+    requireBelow(callerStreams, "connections_per_caller_max", this.#limits.connectionsPerCallerMax);
     requireBelow(this.#open.size, "connections_max", this.#limits.connectionsMax);
     const stream = new ValidationStream(call, callerKey, this);
     this.#open.add(stream);
-    this.#openByCaller.set(callerKey, ofCaller + 1);
-    this.#timer ??= this.clock.setTimer(REVIEW_MS, this.#review);
+    this.#openByCaller.set(callerKey, callerStreams + 1);
+    this.#timer ??= this.clock.setTimer(RETIRE_CHECK_MS, this.#retireDue);
     return stream;
   }
 
@@ -87,9 +89,10 @@ export class ValidationStreamRegistry {
     for (const stream of streams) stream.flush();
   };
 
-  readonly #review = (): void => {
-    for (const stream of this.#open) stream.review(REVIEW_MS);
-    this.#timer = this.#open.size > 0 ? this.clock.setTimer(REVIEW_MS, this.#review) : undefined;
+  readonly #retireDue = (): void => {
+    for (const stream of this.#open) stream.retireIfDue(RETIRE_CHECK_MS);
+    this.#timer =
+      this.#open.size > 0 ? this.clock.setTimer(RETIRE_CHECK_MS, this.#retireDue) : undefined;
   };
 }
 

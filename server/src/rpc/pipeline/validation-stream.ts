@@ -55,8 +55,8 @@ export class ValidationStream {
   readonly #owner: StreamOwner;
   readonly #transport: CallStream | undefined;
   readonly #transfer: Transfer | undefined;
-  #ready: ItemResult[] = [];
-  #readyBytes = 0;
+  #queued: ItemResult[] = [];
+  #queuedBytes = 0;
   /** True if a response must be sent even without results: the greeting, or `retiring`. */
   #isResponseDue = true;
   #isScheduled = false;
@@ -98,14 +98,14 @@ export class ValidationStream {
   /** Queues a result for the next response. */
   send(result: ItemResult): void {
     if (this.#onEnded === undefined) return;
-    this.#ready.push(result);
-    this.#readyBytes += result.bytes.length;
+    this.#queued.push(result);
+    this.#queuedBytes += result.bytes.length;
     if (this.#isWriting) this.#transfer?.countBacklog(result.bytes.length);
     else this.#schedule();
   }
 
   /** Retires the stream if it is idle or if its connection accepts no new streams. */
-  review(sinceLastMs: number): void {
+  retireIfDue(sinceLastMs: number): void {
     if (this.outstanding === 0) this.#idleMs += sinceLastMs;
     if (this.#idleMs >= IDLE_MS || this.#isConnectionClosing()) this.retire();
   }
@@ -117,7 +117,7 @@ export class ValidationStream {
     this.#isResponseDue = true;
     this.#schedule();
     this.#owner.clock.setTimer(RETIRE_GRACE_MS, () => {
-      this.finish(retired());
+      this.finish(drainingError());
     });
   }
 
@@ -129,14 +129,14 @@ export class ValidationStream {
 
   /** Ends the stream without waiting for outstanding items. */
   abort(): void {
-    this.#end(retired());
+    this.#end(drainingError());
   }
 
   /** Writes the queued results, and ends a finishing stream that has none outstanding. */
   flush(): void {
     this.#isScheduled = false;
     if (this.#isWriting || this.#onEnded === undefined) return;
-    if (this.#ready.length > 0 || this.#isResponseDue) this.#write();
+    if (this.#queued.length > 0 || this.#isResponseDue) this.#write();
     else if (this.#status !== undefined && this.outstanding === 0) this.#end(this.#status);
   }
 
@@ -147,25 +147,25 @@ export class ValidationStream {
     this.#isWriting = true;
     const response = encodeStreamResponse(results, this.#owner.credit(this), this.#isRetiring);
     this.#call.write(response, this.#onWritten);
-    if (this.#readyBytes > 0) this.#transfer?.countBacklog(this.#readyBytes);
+    if (this.#queuedBytes > 0) this.#transfer?.countBacklog(this.#queuedBytes);
   }
 
   readonly #onWritten = (): void => {
     this.#isWriting = false;
-    if (this.#ready.length > 0 || this.#isResponseDue || !this.isAccepting) this.#schedule();
+    if (this.#queued.length > 0 || this.#isResponseDue || !this.isAccepting) this.#schedule();
   };
 
   /** Removes as many queued results as fit into one response. */
   #takeResults(): ItemResult[] {
-    const results = this.#ready;
+    const results = this.#queued;
     let count = results.length;
-    let leftBytes = 0;
-    while (count > 1 && this.#readyBytes - leftBytes > RESPONSE_BYTES_MAX) {
+    let remainingBytes = 0;
+    while (count > 1 && this.#queuedBytes - remainingBytes > RESPONSE_BYTES_MAX) {
       count -= 1;
-      leftBytes += results[count]?.bytes.length ?? 0;
+      remainingBytes += results[count]?.bytes.length ?? 0;
     }
-    this.#ready = results.splice(count);
-    this.#readyBytes = leftBytes;
+    this.#queued = results.splice(count);
+    this.#queuedBytes = remainingBytes;
     return results;
   }
 
@@ -188,7 +188,7 @@ export class ValidationStream {
   #release(): void {
     if (this.#onEnded === undefined) return;
     this.#status ??= "ok";
-    this.#ready = [];
+    this.#queued = [];
     this.#onEnded();
     this.#onEnded = undefined;
     this.#owner.remove(this);
@@ -203,7 +203,7 @@ export function endCall(call: ValidationCall, status: RpcError | "ok", clock: Cl
   resetIfStuck(call, clock);
 }
 
-function retired(): RpcError {
+function drainingError(): RpcError {
   return new RpcError(
     "DRAINING",
     "The authority instance is shutting down, or the stream was idle or reached its maximum " +

@@ -4,7 +4,7 @@ import {
   type RevokeProviderSessionsRequest as Request,
 } from "@coatcheck/proto";
 
-import { freeText, identifier, knownEnum, plain, rulesOf } from "../validation/field-rules.js";
+import { freeText, identifier, knownEnum, mustBe, rulesOf } from "../validation/field-rules.js";
 import { providerLogin } from "../validation/provider-rules.js";
 import { TENANT_BYTES } from "../validation/session-rules.js";
 
@@ -20,5 +20,5 @@ export const LOGOUT_RULES = rulesOf<Request>(
     reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, SENTENCE_BYTES)],
     reasonUser: [freeText("reason_user", (m) => m.reasonUser, SENTENCE_BYTES)],
   },
-  [plain("logout", "set", (m) => m.logout !== undefined)],
+  [mustBe("logout", "set", (m) => m.logout !== undefined)],
 );

@@ -22,7 +22,7 @@ export interface RevocationContext {
   /** Tracks incident mode, which can lower the staleness bound granted to clients. */
   readonly incidents: IncidentTracker;
   /** The SDK clients that recently sent a Sync to this authority instance. */
-  readonly instances: SyncClientRegistry;
+  readonly syncClients: SyncClientRegistry;
   /** Counts the streams of each caller. */
   readonly streams: PeerStreamLimit;
   readonly deploymentId: () => Promise<string>;

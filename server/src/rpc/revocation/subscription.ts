@@ -6,7 +6,7 @@ import { fromWireRevision } from "../../session/codec/convert.js";
 import type { Revision } from "../../session/revision.js";
 import { tenantsToWatch } from "../auth/authorization.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
-import { type PositionedRequest, RECEIVER_RULES } from "../validation/watch-rules.js";
+import { type PositionedRequest, SUBSCRIPTION_RULES } from "../validation/watch-rules.js";
 import { RpcError } from "../wire/status.js";
 
 /*
@@ -42,7 +42,7 @@ export function parseSubscription(
   request: PositionedRequest,
   bounds: PositionBounds,
 ): Subscription {
-  enforceRules(RECEIVER_RULES, request);
+  enforceRules(SUBSCRIPTION_RULES, request);
   if (request.position.length > 0 && request.deploymentId !== bounds.deploymentId) {
     throw new RpcError(
       "WRONG_DEPLOYMENT",

@@ -15,10 +15,10 @@ export async function syncRevocations(
   request: SyncRevocationsRequest,
   caller: Caller,
 ): Promise<Buffer> {
-  const { hub, clock, maxStalenessMs, counters, incidents, instances } = context;
+  const { hub, clock, maxStalenessMs, counters, incidents, syncClients } = context;
   enforceRules(SYNC_RULES, request);
   const deploymentId = await context.deploymentId();
-  const receiver = parseSubscription(request, {
+  const subscription = parseSubscription(request, {
     clock,
     deploymentId,
     heads: hub.heads(),
@@ -27,16 +27,16 @@ export async function syncRevocations(
   // A client's Sync timeout is a quarter of the bound that it was last granted. A bound of 0 leaves
   // that timeout unchanged, so the configured bound is used in that case.
   const boundMs = incidents.maxStalenessMs === 0 ? maxStalenessMs : incidents.maxStalenessMs;
-  const result = await buildSyncResult({ hub, clock, maxStalenessMs: boundMs }, receiver);
+  const result = await buildSyncResult({ hub, clock, maxStalenessMs: boundMs }, subscription);
   counters.syncs += 1;
   counters.staleAccepts += Number(request.staleAccepts);
-  instances.record({
-    identity: receiver.identity,
+  syncClients.record({
+    identity: subscription.identity,
     position: positionOf(result),
     staleAllowed: request.staleAllowed,
     staleAccepts: Number(request.staleAccepts),
   });
-  const coverage = request.tenantIds.length === 0 ? receiver.filter.coverage : undefined;
+  const coverage = request.tenantIds.length === 0 ? subscription.filter.coverage : undefined;
   // Read the bound again, because the pulls for this response may have changed the incident mode.
   return encodeSyncResponse(result, {
     deploymentId,

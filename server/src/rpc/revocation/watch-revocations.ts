@@ -21,7 +21,7 @@ export async function watchRevocations(
   try {
     watchers.admit();
     const deploymentId = await context.deploymentId();
-    const receiver = parseSubscription(request, {
+    const subscription = parseSubscription(request, {
       clock,
       deploymentId,
       heads: hub.heads(),
@@ -29,7 +29,7 @@ export async function watchRevocations(
     });
     const cause = await context.streams.hold(
       { key: streamKey, caller: caller.name, capacity: watchers.capacity },
-      async () => await watchers.serve({ ...receiver, deploymentId }, sink),
+      async () => await watchers.serve({ ...subscription, deploymentId }, sink),
     );
     throw endOf(cause);
   } catch (error) {

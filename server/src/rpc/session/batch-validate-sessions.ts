@@ -11,7 +11,7 @@ import { BATCH_RULES } from "../validation/session-rules.js";
 import { encodeBatchResponse, encodeFailure, type ItemResult } from "../wire/item-results.js";
 import type { RpcError } from "../wire/status.js";
 import type { SessionContext } from "./session-context.js";
-import { malformedResponse, validateInStore, readValidate } from "./validate-session.js";
+import { malformedResponse, validateInStore, parseValidateRequest } from "./validate-session.js";
 
 /*
  * BatchValidateSessions validates many tokens with few Redis script calls, because the store
@@ -77,7 +77,7 @@ class Batch {
       try {
         if (item.anyTenant !== undefined) throw invalidField("any_tenant", "unset in a batch");
         requireTenant(this.#call.caller, item.tenantId);
-        const command = readValidate(item);
+        const command = parseValidateRequest(item);
         if (command === undefined) {
           this.results[index] = { isFailure: false, bytes: malformedResponse(this.#context) };
           return;

@@ -17,7 +17,7 @@ import { preconditionOf } from "../auth/authorization.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
-import { policyNameAtLogin, termsOf } from "./effective-policy.js";
+import { policyNameAtLogin, effectivePolicy } from "./effective-policy.js";
 import {
   countCreation,
   type Created,
@@ -62,7 +62,7 @@ import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session
  * crashed, and gets the same response as any late duplicate.
  *
  * A call whose token is no longer valid must not create anything, unless it is a retry of a call
- * whose token was valid. `isKnown` checks for that.
+ * whose token was valid. `isRetry` checks for that.
  */
 
 /** A login in progress, with the anonymous session that it replaces. */
@@ -103,17 +103,17 @@ export async function bindSubject(
     privateAttributes: privateAttributesOf(record),
     isAwaited: () => call.isAwaited(),
   };
-  const presented = await present(context, login);
+  const presented = await peekToken(context, login);
   if (presented.outcome === "not-found") {
     return refuse("not-found", undefined);
   }
   const isValid = presented.outcome === "valid";
   // This comes after the token check, because only a token holder may learn the session's subject.
   if (anonymous.subject !== "") {
-    if (isValid) refuseOtherTerms(login);
+    if (isValid) refuseNewSessionFields(login);
     return await rotateInPlace(context, rotation, call);
   }
-  if (!isValid && !(await isKnown(context, login))) {
+  if (!isValid && !(await isRetry(context, login))) {
     // An invalid token must not create a session. Rotating in place rejects it and lets the store
     // detect the reuse of a stolen token.
     return await rotateInPlace(context, rotation, call);
@@ -129,7 +129,7 @@ export async function bindSubject(
 }
 
 /** Rejects the parts of a login that only a new session can get, if the session has a subject. */
-function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
+function refuseNewSessionFields({ rotation, anonymous: bound }: Login): void {
   const { bindSubject, policy, lifetime } = rotation.request;
   const metadata = { session_id: bound.sessionId };
   if (bound.subject !== bindSubject) {
@@ -159,7 +159,7 @@ function refuseOtherTerms({ rotation, anonymous: bound }: Login): void {
 }
 
 /** Validates the presented token without touching the session. */
-async function present(
+async function peekToken(
   context: SessionContext,
   { rotation, anonymous }: Login,
 ): Promise<ValidateReply> {
@@ -176,7 +176,7 @@ async function present(
 }
 
 /** True if the store has an idempotency record of this login. */
-async function isKnown({ store }: SessionContext, login: Login): Promise<boolean> {
+async function isRetry({ store }: SessionContext, login: Login): Promise<boolean> {
   if (login.request === undefined) return false;
   return await store.hasRequest(partitionOfLogin(login), login.request.key);
 }
@@ -278,20 +278,20 @@ function toResponse(
 function successorOf(context: SessionContext, login: Login): NewSession {
   const { rotation, anonymous } = login;
   const { bindSubject: subject, lifetime, device = anonymous.device } = rotation.request;
-  const raised = {
+  const loginData = {
     ...steppedUpData(anonymous, rotation.request),
     ...{ device, policy: policyNameAtLogin(context, rotation.request, anonymous) },
   };
-  const policy = termsOf(context, { ...raised, lifetime });
+  const policy = effectivePolicy(context, { ...loginData, lifetime });
   const attributes = changeAttributes(context, {
-    policy: raised.policy,
+    policy: loginData.policy,
     field: "attributes",
     before: anonymous.attributes,
     set: rotation.request.attributes,
     remove: rotation.request.removeAttributes,
   });
   const privateAttributes = changePrivateAttributes(context, {
-    policy: raised.policy,
+    policy: loginData.policy,
     field: "private_attributes",
     before: login.privateAttributes,
     set: rotation.request.privateAttributes,
@@ -301,7 +301,7 @@ function successorOf(context: SessionContext, login: Login): NewSession {
   const successor = deriveSuccessor(rotation, sessionId, nonce);
   return {
     data: {
-      ...raised,
+      ...loginData,
       sessionId,
       subject,
       attributes,

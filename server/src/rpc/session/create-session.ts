@@ -16,7 +16,7 @@ import {
 } from "../../session/token.js";
 import { requestRecord, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { termsOf } from "./effective-policy.js";
+import { effectivePolicy } from "./effective-policy.js";
 import {
   checkAttributes,
   countCreation,
@@ -41,8 +41,7 @@ import { policyNameOf, refuseWhileStopped, type SessionContext } from "./session
  * rejected.
  */
 
-/** The tokens of a new session. */
-interface Issue {
+interface IssuedTokens {
   readonly token: string;
   readonly recoveryToken: string | undefined;
 }
@@ -54,17 +53,17 @@ export async function createSession(
   call: AdmittedCall,
 ): Promise<CreateSessionResponse> {
   refuseWhileStopped(context);
-  const named = { ...request, policy: policyNameOf(request.policy) };
+  const withPolicy = { ...request, policy: policyNameOf(request.policy) };
   const { tenantId, subject, retrySecret } = request;
-  const policy = termsOf(context, named);
-  checkAttributes(context, named);
+  const policy = effectivePolicy(context, withPolicy);
+  checkAttributes(context, withPolicy);
   const hasPrivate = request.privateAttributes.size > 0;
   await context.rateLimits.admitCreate({ caller: call.callerKey, tenantId, subject });
-  const sessionId = mintSessionId(partitionFor(named));
+  const sessionId = mintSessionId(partitionFor(withPolicy));
   const nonce = randomBytes(32);
   const tokens = issueTokens(sessionId, nonce, { retrySecret, policy });
   const session: NewSession = {
-    data: sessionDataOf(sessionId, named),
+    data: sessionDataOf(sessionId, withPolicy),
     label: request.label,
     privateAttributes: request.privateAttributes,
     policy,
@@ -75,7 +74,7 @@ export async function createSession(
       method: "CreateSession",
       scope: [tenantId],
       requestId: request.requestId,
-      effect: [argumentsOf(named)],
+      effect: [argumentsOf(withPolicy)],
       isSalted:
         hasPrivate || (context.keyring.writeKey !== undefined && request.attributes.size > 0),
     }),
@@ -106,7 +105,7 @@ function issueTokens(
   sessionId: string,
   nonce: Buffer,
   { retrySecret, policy }: { readonly retrySecret: Buffer; readonly policy: SessionPolicy },
-): Issue {
+): IssuedTokens {
   const isDerived = retrySecret.length > 0;
   const source = { key: retrySecret, nonce };
   const secret = isDerived ? deriveSecret(source) : randomSecret();
@@ -125,7 +124,7 @@ function reissueTokens(
   result: Created,
   retrySecret: Buffer,
   policy: SessionPolicy,
-): Issue | undefined {
+): IssuedTokens | undefined {
   if (retrySecret.length === 0) {
     return undefined;
   }
@@ -136,12 +135,12 @@ function reissueTokens(
 
 /** Encodes the arguments that determine the effect. The request id and retry secret do not. */
 function argumentsOf(request: CreateSessionRequest): Buffer {
-  const deciding: CreateSessionRequest = {
+  const comparedFields: CreateSessionRequest = {
     ...request,
     attributes: sortedAttributes(request.attributes),
     privateAttributes: sortedAttributes(request.privateAttributes),
     requestId: "",
     retrySecret: Buffer.alloc(0),
   };
-  return Buffer.from(CreateSessionRequest.encode(deciding).finish());
+  return Buffer.from(CreateSessionRequest.encode(comparedFields).finish());
 }

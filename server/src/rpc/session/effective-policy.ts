@@ -21,13 +21,13 @@ import { policyFor, policyNameOf, type SessionContext } from "./session-context.
 export const CREATION_ALLOWANCE_MS = 1000;
 
 /** A policy as it applies to one new session. */
-export interface Terms extends SessionPolicy {
+export interface EffectivePolicy extends SessionPolicy {
   /** The longest idle timeout that an update can set, in ms. Without it, only the policy limits. */
   readonly maxIdleTimeoutMs?: number | undefined;
 }
 
 /** The request fields that determine a new session's policy. `policy` must not be empty. */
-type RequestedTerms = Pick<
+type PolicyRequest = Pick<
   CreateSessionRequest,
   "tenantId" | "policy" | "lifetime" | "aal" | "amr" | "authenticatedAt"
 >;
@@ -36,7 +36,10 @@ type RequestedTerms = Pick<
  * Returns the policy for a new session, with the timeouts shortened as requested. Throws if the
  * tenant has no such policy, or if the policy requires a stronger or more recent authentication.
  */
-export function termsOf(context: SessionContext, requested: RequestedTerms): Terms {
+export function effectivePolicy(
+  context: SessionContext,
+  requested: PolicyRequest,
+): EffectivePolicy {
   const policy = policyFor(context, { tenantId: requested.tenantId, name: requested.policy });
   const nowMs = context.clock.wallMs();
   refuseWeakAuthentication(policy, requested, nowMs);
@@ -52,14 +55,14 @@ export function policyNameAtLogin(
   login: Pick<RotateSessionRequest, "policy">,
   anonymous: Pick<Session, "policy">,
 ): string {
-  const own = policyNameOf(anonymous.policy);
-  const next = context.policies.get(own)?.loginPolicy ?? "";
-  return [login.policy, next].find((name) => name !== "") ?? own;
+  const currentName = policyNameOf(anonymous.policy);
+  const next = context.policies.get(currentName)?.loginPolicy ?? "";
+  return [login.policy, next].find((name) => name !== "") ?? currentName;
 }
 
 function refuseWeakAuthentication(
   { minAal, maxAuthAgeMs }: SessionPolicy,
-  requested: RequestedTerms,
+  requested: PolicyRequest,
   nowMs: number,
 ): void {
   const required = {
@@ -95,7 +98,7 @@ function refuseWeakAuthentication(
  * Shortens a policy's timeouts. `notAfter` is passed to the store as a remaining duration rather
  * than a timestamp, because the store's time may be ahead of every other clock.
  */
-function shorten(policy: SessionPolicy, lifetime: SessionLifetime, nowMs: number): Terms {
+function shorten(policy: SessionPolicy, lifetime: SessionLifetime, nowMs: number): EffectivePolicy {
   const { maxIdleTimeout, idleTimeout = maxIdleTimeout, absoluteTimeout, notAfter } = lifetime;
   const idleMs = Math.min(
     policy.idleTimeoutMs === 0 ? Infinity : policy.idleTimeoutMs,

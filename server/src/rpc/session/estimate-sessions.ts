@@ -32,8 +32,8 @@ export interface SessionEstimate {
 interface Sample {
   readonly read: number;
   readonly matched: number;
-  readonly ofTenant: number;
-  readonly isWhole: boolean;
+  readonly tenantSessions: number;
+  readonly isComplete: boolean;
 }
 
 /** Estimates the number of matching active sessions. Rejects if the store is unreachable. */
@@ -42,7 +42,7 @@ export async function estimateSessions(
   filter: Omit<SessionFilter, "state">,
 ): Promise<SessionEstimate> {
   const untilMs = clock.monotonicMs() + COUNT_MS_MAX;
-  async function take(partition: number): Promise<Sample> {
+  async function samplePartition(partition: number): Promise<Sample> {
     let [read, matched] = [0, 0];
     let after: string | undefined;
     for (let steps = 1; ; steps += 1) {
@@ -52,19 +52,26 @@ export async function estimateSessions(
       matched += step.matched;
       after = step.next;
       if (after === undefined || steps === STEPS_MAX || clock.monotonicMs() >= untilMs) {
-        return { read, matched, ofTenant: step.tenantSessions, isWhole: after === undefined };
+        return {
+          read,
+          matched,
+          tenantSessions: step.tenantSessions,
+          isComplete: after === undefined,
+        };
       }
     }
   }
   const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
-  const samples = await Promise.all(partitions.map(take));
-  const read = samples.reduce((sum, one) => sum + one.read, 0);
-  const matched = samples.reduce((sum, one) => sum + one.matched, 0);
+  const samples = await Promise.all(partitions.map(samplePartition));
+  const read = samples.reduce((sum, sample) => sum + sample.read, 0);
+  const matched = samples.reduce((sum, sample) => sum + sample.matched, 0);
   const share = read === 0 ? 1 : matched / read;
   return {
-    counts: samples.map((one) =>
-      one.isWhole ? one.matched : Math.max(one.matched, Math.round(one.ofTenant * share)),
+    counts: samples.map((sample) =>
+      sample.isComplete
+        ? sample.matched
+        : Math.max(sample.matched, Math.round(sample.tenantSessions * share)),
     ),
-    sampled: samples.some(({ isWhole }) => !isWhole),
+    sampled: samples.some(({ isComplete }) => !isComplete),
   };
 }

@@ -22,7 +22,7 @@ import { refuseReusedId, requestSuperseded } from "../common/idempotency.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { internalError, RpcError } from "../wire/status.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
-import type { Terms } from "./effective-policy.js";
+import type { EffectivePolicy } from "./effective-policy.js";
 import type { SessionContext } from "./session-context.js";
 
 /** The parts of a new session that differ between creation, login, recovery and import. */
@@ -30,7 +30,7 @@ export interface NewSession extends Pick<
   CreateCommand,
   "tokenDigest" | "request" | "audit" | "claim" | "recovers" | "imported"
 > {
-  readonly policy: Terms;
+  readonly policy: EffectivePolicy;
   readonly data: Omit<SessionData, "bindingPolicy" | "maxIdleTimeout">;
   /** The name by which LookupSessions finds the session. Empty or undefined for none. */
   readonly label?: string | undefined;
@@ -172,12 +172,12 @@ export function partitionFor(request: CreateSessionRequest): number {
 /** The request fields that control the creation but are not stored as session data. */
 type ControlField = "requestId" | "retrySecret" | "lifetime" | "privateAttributes" | "label";
 
-type Unmapped = Exclude<keyof CreateSessionRequest, keyof SessionData | ControlField>;
+type UnmappedField = Exclude<keyof CreateSessionRequest, keyof SessionData | ControlField>;
 
 /** Causes a compile error if a request field is in neither `SessionData` nor `ControlField`. */
-type DataOfRequest = [Unmapped] extends [never]
+type DataOfRequest = [UnmappedField] extends [never]
   ? NewSession["data"]
-  : { readonly "unmapped field": Unmapped };
+  : { readonly "unmapped field": UnmappedField };
 
 export function sessionDataOf(sessionId: string, request: CreateSessionRequest): DataOfRequest {
   return {

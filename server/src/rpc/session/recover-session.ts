@@ -112,10 +112,10 @@ function restoredData(record: SessionRecord, { restoreVersion }: RecoverSessionR
   const last = Session.decode(record.data);
   // A revoked session is not recovered, but the call must reach the store to detect token reuse.
   if (restoreVersion === 0n || record.state === "revoked") return last;
-  const kept = [record, ...(record.history ?? [])];
-  const restored = kept.find(({ version }) => BigInt(version) === restoreVersion);
+  const storedVersions = [record, ...(record.history ?? [])];
+  const restored = storedVersions.find(({ version }) => BigInt(version) === restoreVersion);
   if (restored === undefined) {
-    const versions = kept.map(({ version }) => version).join(", ");
+    const versions = storedVersions.map(({ version }) => version).join(", ");
     throw invalidField("restore_version", `one of the stored versions (${versions})`);
   }
   return { ...last, attributes: Session.decode(restored.data).attributes };
@@ -126,24 +126,24 @@ function successorOf(
   { request, presented, recoveryDigest }: RequestedRecovery,
   record: SessionRecord,
 ): NewSession {
-  const former = restoredData(record, request);
-  const { tenantId } = former;
-  if (!allowsRecovery(context, former.policy)) {
+  const previousData = restoredData(record, request);
+  const { tenantId } = previousData;
+  if (!allowsRecovery(context, previousData.policy)) {
     throw new RpcError(
       "RECOVERY_NOT_ALLOWED",
       "The session's policy does not allow recovery; create a new session instead",
     );
   }
-  const policy = policyFor(context, { tenantId, name: policyNameOf(former.policy) });
+  const policy = policyFor(context, { tenantId, name: policyNameOf(previousData.policy) });
   const sessionId = mintSessionId(presented.partition);
   const nonce = randomBytes(16);
   const successor = deriveSuccessor({ presented }, sessionId, nonce);
   return {
-    data: { ...former, sessionId, replacesSessionId: presented.sessionId },
+    data: { ...previousData, sessionId, replacesSessionId: presented.sessionId },
     privateAttributes: privateAttributesOf(record),
     policy: {
       ...policy,
-      maxIdleTimeoutMs: former.maxIdleTimeout && floorMillis(former.maxIdleTimeout),
+      maxIdleTimeoutMs: previousData.maxIdleTimeout && floorMillis(previousData.maxIdleTimeout),
     },
     nonce,
     tokenDigest: tokenDigest(successor.token),

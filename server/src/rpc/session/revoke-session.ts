@@ -75,12 +75,12 @@ export async function revokeSession(
  * because OK would wrongly promise that no cache still accepts the session.
  */
 async function notifyCaches(
-  { store, rateLimits: rates, counters }: SessionContext,
+  { store, rateLimits, counters }: SessionContext,
   command: RevokeCommand,
   callerKey: string,
 ): Promise<RevokeResult> {
   const events = command.precondition?.tenantIds?.length ?? 1;
-  await rates.admitUnknownSession(callerKey, events);
+  await rateLimits.admitUnknownSession(callerKey, events);
   const result = await store.revoke({ ...command, notifiesCaches: true });
   if (result.kind === "caches-notified") counters.countEvents(events);
   return result;

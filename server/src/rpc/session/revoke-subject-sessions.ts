@@ -20,7 +20,7 @@ import type { SessionContext } from "./session-context.js";
 // runaway issuer. A retry with the same request id continues where the call stopped.
 const DEVICE_BATCHES_MAX = 10_000;
 
-interface Ended {
+interface RevokedSessions {
   readonly count: number;
   readonly revision: Revision;
   readonly leaseMaxMs: number;
@@ -49,7 +49,7 @@ async function revokeAll(
   context: SessionContext,
   request: RevokeSubjectSessionsRequest,
   { origin, callerKey }: AdmittedCall,
-): Promise<Ended> {
+): Promise<RevokedSessions> {
   const { tenantId, subject } = request;
   const exceptSessionId =
     request.scope?.$case === "exceptSessionId" ? request.scope.value : undefined;
@@ -58,7 +58,7 @@ async function revokeAll(
       partition: subjectPartition(tenantId, subject),
       scope: { kind: "subject", tenantId, subject, exceptSessionId, ifAny },
       cause: causeOf(request),
-      request: recordOf(request),
+      request: idempotencyRecordOf(request),
       eventId: randomBase62(22),
       audit: origin,
     });
@@ -92,7 +92,7 @@ async function revokeDevice(
   context: SessionContext,
   { request, deviceId }: { request: RevokeSubjectSessionsRequest; deviceId: string },
   call: AdmittedCall,
-): Promise<Ended> {
+): Promise<RevokedSessions> {
   let progress: DeviceProgress | undefined;
   let ifAny = true;
   let counted = 0;
@@ -104,7 +104,7 @@ async function revokeDevice(
       ifAny,
       progress,
       cause: causeOf(request),
-      request: recordOf(request),
+      request: idempotencyRecordOf(request),
       eventId: randomBase62(22),
       audit: call.origin,
     });
@@ -132,7 +132,7 @@ async function revokeDevice(
   );
 }
 
-function recordOf(request: RevokeSubjectSessionsRequest): IdempotentRequest | undefined {
+function idempotencyRecordOf(request: RevokeSubjectSessionsRequest): IdempotentRequest | undefined {
   return requestRecord({
     method: "RevokeSubjectSessions",
     scope: [request.tenantId],

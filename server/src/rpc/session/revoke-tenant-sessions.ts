@@ -35,9 +35,9 @@ export async function revokeTenantSessions(
     };
   }
   // The store knows the tenant's total, so only a filtered revocation needs an estimate.
-  const isNarrow = clientId !== "" || createdBefore !== undefined;
-  const expected = isNarrow ? await estimateIfPossible(context, request) : undefined;
-  const cut = await revokeInEveryPartition(context.store, {
+  const isFiltered = clientId !== "" || createdBefore !== undefined;
+  const expected = isFiltered ? await estimateIfPossible(context, request) : undefined;
+  const cutoff = await revokeInEveryPartition(context.store, {
     scopeIn: (partition) => ({
       ...{ kind: "tenant", tenantId, clientId, createdBeforeMs },
       countEstimate: expected?.counts[partition],
@@ -51,13 +51,13 @@ export async function revokeTenantSessions(
     },
     audit: call.origin,
   });
-  context.counters.countEvents(cut.revisions.length);
-  context.counters.countEnded(causeOf(request).reason, cut.countEstimate);
+  context.counters.countEvents(cutoff.revisions.length);
+  context.counters.countEnded(causeOf(request).reason, cutoff.countEstimate);
   return {
-    matchedEstimate: BigInt(cut.countEstimate),
-    revisions: cut.revisions.map(toWireRevision),
+    matchedEstimate: BigInt(cutoff.countEstimate),
+    revisions: cutoff.revisions.map(toWireRevision),
     sampled: false,
-    ...(await context.propagation.waitFor(request.propagation, cut, call)),
+    ...(await context.propagation.waitFor(request.propagation, cutoff, call)),
   };
 }
 

@@ -40,7 +40,7 @@ export async function rotateInPlace(
 ): Promise<RotateSessionResponse> {
   const attempt = { caller: call.callerKey, tenantId: rotation.request.tenantId };
   await context.rateLimits.admitChange(attempt);
-  const response = raises(rotation.request)
+  const response = isStepUp(rotation.request)
     ? await context.sessionLocks.runExclusive(rotation.presented.sessionId, () =>
         rotate(context, rotation, call),
       )
@@ -60,14 +60,14 @@ async function rotate(
   for (let attempt = 1; ; attempt += 1) {
     // The deadline may have passed while the call waited for other changes to this session.
     call.check();
-    const raised = raises(rotation.request)
-      ? await raise(context, rotation, precondition)
+    const dataUpdate = isStepUp(rotation.request)
+      ? await stepUpUpdate(context, rotation, precondition)
       : undefined;
-    if (raised === "not-found") {
+    if (dataUpdate === "not-found") {
       return refuse("not-found", undefined);
     }
     call.check();
-    const command = { ...toCommand(rotation, { nonce, eventId, raised }), precondition };
+    const command = { ...toCommand(rotation, { nonce, eventId, dataUpdate }), precondition };
     const result = refuseReusedId(await context.store.rotate({ ...command, audit: call.origin }));
     if (result.kind !== "version-conflict") {
       return respond(context, rotation, { result, nonce: command.nonce });
@@ -78,11 +78,11 @@ async function rotate(
   }
 }
 
-function raises(request: RotateSessionRequest): boolean {
+function isStepUp(request: RotateSessionRequest): boolean {
   return request.aal !== 0 || request.amr.length > 0 || request.authenticatedAt !== undefined;
 }
 
-async function raise(
+async function stepUpUpdate(
   context: SessionContext,
   rotation: RequestedRotation,
   precondition: Precondition | undefined,
@@ -107,7 +107,7 @@ function toCommand(
   context: {
     readonly nonce: Buffer;
     readonly eventId: string;
-    readonly raised: RotateCommand["dataUpdate"];
+    readonly dataUpdate: RotateCommand["dataUpdate"];
   },
 ): RotateCommand {
   const { sessionId } = rotation.presented;
@@ -122,7 +122,7 @@ function toCommand(
     // policy forbids recovery, the token is never returned, so its digest is harmless.
     recoveryDigest: tokenDigest(successor.recoveryToken),
     harmlessIfLate: rotation.harmlessIfLate,
-    dataUpdate: context.raised,
+    dataUpdate: context.dataUpdate,
     request: rotationRecord(rotation),
     eventId: context.eventId,
   };

@@ -71,8 +71,8 @@ export interface SessionContext {
 export const CONFLICT_ATTEMPTS_MAX = 10;
 
 /** Returns the given policy name, or the default policy's name if it is empty. */
-export function policyNameOf(named: string): string {
-  return named === "" ? DEFAULT_POLICY_NAME : named;
+export function policyNameOf(name: string): string {
+  return name === "" ? DEFAULT_POLICY_NAME : name;
 }
 
 /** A requested policy name and the tenant that wants to use it. */

@@ -30,7 +30,7 @@ import type { SessionContext } from "./session-context.js";
 import { validateSession } from "./validate-session.js";
 
 /*
- * StreamValidations serves each item like a ValidateSession call (calls/unary.ts), with the same
+ * StreamValidations serves each item like a ValidateSession call (pipeline/unary.ts), with the same
  * checks in the same order (P-120, S-64). Metrics, traces and the audit trail also record an item
  * under that method, so that operators see all validations in one place. The stream itself is
  * measured only until it is accepted, because its lifetime is not a latency.
@@ -50,7 +50,7 @@ interface StreamContext {
   readonly pipeline: PipelineContext;
   readonly streams: ValidationStreamRegistry;
   readonly queue: CallQueue;
-  readonly overload: Pick<LoadShedder, "shed">;
+  readonly shedder: Pick<LoadShedder, "shed">;
 }
 
 /** The caller of a stream, under the current configuration. */
@@ -60,8 +60,7 @@ interface Identity {
   readonly origin: AuditOrigin;
 }
 
-/** An item that has no result yet. */
-interface OpenItem {
+interface PendingItem {
   readonly id: number;
   readonly request: ValidateSessionRequest | undefined;
   /** The caller at the time when the item started. */
@@ -78,15 +77,15 @@ export function streamValidations(
 ): handleBidiStreamingCall<StreamValidationsRequest, Buffer> {
   const { pipeline, streams } = context;
   return (call) => {
-    const opened = measureCall(pipeline, call);
+    const recordResult = measureCall(pipeline, call);
     try {
       const identity = identityOf(call, pipeline.admission.authorizeCall(call, undefined));
       const stream = streams.open(call, identity.callerKey);
       new ItemReader(context, { call, stream }, identity).start();
-      opened();
+      recordResult();
     } catch (error) {
       const rpcError = toLoggedRpcError(error, call.getPath(), pipeline.log);
-      opened(rpcError);
+      recordResult(rpcError);
       pipeline.deniedCalls.recordCall(call, undefined, rpcError);
       endCall(call, rpcError, pipeline.clock);
     }
@@ -156,11 +155,11 @@ class ItemReader {
     const arrivedAtMs = this.#pipeline.clock.monotonicMs();
     const { items } = message;
     if (items.length === 0) return;
-    const { queue, overload } = this.#context;
+    const { queue, shedder } = this.#context;
     const cost = ITEM_COST * Math.max(items.length, Math.ceil(requestSize(message) / ITEM_BYTES));
     this.#stream.accept(items.length);
     const start = (): boolean => {
-      for (const item of items) this.#serve(this.#open(item, arrivedAtMs), item.traceparent);
+      for (const item of items) this.#serve(this.#toItem(item, arrivedAtMs), item.traceparent);
       return true;
     };
     if (queue.tryStart(cost)) {
@@ -169,7 +168,7 @@ class ItemReader {
     }
     const refuse = (): void => {
       for (const item of items)
-        this.#reject(this.#open(item, arrivedAtMs), overload.shed(ITEM_PATH));
+        this.#reject(this.#toItem(item, arrivedAtMs), shedder.shed(ITEM_PATH));
     };
     queue.add(this.#identity.callerKey, { cost, start, refuse });
   }
@@ -194,16 +193,19 @@ class ItemReader {
     this.#stream.finish(rpcError);
   }
 
-  #open({ id, request, timeoutMs }: StreamValidationsRequest_Item, arrivedAtMs: number): OpenItem {
+  #toItem(
+    { id, request, timeoutMs }: StreamValidationsRequest_Item,
+    arrivedAtMs: number,
+  ): PendingItem {
     const deadlineMs = timeoutMs === 0 ? Infinity : arrivedAtMs + timeoutMs;
     const identity = this.#identity;
     return { id, request, identity, arrivedAtMs, deadlineMs, span: undefined, weight: 0 };
   }
 
   /** Validates one item and queues its result. */
-  #serve(item: OpenItem, traceparent: string): void {
+  #serve(item: PendingItem, traceparent: string): void {
     try {
-      this.#begin(item, traceparent).then(
+      this.#admitAndValidate(item, traceparent).then(
         (response) => {
           this.#complete(item, response, undefined);
         },
@@ -217,7 +219,7 @@ class ItemReader {
   }
 
   /** Admits an item and starts its validation. Throws if the item is not admitted. */
-  #begin(item: OpenItem, traceparent: string): Promise<Buffer> {
+  #admitAndValidate(item: PendingItem, traceparent: string): Promise<Buffer> {
     const { admission, clock, tracer } = this.#pipeline;
     const { request, identity } = item;
     if (request === undefined) throw invalidField("items.request", "set");
@@ -234,13 +236,13 @@ class ItemReader {
         );
   }
 
-  #reject(item: OpenItem, error: unknown): void {
+  #reject(item: PendingItem, error: unknown): void {
     const failure = toLoggedRpcError(error, ITEM_PATH, this.#pipeline.log);
     this.#pipeline.deniedCalls.recordItem(item.identity.origin, item.request, failure);
     this.#complete(item, encodeFailure(failure), failure);
   }
 
-  #complete(item: OpenItem, bytes: Uint8Array, failure: RpcError | undefined): void {
+  #complete(item: PendingItem, bytes: Uint8Array, failure: RpcError | undefined): void {
     const { admission, clock, meter } = this.#pipeline;
     if (item.weight > 0) admission.leave(item.identity.callerKey, item.weight);
     const nowMs = clock.monotonicMs();

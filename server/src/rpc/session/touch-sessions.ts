@@ -10,7 +10,7 @@ import type { SessionContext } from "./session-context.js";
 
 interface Group {
   readonly indexes: number[];
-  readonly uses: SessionTouch[];
+  readonly touches: SessionTouch[];
 }
 
 /**
@@ -27,7 +27,7 @@ export async function touchSessions(
   const tenantIds = allowedTenantIds(caller);
   const outcomes = request.items.map(() => toWireOutcome("not-found"));
   await Promise.all(
-    [...groups].map(async ([partition, { indexes, uses: touches }]) => {
+    [...groups].map(async ([partition, { indexes, touches }]) => {
       const results = await context.store.touch(partition, touches, tenantIds);
       results.forEach((outcome, position) => {
         const index = indexes[position];
@@ -43,9 +43,9 @@ function groupByPartition(request: TouchSessionsRequest): Map<number, Group> {
   request.items.forEach((item, index) => {
     enforceRules(TOUCH_ITEM_RULES, item);
     const partition = partitionOf(item.sessionId);
-    const group = groups.get(partition) ?? { indexes: [], uses: [] };
+    const group = groups.get(partition) ?? { indexes: [], touches: [] };
     group.indexes.push(index);
-    group.uses.push({
+    group.touches.push({
       sessionId: item.sessionId,
       tenantId: item.tenantId === "" ? undefined : item.tenantId,
       tokenDigest: item.tokenSha256.toString("hex"),

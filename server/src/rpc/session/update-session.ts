@@ -29,7 +29,7 @@ const NO_VERSION = 0;
 const IDLE_TIMEOUT_MAX_MS = 400 * 86_400_000;
 
 /** The record that an update is based on, with its decoded session data. */
-interface Stored {
+interface StoredSession {
   readonly record: SessionRecord;
   readonly session: Session;
 }
@@ -66,7 +66,7 @@ async function change(
   call: AdmittedCall,
 ): Promise<UpdateSessionResponse> {
   const eventId = randomBase62(22);
-  const privateData = namesPrivate(request);
+  const privateData = changesPrivateAttributes(request);
   const isSalted = privateData || context.keyring.writeKey !== undefined;
   const precondition = preconditionOf(call.caller, request);
   for (let attempt = 1; ; attempt += 1) {
@@ -143,7 +143,7 @@ function isExpected({ expectedVersion }: UpdateSessionRequest, record: SessionRe
 function changedData(
   context: SessionContext,
   request: UpdateSessionRequest,
-  { record, session }: Stored,
+  { record, session }: StoredSession,
 ): Pick<UpdateCommand, "data" | "privateData"> {
   const { policy } = session;
   const attributes = changeAttributes(context, {
@@ -176,7 +176,7 @@ function allowedIdleMs({ idleTimeout }: UpdateSessionRequest, limitMs: number): 
   return idleTimeout && Math.min(floorMillis(idleTimeout), limitMs, IDLE_TIMEOUT_MAX_MS);
 }
 
-function namesPrivate({ setPrivate, removePrivate }: UpdateSessionRequest): boolean {
+function changesPrivateAttributes({ setPrivate, removePrivate }: UpdateSessionRequest): boolean {
   return setPrivate.size + removePrivate.length > 0;
 }
 
@@ -188,7 +188,7 @@ function effectOf(request: UpdateSessionRequest): string[] {
     String(request.expectedVersion ?? ""),
     String(request.invalidateCaches),
     // Add nothing without private attributes, so that an older instance computes the same digest.
-    ...(namesPrivate(request)
+    ...(changesPrivateAttributes(request)
       ? [
           JSON.stringify([
             [...sortedAttributes(request.setPrivate)],
@@ -213,7 +213,7 @@ function respond(
       return {
         session: sessionOf(result.record),
         revision: toWireRevision(result.revision),
-        privateApplied: namesPrivate(request),
+        privateApplied: changesPrivateAttributes(request),
         idleTimeout: request.idleTimeout && millisToDuration(result.record.idleTimeoutMs),
       };
     case "not-found":

@@ -27,7 +27,7 @@ export async function validateSession(
   request: ValidateSessionRequest,
   call: Pick<AdmittedCall, "caller" | "callerKey" | "origin">,
 ): Promise<Buffer> {
-  let command = readValidate(request);
+  let command = parseValidateRequest(request);
   if (command === undefined) {
     return malformedResponse(context);
   }
@@ -54,7 +54,7 @@ export async function validateInStore(
     });
   }
   if (reply.outcome === "binding-mismatch") context.onMismatch(call.origin, command);
-  return result(context, command, reply);
+  return toResponse(context, command, reply);
 }
 
 /**
@@ -77,7 +77,7 @@ async function findTenant(
  * Builds the store command for a request. Returns undefined if the token has the wrong format or
  * checksum, so a malformed token causes no I/O (S-03).
  */
-export function readValidate(request: ValidateSessionRequest): ValidateCommand | undefined {
+export function parseValidateRequest(request: ValidateSessionRequest): ValidateCommand | undefined {
   enforceRules(VALIDATE_RULES, request);
   const { followed, token } = request;
   if (followed?.tokenFamily !== undefined) {
@@ -96,7 +96,11 @@ export function readValidate(request: ValidateSessionRequest): ValidateCommand |
 }
 
 /** Counts the validation outcome and encodes the response. */
-function result(context: SessionContext, command: ValidateCommand, stored: ValidateReply): Buffer {
+function toResponse(
+  context: SessionContext,
+  command: ValidateCommand,
+  stored: ValidateReply,
+): Buffer {
   const reply = withDecryptedData(context, command, stored);
   context.counters.countOutcome(reply.outcome);
   const { maxStalenessMs } = context.incidents;

@@ -20,7 +20,7 @@ import {
   inRange,
   instant,
   knownEnum,
-  plain,
+  mustBe,
   rulesOf,
   type RuleTable,
   sessionId,
@@ -45,7 +45,7 @@ export const GET_STATS_RULES = rulesOf<GetStatsRequest>({
   days: [inRange("days", (m) => m.days, { min: 0, max: STATISTICS_DAYS_MAX })],
   tenantId: [
     identifier("tenant_id", (m) => m.tenantId, NAME_BYTES),
-    plain("tenant_id", "empty if days is 0", (m) => m.tenantId === "" || m.days > 0),
+    mustBe("tenant_id", "empty if days is 0", (m) => m.tenantId === "" || m.days > 0),
   ],
 });
 
@@ -76,7 +76,7 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
   pageToken: [],
   maxAge: [
     duration("max_age", (m) => m.maxAge),
-    plain("max_age", "unset if since is set", (m) => {
+    mustBe("max_age", "unset if since is set", (m) => {
       return m.maxAge === undefined || m.since === undefined;
     }),
   ],
@@ -98,7 +98,7 @@ export const FIND_RULES = rulesOf<FindSessionsRequest>({
 
 export const REVOKE_ALL_RULES = rulesOf<RevokeAllSessionsRequest>({
   confirm: [
-    plain("confirm", `"${CONFIRM_REVOKE_ALL}"`, ({ confirm }) => confirm === CONFIRM_REVOKE_ALL),
+    mustBe("confirm", `"${CONFIRM_REVOKE_ALL}"`, ({ confirm }) => confirm === CONFIRM_REVOKE_ALL),
   ],
   ...adminCause<RevokeAllSessionsRequest>(),
 });
@@ -109,13 +109,13 @@ export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentMode
     {
       lasts: [
         duration("lasts", (m) => m.lasts),
-        plain("lasts", "set to a duration of at most 7 days", (m) => {
+        mustBe("lasts", "set to a duration of at most 7 days", (m) => {
           return m.lasts !== undefined && ceilMillis(m.lasts) <= INCIDENT_MS_MAX;
         }),
       ],
       maxStaleness: [
         duration("max_staleness", (m) => m.maxStaleness),
-        plain(
+        mustBe(
           "max_staleness",
           `unset or from ${MAX_STALENESS_MS.min} to ${maxStalenessMs} ms`,
           ({ maxStaleness }) => {
@@ -131,7 +131,7 @@ export function incidentRules(maxStalenessMs: number): RuleTable<SetIncidentMode
       stopCreating: [],
     },
     [
-      plain("lasts", "zero unless max_staleness, stop_caching or stop_creating is set", (m) => {
+      mustBe("lasts", "zero unless max_staleness, stop_caching or stop_creating is set", (m) => {
         const isTightening = m.maxStaleness !== undefined || m.stopCaching || m.stopCreating;
         return isTightening || m.lasts === undefined || ceilMillis(m.lasts) === 0;
       }),
@@ -143,7 +143,7 @@ function ifPresent<Message>(
   read: (message: Message) => string,
   rule: RuleTable<Message>[number],
 ): RuleTable<Message>[number] {
-  return { ...rule, holds: (message) => read(message) === "" || rule.holds(message) };
+  return { ...rule, isSatisfied: (message) => read(message) === "" || rule.isSatisfied(message) };
 }
 
 export const REENCRYPT_RULES = rulesOf<ReencryptSessionsRequest>({

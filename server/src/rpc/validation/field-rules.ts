@@ -27,21 +27,21 @@ export interface FieldRule<Message> {
   /** The field's name in the .proto file. Nested fields are joined with dots. */
   readonly field: string;
   /** The constraint, in words that fit after "must be". */
-  readonly bound: string;
+  readonly constraint: string;
   readonly limit: RuleLimit | undefined;
-  readonly holds: (message: Message) => boolean;
+  readonly isSatisfied: (message: Message) => boolean;
   /**
    * Describes what was found and what to do, in words that fit after "but". It is called only if
    * the rule is violated. It may report sizes, counts and numbers, but never text from the request.
    */
-  readonly finding: ((message: Message) => string) | undefined;
+  readonly detail: ((message: Message) => string) | undefined;
 }
 
 /** All rules of a message. The error reports the first one that is violated. */
 export type RuleTable<Message> = readonly FieldRule<Message>[];
 
 /** The types that are validated as a single value. Other messages need rules for each field. */
-type Whole =
+type LeafValue =
   | string
   | number
   | bigint
@@ -59,7 +59,7 @@ type CasesOf<Value extends { readonly $case: string }, Message> = Readonly<
 >;
 
 // The brackets stop the conditional type from distributing over the cases of a oneof.
-type RulesOf<Value, Message> = [Value] extends [Whole]
+type RulesOf<Value, Message> = [Value] extends [LeafValue]
   ? RuleTable<Message>
   : [Value] extends [{ readonly $case: string }]
     ? CasesOf<Value, Message>
@@ -102,9 +102,9 @@ export const SESSION_ID_FORMAT = "24 letters and digits, starting with 00 to 0f"
 /** Builds a message's rule table: the rules of each field in order, then the cross-field rules. */
 export function rulesOf<Message>(
   fields: FieldsOf<Message>,
-  betweenFields: RuleTable<Message> = [],
+  crossFieldRules: RuleTable<Message> = [],
 ): RuleTable<Message> {
-  return [...flatten<Message>(fields), ...betweenFields];
+  return [...flatten<Message>(fields), ...crossFieldRules];
 }
 
 function flatten<Message>(rules: object): RuleTable<Message> {
@@ -119,46 +119,50 @@ function isTable<Message>(entry: RuleTable<Message> | object): entry is RuleTabl
 
 /** Throws INVALID_ARGUMENT for the first rule that does not hold. */
 export function enforceRules<Message>(table: RuleTable<Message>, message: Message): void {
-  const broken = brokenRule(table, message);
-  if (broken !== undefined) {
-    throw invalidField(broken.field, broken.bound, broken.finding?.(message));
+  const violation = findViolation(table, message);
+  if (violation !== undefined) {
+    throw invalidField(violation.field, violation.constraint, violation.detail?.(message));
   }
 }
 
 /** The first rule that does not hold, if any. */
-export function brokenRule<Message>(
+export function findViolation<Message>(
   table: RuleTable<Message>,
   message: Message,
 ): FieldRule<Message> | undefined {
-  return table.find((rule) => !rule.holds(message));
+  return table.find((rule) => !rule.isSatisfied(message));
 }
 
 /**
- * Creates the INVALID_ARGUMENT error for a field. `bound` follows "must be" and `finding` follows
- * "but". None of the arguments may quote text from the request.
+ * Creates the INVALID_ARGUMENT error for a field. `constraint` follows "must be" and `detail`
+ * follows "but". None of the arguments may quote text from the request.
  */
-export function invalidField(field: string, bound: string, finding?: string): RpcError {
-  const rest = finding === undefined ? `; ${CORRECT_IT}` : `, but ${finding}`;
-  return new RpcError("INVALID_FIELD", `Invalid field "${field}": it must be ${bound}${rest}`, {
-    metadata: { field, bound },
-  });
+export function invalidField(field: string, constraint: string, detail?: string): RpcError {
+  const rest = detail === undefined ? `; ${CORRECT_IT}` : `, but ${detail}`;
+  return new RpcError(
+    "INVALID_FIELD",
+    `Invalid field "${field}": it must be ${constraint}${rest}`,
+    {
+      metadata: { field, bound: constraint },
+    },
+  );
 }
 
 /** Returns a copy of a rule whose error also reports what was found. */
-export function withFinding<Message>(
+export function withDetail<Message>(
   rule: FieldRule<Message>,
-  finding: (message: Message) => string,
+  detail: (message: Message) => string,
 ): FieldRule<Message> {
-  return { ...rule, finding };
+  return { ...rule, detail };
 }
 
 /** Describes a value of the wrong size, for a rule's finding. */
-export function sizeFinding(bytes: number): string {
+export function sizeDetail(bytes: number): string {
   return `it has ${countBytes(bytes)}; ${CORRECT_IT}`;
 }
 
 /** Describes the first string of a list that is empty or too long, by its index and size. */
-export function entryFinding(entries: readonly string[], bytesMax: number): string {
+export function entryDetail(entries: readonly string[], bytesMax: number): string {
   const sizes = entries.map(utf8Bytes);
   const index = sizes.findIndex((bytes) => bytes === 0 || bytes > bytesMax);
   return `the entry at index ${index} has ${countBytes(sizes[index] ?? 0)}; correct or remove it`;
@@ -173,12 +177,12 @@ export function identifier<Message>(
   const size = textRule(field, read, bounds);
   return {
     ...size,
-    bound: `${size.bound} of UTF-8 without control characters`,
-    holds: (message) => size.holds(message) && !UNPRINTABLE.test(read(message)),
-    finding: (message) =>
-      size.holds(message)
+    constraint: `${size.constraint} of UTF-8 without control characters`,
+    isSatisfied: (message) => size.isSatisfied(message) && !UNPRINTABLE.test(read(message)),
+    detail: (message) =>
+      size.isSatisfied(message)
         ? "it contains control characters or invalid UTF-8; remove them"
-        : textFinding(read(message), bounds.bytesMax),
+        : textDetail(read(message), bounds.bytesMax),
   };
 }
 
@@ -196,11 +200,11 @@ export function requestId<Message>(read: (message: Message) => string): FieldRul
   const size = textRule("request_id", read, { bytesMax: 64 });
   return {
     ...size,
-    bound: "at most 64 printable ASCII characters",
-    holds: (message) => read(message).length <= 64 && PRINTABLE_ASCII.test(read(message)),
-    finding: (message) =>
+    constraint: "at most 64 printable ASCII characters",
+    isSatisfied: (message) => read(message).length <= 64 && PRINTABLE_ASCII.test(read(message)),
+    detail: (message) =>
       PRINTABLE_ASCII.test(read(message))
-        ? textFinding(read(message), 64)
+        ? textDetail(read(message), 64)
         : "it contains other characters; remove them",
   };
 }
@@ -213,10 +217,10 @@ export function itemCount<Message>(
 ): FieldRule<Message> {
   return {
     field,
-    bound: `a list of at most ${max} items`,
+    constraint: `a list of at most ${max} items`,
     limit: { kind: "items", min: 0, max },
-    holds: (message) => read(message).length <= max,
-    finding: (message) => `it has ${read(message).length}; send fewer in one request`,
+    isSatisfied: (message) => read(message).length <= max,
+    detail: (message) => `it has ${read(message).length}; send fewer in one request`,
   };
 }
 
@@ -228,10 +232,10 @@ export function inRange<Message>(
 ): FieldRule<Message> {
   return {
     field,
-    bound: `from ${range.min} to ${range.max}`,
+    constraint: `from ${range.min} to ${range.max}`,
     limit: { kind: "value", ...range },
-    holds: (message) => read(message) >= range.min && read(message) <= range.max,
-    finding: (message) => `it is ${read(message)}; ${CORRECT_IT}`,
+    isSatisfied: (message) => read(message) >= range.min && read(message) <= range.max,
+    detail: (message) => `it is ${read(message)}; ${CORRECT_IT}`,
   };
 }
 
@@ -243,20 +247,20 @@ export function knownEnum<Message>(
 ): FieldRule<Message> {
   const values = Object.entries(known).filter(([, number]) => number >= 0);
   const numbers = new Set(values.map(([, number]) => number));
-  const bound = `one of ${values.map(([name]) => name).join(", ")}`;
-  return withFinding(
-    plain(field, bound, (message) => numbers.has(read(message))),
+  const constraint = `one of ${values.map(([name]) => name).join(", ")}`;
+  return withDetail(
+    mustBe(field, constraint, (message) => numbers.has(read(message))),
     (message) => `it is the number ${read(message)}; ${CORRECT_IT}`,
   );
 }
 
 /** Creates a rule from an arbitrary predicate. */
-export function plain<Message>(
+export function mustBe<Message>(
   field: string,
-  bound: string,
-  holds: (message: Message) => boolean,
+  constraint: string,
+  isSatisfied: (message: Message) => boolean,
 ): FieldRule<Message> {
-  return { field, bound, limit: undefined, holds, finding: undefined };
+  return { field, constraint, limit: undefined, isSatisfied, detail: undefined };
 }
 
 /** Requires a duration, if set, to be valid and not negative. */
@@ -264,7 +268,7 @@ export function duration<Message>(
   field: string,
   read: (message: Message) => Duration | undefined,
 ): FieldRule<Message> {
-  return plain(field, "a valid duration from 0 to 10,000 years", (message) => {
+  return mustBe(field, "a valid duration from 0 to 10,000 years", (message) => {
     const value = read(message);
     return (
       value === undefined ||
@@ -279,8 +283,8 @@ export function pastInstant<Message>(
   read: (message: Message) => Timestamp | undefined,
   nowMs: () => number,
 ): FieldRule<Message> {
-  const bound = `a time from 1970 to at most ${CLOCK_SKEW_MS / 1000} s after the authority's clock`;
-  return plain(field, bound, (message) => {
+  const constraint = `a time from 1970 to at most ${CLOCK_SKEW_MS / 1000} s after the authority's clock`;
+  return mustBe(field, constraint, (message) => {
     const value = read(message);
     if (value === undefined) return true;
     const latest = BigInt(Math.floor((nowMs() + CLOCK_SKEW_MS) / 1000));
@@ -293,7 +297,7 @@ export function instant<Message>(
   field: string,
   read: (message: Message) => Timestamp | undefined,
 ): FieldRule<Message> {
-  return plain(field, "unset or a time in the years 1970 to 9999", (message) => {
+  return mustBe(field, "unset or a time in the years 1970 to 9999", (message) => {
     const { seconds, nanos } = read(message) ?? { seconds: 0n, nanos: 0 };
     return isNanos(nanos) && seconds >= 0n && seconds <= TIMESTAMP_SECONDS_MAX;
   });
@@ -305,7 +309,7 @@ export function futureInstant<Message>(
   read: (message: Message) => Timestamp | undefined,
   nowMs: () => number,
 ): FieldRule<Message> {
-  return plain(field, "in the future according to the authority's clock", (message) => {
+  return mustBe(field, "in the future according to the authority's clock", (message) => {
     const value = read(message);
     return (
       value === undefined ||
@@ -323,8 +327,10 @@ export function amr<Message>(
 ): RuleTable<Message> {
   return [
     itemCount(field, read, 16),
-    plain(field, "a list of method names with 1 to 32 characters from [A-Za-z0-9_.:-]", (message) =>
-      read(message).every((method) => AMR_METHOD.test(method)),
+    mustBe(
+      field,
+      "a list of method names with 1 to 32 characters from [A-Za-z0-9_.:-]",
+      (message) => read(message).every((method) => AMR_METHOD.test(method)),
     ),
   ];
 }
@@ -334,7 +340,7 @@ export function sessionId<Message>(
   field: string,
   read: (message: Message) => string,
 ): FieldRule<Message> {
-  return plain(
+  return mustBe(
     field,
     `a session id (${SESSION_ID_FORMAT})`,
     (message) => parseSessionId(read(message)) !== undefined,
@@ -346,7 +352,7 @@ export function revision<Message>(
   field: string,
   read: (message: Message) => Revision | undefined,
 ): FieldRule<Message> {
-  return plain(
+  return mustBe(
     field,
     `a revision with partition below ${PARTITION_COUNT} and generation and sequence below 2^53`,
     (message) => {
@@ -372,24 +378,24 @@ function textRule<Message>(
 ): FieldRule<Message> {
   return {
     field,
-    bound: bytesMin === 0 ? `at most ${bytesMax} bytes` : `${bytesMin} to ${bytesMax} bytes`,
+    constraint: bytesMin === 0 ? `at most ${bytesMax} bytes` : `${bytesMin} to ${bytesMax} bytes`,
     limit: { kind: "bytes", min: bytesMin, max: bytesMax },
-    holds: (message) => {
+    isSatisfied: (message) => {
       const text = read(message);
       // A UTF-16 code unit takes at most 3 bytes, so most strings pass without counting bytes.
       return text.length * 3 <= bytesMax && text.length >= bytesMin
         ? true
         : utf8Bytes(text) <= bytesMax && utf8Bytes(text) >= bytesMin;
     },
-    finding: (message) => textFinding(read(message), bytesMax),
+    detail: (message) => textDetail(read(message), bytesMax),
   };
 }
 
 /** Describes a string that is too short or too long, without quoting it. */
-export function textFinding(text: string, bytesMax: number): string {
+export function textDetail(text: string, bytesMax: number): string {
   const bytes = utf8Bytes(text);
   if (bytes === 0) return "it is empty; set a value";
-  return bytes > bytesMax ? `it has ${bytes} bytes; send a shorter value` : sizeFinding(bytes);
+  return bytes > bytesMax ? `it has ${bytes} bytes; send a shorter value` : sizeDetail(bytes);
 }
 
 function countBytes(bytes: number): string {

@@ -10,7 +10,7 @@ import {
   identifier,
   instant,
   itemCount,
-  plain,
+  mustBe,
   requestId,
   rulesOf,
   type RuleTable,
@@ -33,27 +33,27 @@ export const IMPORT_RULES = rulesOf<ImportSessionsRequest>({
 /** The rules of each ImportSessions item. Its session must also pass the CreateSession rules. */
 export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
   identifier("foreign_id", (m) => m.foreignId, FOREIGN_ID_BYTES),
-  plain(
+  mustBe(
     "session",
     "set, with its tenant_id, request_id and retry_secret left empty",
     ({ session }) =>
       session?.tenantId === "" && session.requestId === "" && session.retrySecret.length === 0,
   ),
-  plain(
+  mustBe(
     "session",
     "free of the foreign_id in every field, because that id is a secret",
     ({ session, foreignId }) =>
       session === undefined ||
       !Buffer.from(CreateSessionRequest.encode(session).finish()).includes(foreignId),
   ),
-  plain(
+  mustBe(
     "session.label",
     "empty, because LookupSessions finds an imported session by its foreign_id",
     ({ session }) => (session?.label ?? "") === "",
   ),
   instant("session.lifetime.not_after", (m) => m.session?.lifetime?.notAfter),
   instant("idle_expires_at", (m) => m.idleExpiresAt),
-  plain(
+  mustBe(
     "idle_expires_at",
     "unset unless session.lifetime.idle_timeout is set",
     (m) => m.idleExpiresAt === undefined || m.session?.lifetime?.idleTimeout !== undefined,

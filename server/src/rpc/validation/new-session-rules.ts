@@ -7,7 +7,7 @@ import {
   freeText,
   futureInstant,
   identifier,
-  plain,
+  mustBe,
   type RuleTable,
 } from "./field-rules.js";
 
@@ -50,7 +50,7 @@ export function onlyForNewSession(
   field: string,
   isAbsent: (message: RotateSessionRequest) => boolean,
 ): FieldRule<RotateSessionRequest> {
-  return plain(field, "unset unless bind_subject is set", (message) => {
+  return mustBe(field, "unset unless bind_subject is set", (message) => {
     return message.bindSubject !== "" || isAbsent(message);
   });
 }
@@ -62,6 +62,6 @@ export function timeout<Message>(
 ): RuleTable<Message> {
   return [
     duration(field, read),
-    plain(field, "at least 1 second", (message) => (read(message)?.seconds ?? 1n) >= 1n),
+    mustBe(field, "at least 1 second", (message) => (read(message)?.seconds ?? 1n) >= 1n),
   ];
 }

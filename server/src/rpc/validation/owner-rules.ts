@@ -4,7 +4,7 @@ import {
   type FieldRule,
   type FieldsOf,
   identifier,
-  plain,
+  mustBe,
   type RuleTable,
   sessionId,
 } from "./field-rules.js";
@@ -18,17 +18,17 @@ const TENANT_BYTES_MAX = 128;
 /** The maximum size of a subject, in UTF-8 bytes. An email address has at most 254. */
 export const SUBJECT_BYTES_MAX = 256;
 
-interface Owned extends Added<{ readonly tenantId: string }> {
+interface OwnerFields extends Added<{ readonly tenantId: string }> {
   readonly subject?: string | undefined;
 }
 
 /** The rules of the optional tenant and subject that the session must belong to. */
-export function owner<Message extends Owned>(): FieldsOf<Owned, Message> {
+export function owner<Message extends OwnerFields>(): FieldsOf<OwnerFields, Message> {
   return {
-    tenantId: [ownTenant("tenant_id", (m) => m.tenantId)],
+    tenantId: [optionalTenantId("tenant_id", (m) => m.tenantId)],
     subject: [
       identifier("subject", (m) => m.subject ?? "", { bytesMax: SUBJECT_BYTES_MAX }),
-      plain(
+      mustBe(
         "subject",
         "unset unless tenant_id is set",
         (m) => m.subject === undefined || m.tenantId !== "",
@@ -38,28 +38,28 @@ export function owner<Message extends Owned>(): FieldsOf<Owned, Message> {
 }
 
 /** The rules of `owned_session_id`, which needs a tenant to check the session's owner against. */
-export function ownedSessionId<Message extends Owned>(
+export function ownedSessionId<Message extends OwnerFields>(
   read: (message: Message) => string | undefined,
 ): RuleTable<Message> {
   return [
-    sessionIdIfNamed("owned_session_id", read),
-    plain("tenant_id", "set if owned_session_id is set", (m) => {
+    optionalSessionId("owned_session_id", read),
+    mustBe("tenant_id", "set if owned_session_id is set", (m) => {
       return read(m) === undefined || m.tenantId !== "";
     }),
   ];
 }
 
-export function ownTenant<Message>(
+export function optionalTenantId<Message>(
   field: string,
   read: (message: Message) => string,
 ): FieldRule<Message> {
   return identifier(field, read, { bytesMax: TENANT_BYTES_MAX });
 }
 
-export function sessionIdIfNamed<Message>(
+export function optionalSessionId<Message>(
   field: string,
   read: (message: Message) => string | undefined,
 ): RuleTable<Message>[number] {
   const rule = sessionId(field, (m: Message) => read(m) ?? "");
-  return { ...rule, holds: (m) => read(m) === undefined || rule.holds(m) };
+  return { ...rule, isSatisfied: (m) => read(m) === undefined || rule.isSatisfied(m) };
 }

@@ -10,7 +10,7 @@ import {
   rulesOf,
 } from "./field-rules.js";
 import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
-import { SENTENCE_BYTES } from "./revoke-rules.js";
+import { REASON_BYTES } from "./revoke-rules.js";
 import { TENANT_BYTES } from "./session-rules.js";
 
 const ERASE_PAGE_MAX = 10_000;
@@ -35,7 +35,7 @@ export const EXPORT_SUBJECT_RULES = rulesOf<ExportSubjectRequest>({
 
 export const ERASE_SUBJECT_RULES = rulesOf<EraseSubjectRequest>({
   ...subject<EraseSubjectRequest>(),
-  reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, SENTENCE_BYTES)],
+  reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, REASON_BYTES)],
   propagation: [knownEnum("propagation", (m) => m.propagation, Propagation)],
   requestId: [requestId((m) => m.requestId)],
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: ERASE_PAGE_MAX })],

@@ -1,6 +1,6 @@
 import type { ProviderLogin } from "@coatcheck/proto";
 
-import { type FieldRule, type FieldsOf, identifier, instant, plain } from "./field-rules.js";
+import { type FieldRule, type FieldsOf, identifier, instant, mustBe } from "./field-rules.js";
 
 const ISSUER_BYTES = { bytesMin: 1, bytesMax: 512 };
 const CLIENT_ID_BYTES = { bytesMin: 1, bytesMax: 256 };
@@ -12,7 +12,7 @@ export function providerLogin<Message>(
   read: (message: Message) => ProviderLogin | undefined,
 ): FieldsOf<ProviderLogin, Message> {
   function ifSet(rule: FieldRule<Message>): FieldRule<Message> {
-    return { ...rule, holds: (m) => read(m) === undefined || rule.holds(m) };
+    return { ...rule, isSatisfied: (m) => read(m) === undefined || rule.isSatisfied(m) };
   }
   return {
     issuer: [ifSet(identifier(`${field}.issuer`, (m) => read(m)?.issuer ?? "", ISSUER_BYTES))],
@@ -22,13 +22,13 @@ export function providerLogin<Message>(
     subject: [identifier(`${field}.subject`, (m) => read(m)?.subject ?? "", CLAIM_BYTES)],
     sessionId: [
       identifier(`${field}.session_id`, (m) => read(m)?.sessionId ?? "", CLAIM_BYTES),
-      plain(`${field}.session_id`, `set if ${field}.subject is empty`, (m) => {
+      mustBe(`${field}.session_id`, `set if ${field}.subject is empty`, (m) => {
         return read(m)?.sessionId !== "" || read(m)?.subject !== "";
       }),
     ],
     // This time is from the provider's clock, so it may be ahead of the authority's.
     issuedAt: [
-      ifSet(plain(`${field}.issued_at`, "set", (m) => read(m)?.issuedAt !== undefined)),
+      ifSet(mustBe(`${field}.issued_at`, "set", (m) => read(m)?.issuedAt !== undefined)),
       instant(`${field}.issued_at`, (m) => read(m)?.issuedAt),
     ],
   };

@@ -5,7 +5,7 @@ import {
   ValidationOutcome,
 } from "@coatcheck/proto";
 
-import { identifier, inRange, itemCount, plain, rulesOf, sessionId } from "./field-rules.js";
+import { identifier, inRange, itemCount, mustBe, rulesOf, sessionId } from "./field-rules.js";
 
 /** The maximum number of sessions per report, which matches the audit trail's batch size. */
 const REFUSAL_ITEMS_MAX = 64;
@@ -34,7 +34,7 @@ export const REPORT_RULES = rulesOf<ReportRefusalsRequest>({
   omitted: [],
   counts: [
     itemCount("counts", (m) => m.counts, COUNTS_MAX),
-    plain("counts.outcome", "different in each entry", (m) => {
+    mustBe("counts.outcome", "different in each entry", (m) => {
       return new Set(m.counts.map(({ outcome }) => outcome)).size === m.counts.length;
     }),
   ],
@@ -43,7 +43,7 @@ export const REPORT_RULES = rulesOf<ReportRefusalsRequest>({
 /** The rules of each entry in `counts`. */
 export const COUNT_RULES = rulesOf<ReportRefusalsRequest_OutcomeCount>({
   outcome: [
-    plain(
+    mustBe(
       "counts.outcome",
       "an outcome other than UNSPECIFIED, VALID and BINDING_MISMATCH",
       (m) => {
@@ -58,13 +58,13 @@ export const COUNT_RULES = rulesOf<ReportRefusalsRequest_OutcomeCount>({
 export const REFUSAL_RULES = rulesOf<ReportRefusalsRequest_Item>({
   sessionId: [sessionId("items.session_id", (m) => m.sessionId)],
   outcome: [
-    plain("items.outcome", "BINDING_MISMATCH", (m) => {
+    mustBe("items.outcome", "BINDING_MISMATCH", (m) => {
       return m.outcome === ValidationOutcome.BINDING_MISMATCH;
     }),
   ],
   count: [inRange("items.count", (m) => m.count, { min: 1, max: REFUSALS_MAX })],
   bindingFields: [
-    plain("items.binding_fields", `distinct names from ${BINDING_FIELDS.join(", ")}`, (m) => {
+    mustBe("items.binding_fields", `distinct names from ${BINDING_FIELDS.join(", ")}`, (m) => {
       return (
         new Set(m.bindingFields).size === m.bindingFields.length &&
         m.bindingFields.every((field) => BINDING_FIELDS.includes(field))

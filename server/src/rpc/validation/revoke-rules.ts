@@ -16,24 +16,23 @@ import {
   itemCount,
   knownEnum,
   pastInstant,
-  plain,
+  mustBe,
   requestId,
   rulesOf,
   type RuleTable,
   SESSION_ID_FORMAT,
-  textFinding,
+  textDetail,
   utf8Bytes,
-  withFinding,
+  withDetail,
 } from "./field-rules.js";
-import { ownedSessionId, owner, sessionIdIfNamed, SUBJECT_BYTES_MAX } from "./owner-rules.js";
+import { ownedSessionId, owner, optionalSessionId, SUBJECT_BYTES_MAX } from "./owner-rules.js";
 import { NAME_BYTES, TENANT_BYTES } from "./session-rules.js";
 
 /*
  * The rules of requests that end sessions.
  */
 
-/** The size limit of a note or a message. */
-export const SENTENCE_BYTES = { bytesMax: 512 };
+export const REASON_BYTES = { bytesMax: 512 };
 
 /** The maximum number of sessions per BatchRevokeSessions, the same as for a validation batch. */
 const REVOKED_IDS_MAX = 256;
@@ -45,14 +44,14 @@ const REVOKED_IDS_MAX = 256;
 export const REVOKE_RULES = rulesOf<RevokeSessionRequest>({
   target: {
     any: [
-      plain(
+      mustBe(
         "target",
         "set to a session_id, owned_session_id or token",
         (m) => m.target !== undefined,
       ),
     ],
     sessionId: [
-      sessionIdIfNamed("session_id", (m) =>
+      optionalSessionId("session_id", (m) =>
         m.target?.$case === "sessionId" ? m.target.value : undefined,
       ),
     ],
@@ -75,19 +74,19 @@ export const REVOKE_SUBJECT_RULES = rulesOf<RevokeSubjectSessionsRequest>({
   scope: {
     any: [],
     exceptSessionId: [
-      sessionIdIfNamed("except_session_id", (m) =>
+      optionalSessionId("except_session_id", (m) =>
         m.scope?.$case === "exceptSessionId" ? m.scope.value : undefined,
       ),
     ],
     deviceId: [
-      withFinding(
-        plain(
+      withDetail(
+        mustBe(
           "device_id",
           "1 to 128 bytes",
           ({ scope }) =>
             scope?.$case !== "deviceId" || (scope.value !== "" && utf8Bytes(scope.value) <= 128),
         ),
-        ({ scope }) => textFinding(scope?.value ?? "", 128),
+        ({ scope }) => textDetail(scope?.value ?? "", 128),
       ),
     ],
   },
@@ -109,8 +108,8 @@ export function revokeTenantRules(nowMs: () => number): RuleTable<RevokeTenantSe
 export const BATCH_REVOKE_RULES = rulesOf<BatchRevokeSessionsRequest>({
   sessionIds: [
     itemCount("session_ids", (m) => m.sessionIds, REVOKED_IDS_MAX),
-    withFinding(
-      plain("session_ids", `a list of session ids (${SESSION_ID_FORMAT})`, (m) =>
+    withDetail(
+      mustBe("session_ids", `a list of session ids (${SESSION_ID_FORMAT})`, (m) =>
         m.sessionIds.every((id) => parseSessionId(id) !== undefined),
       ),
       (m) => {
@@ -132,7 +131,7 @@ interface AdminCause {
   readonly requestId: string;
 }
 
-interface Caused extends AdminCause {
+interface CauseFields extends AdminCause {
   readonly initiatingEntity: InitiatingEntity;
 }
 
@@ -140,14 +139,14 @@ interface Caused extends AdminCause {
 export function adminCause<Message extends AdminCause>(): FieldsOf<AdminCause, Message> {
   return {
     reason: [knownEnum("reason", (m) => m.reason, RevocationReason)],
-    reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, SENTENCE_BYTES)],
-    reasonUser: [freeText("reason_user", (m) => m.reasonUser, SENTENCE_BYTES)],
+    reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, REASON_BYTES)],
+    reasonUser: [freeText("reason_user", (m) => m.reasonUser, REASON_BYTES)],
     propagation: [knownEnum("propagation", (m) => m.propagation, Propagation)],
     requestId: [requestId((m) => m.requestId)],
   };
 }
 
-function cause<Message extends Caused>(): FieldsOf<Caused, Message> {
+function cause<Message extends CauseFields>(): FieldsOf<CauseFields, Message> {
   return {
     ...adminCause<Message>(),
     initiatingEntity: [knownEnum("initiating_entity", (m) => m.initiatingEntity, InitiatingEntity)],

@@ -18,7 +18,7 @@ import { ATTRIBUTES_MAX } from "../../session/policy.js";
 import {
   amr,
   duration,
-  entryFinding,
+  entryDetail,
   type FieldRule,
   freeText,
   identifier,
@@ -26,22 +26,22 @@ import {
   itemCount,
   knownEnum,
   pastInstant,
-  plain,
+  mustBe,
   requestId,
   revision,
   rulesOf,
   type RuleTable,
   sessionId,
-  sizeFinding,
+  sizeDetail,
   utf8Bytes,
-  withFinding,
+  withDetail,
 } from "./field-rules.js";
 import { device, lifetime, onlyForNewSession, timeout } from "./new-session-rules.js";
 import {
   ownedSessionId,
   owner,
-  ownTenant,
-  sessionIdIfNamed,
+  optionalTenantId,
+  optionalSessionId,
   SUBJECT_BYTES_MAX,
 } from "./owner-rules.js";
 import { providerLogin } from "./provider-rules.js";
@@ -64,7 +64,7 @@ export const NAME_BYTES = { bytesMax: 128 };
 /** The size limit of an IP address string. */
 export const IP_BYTES = { bytesMax: 64 };
 const LABEL_BYTES = { bytesMax: LABEL_BYTES_MAX };
-const AGENT_BYTES = { bytesMax: 512 };
+const USER_AGENT_BYTES = { bytesMax: 512 };
 const AAL = { min: 0, max: 3 };
 
 /** The rule tables that compare timestamps with the current time. */
@@ -90,11 +90,11 @@ export function timedRules(nowMs: () => number): TimedRules {
       actor: [identifier("actor", (m) => m.actor, { bytesMax: SUBJECT_BYTES_MAX })],
       requestId: [requestId((m) => m.requestId)],
       retrySecret: [
-        withFinding(
-          plain("retry_secret", "empty or exactly 32 bytes", ({ retrySecret }) =>
+        withDetail(
+          mustBe("retry_secret", "empty or exactly 32 bytes", ({ retrySecret }) =>
             [0, 32].includes(retrySecret.length),
           ),
-          (m) => sizeFinding(m.retrySecret.length),
+          (m) => sizeDetail(m.retrySecret.length),
         ),
       ],
       lifetime: lifetime<CreateSessionRequest>(nowMs),
@@ -114,7 +114,7 @@ export function timedRules(nowMs: () => number): TimedRules {
         amr: amr("amr", (m) => m.amr),
         authenticatedAt: [pastInstant("authenticated_at", (m) => m.authenticatedAt, nowMs)],
         requestId: [requestId((m) => m.requestId)],
-        tenantId: [ownTenant("tenant_id", (m) => m.tenantId)],
+        tenantId: [optionalTenantId("tenant_id", (m) => m.tenantId)],
         policy: [identifier("policy", (m) => m.policy, NAME_BYTES)],
         lifetime: lifetime<RotateSessionRequest>(nowMs),
         device: device<RotateSessionRequest>(),
@@ -136,10 +136,10 @@ export function timedRules(nowMs: () => number): TimedRules {
         onlyForNewSession("private_attributes", (m) => m.privateAttributes.size === 0),
         onlyForNewSession("provider", (m) => m.provider === undefined),
         onlyForNewSession("label", (m) => m.label === ""),
-        periodicRaisesNothing("bind_subject", (m) => m.bindSubject === ""),
-        periodicRaisesNothing("aal", (m) => m.aal === 0),
-        periodicRaisesNothing("amr", (m) => m.amr.length === 0),
-        periodicRaisesNothing("authenticated_at", (m) => m.authenticatedAt === undefined),
+        unsetIfPeriodic("bind_subject", (m) => m.bindSubject === ""),
+        unsetIfPeriodic("aal", (m) => m.aal === 0),
+        unsetIfPeriodic("amr", (m) => m.amr.length === 0),
+        unsetIfPeriodic("authenticated_at", (m) => m.authenticatedAt === undefined),
       ],
     ),
   };
@@ -153,8 +153,8 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     anyTenant: {
       tenantIds: [
         itemCount("any_tenant.tenant_ids", (m) => m.anyTenant?.tenantIds ?? [], TENANTS_MAX),
-        withFinding(
-          plain(
+        withDetail(
+          mustBe(
             "any_tenant.tenant_ids",
             "a list of tenant ids of 1 to 128 bytes each",
             ({ anyTenant }) =>
@@ -162,7 +162,7 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
                 (id) => id !== "" && utf8Bytes(id) <= TENANT_BYTES.bytesMax,
               ) ?? true,
           ),
-          (m) => entryFinding(m.anyTenant?.tenantIds ?? [], TENANT_BYTES.bytesMax),
+          (m) => entryDetail(m.anyTenant?.tenantIds ?? [], TENANT_BYTES.bytesMax),
         ),
       ],
     },
@@ -171,16 +171,18 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     touch: [knownEnum("touch", (m) => m.touch, TouchMode)],
     audienceClientIds: [
       itemCount("audience_client_ids", (m) => m.audienceClientIds, 16),
-      withFinding(
-        plain("audience_client_ids", "a list of client ids of 1 to 128 bytes each", (m) =>
+      withDetail(
+        mustBe("audience_client_ids", "a list of client ids of 1 to 128 bytes each", (m) =>
           m.audienceClientIds.every((id) => id !== "" && utf8Bytes(id) <= NAME_BYTES.bytesMax),
         ),
-        (m) => entryFinding(m.audienceClientIds, NAME_BYTES.bytesMax),
+        (m) => entryDetail(m.audienceClientIds, NAME_BYTES.bytesMax),
       ),
     ],
     binding: {
       ipAddress: [freeText("binding.ip_address", (m) => m.binding?.ipAddress ?? "", IP_BYTES)],
-      userAgent: [freeText("binding.user_agent", (m) => m.binding?.userAgent ?? "", AGENT_BYTES)],
+      userAgent: [
+        freeText("binding.user_agent", (m) => m.binding?.userAgent ?? "", USER_AGENT_BYTES),
+      ],
       deviceId: [identifier("binding.device_id", (m) => m.binding?.deviceId ?? "", NAME_BYTES)],
     },
     requirements: {
@@ -190,21 +192,21 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     },
     minRevision: [revision("min_revision", (m) => m.minRevision)],
     followed: {
-      sessionId: [sessionIdIfNamed("followed.session_id", (m) => m.followed?.sessionId)],
+      sessionId: [optionalSessionId("followed.session_id", (m) => m.followed?.sessionId)],
       tokenFamily: [
         revision("followed.token_family", (m) => m.followed?.tokenFamily),
-        plain("followed.token_family", "copied from an earlier VALID response", ({ followed }) => {
+        mustBe("followed.token_family", "copied from an earlier VALID response", ({ followed }) => {
           return followed === undefined || followed.tokenFamily !== undefined;
         }),
       ],
     },
   },
   [
-    plain("any_tenant", "unset if tenant_id or followed is set", (m) => {
+    mustBe("any_tenant", "unset if tenant_id or followed is set", (m) => {
       return m.anyTenant === undefined || (m.tenantId === "" && m.followed === undefined);
     }),
-    plain("token", "empty if followed is set", (m) => m.followed === undefined || m.token === ""),
-    plain("touch", "PEEK if followed is set", (m) => {
+    mustBe("token", "empty if followed is set", (m) => m.followed === undefined || m.token === ""),
+    mustBe("touch", "PEEK if followed is set", (m) => {
       return m.followed === undefined || m.touch === TouchMode.PEEK;
     }),
   ],
@@ -222,13 +224,13 @@ export const TOUCH_RULES = rulesOf<TouchSessionsRequest>({
 export const TOUCH_ITEM_RULES = rulesOf<TouchSessionsRequest_Item>({
   sessionId: [sessionId("items.session_id", (m) => m.sessionId)],
   tokenSha256: [
-    withFinding(
-      plain("items.token_sha256", "32 bytes", (m) => m.tokenSha256.length === 32),
-      (m) => sizeFinding(m.tokenSha256.length),
+    withDetail(
+      mustBe("items.token_sha256", "32 bytes", (m) => m.tokenSha256.length === 32),
+      (m) => sizeDetail(m.tokenSha256.length),
     ),
   ],
   idleFor: [duration("items.idle_for", (m) => m.idleFor)],
-  tenantId: [ownTenant("items.tenant_id", (m) => m.tenantId)],
+  tenantId: [optionalTenantId("items.tenant_id", (m) => m.tenantId)],
 });
 
 export const GET_RULES = rulesOf<GetSessionRequest>({
@@ -264,13 +266,13 @@ export const LOOKUP_RULES = rulesOf<LookupSessionsRequest>({
 
 export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   sessionId: [
-    sessionIdIfNamed("session_id", (m) => (m.ownedSessionId === "" ? m.sessionId : undefined)),
+    optionalSessionId("session_id", (m) => (m.ownedSessionId === "" ? m.sessionId : undefined)),
   ],
   ownedSessionId: [
     ...ownedSessionId<UpdateSessionRequest>((m) =>
       m.ownedSessionId === "" ? undefined : m.ownedSessionId,
     ),
-    plain("owned_session_id", "empty if session_id is set", (m) => {
+    mustBe("owned_session_id", "empty if session_id is set", (m) => {
       return m.ownedSessionId === "" || m.sessionId === "";
     }),
   ],
@@ -283,7 +285,7 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   }),
   idleTimeout: timeout("idle_timeout", (m) => m.idleTimeout),
   expectedVersion: [
-    plain(
+    mustBe(
       "expected_version",
       "below 2^53",
       (m) => m.expectedVersion === undefined || m.expectedVersion < 2n ** 53n,
@@ -303,10 +305,10 @@ function attributes<Message>(
   function badKey(message: Message): string | undefined {
     return [...read(message).keys()].find((key) => !isAttributeKey(key));
   }
-  const bound = `a map with keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`;
+  const constraint = `a map with keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`;
   return [
-    withFinding(
-      plain(field, bound, (m) => badKey(m) === undefined),
+    withDetail(
+      mustBe(field, constraint, (m) => badKey(m) === undefined),
       (m) => `one key has ${utf8Bytes(badKey(m) ?? "")} bytes; rename that attribute`,
     ),
   ];
@@ -324,7 +326,7 @@ function removals<Message>(
   return [
     itemCount(field, read, ATTRIBUTES_MAX),
     attributeKeys(field, read),
-    plain(field, `a list of keys that do not also appear in the ${set.field} field`, (m) => {
+    mustBe(field, `a list of keys that do not also appear in the ${set.field} field`, (m) => {
       return !read(m).some((key) => set.read(m).has(key));
     }),
   ];
@@ -334,10 +336,10 @@ function attributeKeys<Message>(
   field: string,
   read: (message: Message) => readonly string[],
 ): FieldRule<Message> {
-  const bound = `a list of keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes each`;
-  return withFinding(
-    plain(field, bound, (m) => read(m).every(isAttributeKey)),
-    (m) => entryFinding(read(m), ATTRIBUTE_KEY_BYTES_MAX),
+  const constraint = `a list of keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes each`;
+  return withDetail(
+    mustBe(field, constraint, (m) => read(m).every(isAttributeKey)),
+    (m) => entryDetail(read(m), ATTRIBUTE_KEY_BYTES_MAX),
   );
 }
 
@@ -345,26 +347,26 @@ function isAttributeKey(key: string): boolean {
   return key !== "" && utf8Bytes(key) <= ATTRIBUTE_KEY_BYTES_MAX;
 }
 
-function periodicRaisesNothing(
+function unsetIfPeriodic(
   field: string,
   isAbsent: (message: RotateSessionRequest) => boolean,
 ): FieldRule<RotateSessionRequest> {
-  return plain(
+  return mustBe(
     field,
     "unset if trigger is PERIODIC",
     (message) => message.trigger !== RotationTrigger.PERIODIC || isAbsent(message),
   );
 }
 
-function withoutUnspecified(known: Readonly<Record<string, number>>): Record<string, number> {
-  return Object.fromEntries(Object.entries(known).filter(([name]) => name !== "UNSPECIFIED"));
+function withoutUnspecified(values: Readonly<Record<string, number>>): Record<string, number> {
+  return Object.fromEntries(Object.entries(values).filter(([name]) => name !== "UNSPECIFIED"));
 }
 
 export const RECOVER_RULES = rulesOf<RecoverSessionRequest>({
   // A malformed token is not an error. The response has the outcome MALFORMED.
   recoveryToken: [],
   requestId: [requestId((m) => m.requestId)],
-  tenantId: [ownTenant("tenant_id", (m) => m.tenantId)],
+  tenantId: [optionalTenantId("tenant_id", (m) => m.tenantId)],
   // The handler checks the version against those stored with the session.
   restoreVersion: [],
 });

@@ -2,13 +2,13 @@ import type { SyncRevocationsRequest, WatchRevocationsRequest } from "@coatcheck
 
 import { PARTITION_COUNT } from "../../session/partition.js";
 import {
-  entryFinding,
+  entryDetail,
   identifier,
   itemCount,
-  plain,
+  mustBe,
   rulesOf,
   utf8Bytes,
-  withFinding,
+  withDetail,
 } from "./field-rules.js";
 
 /** The fields that WatchRevocations and SyncRevocations share. */
@@ -22,31 +22,31 @@ export const TENANTS_MAX = 64;
 const STALE_ACCEPTS_END = 2n ** 32n;
 
 /** The shared rules of watch and Sync requests that do not depend on server state. */
-export const RECEIVER_RULES = rulesOf<PositionedRequest>({
+export const SUBSCRIPTION_RULES = rulesOf<PositionedRequest>({
   position: [
     itemCount("position", (m) => m.position, PARTITION_COUNT),
-    plain("position.partition", `below ${PARTITION_COUNT}`, (m) =>
+    mustBe("position.partition", `below ${PARTITION_COUNT}`, (m) =>
       m.position.every(({ partition }) => partition < PARTITION_COUNT),
     ),
-    plain(
+    mustBe(
       "position.partition",
       "different in each entry",
       (m) => new Set(m.position.map(({ partition }) => partition)).size === m.position.length,
     ),
-    plain("position.generation", "below 2^53", (m) =>
+    mustBe("position.generation", "below 2^53", (m) =>
       m.position.every(({ generation }) => generation < SAFE_INTEGERS),
     ),
-    plain("position.sequence", "below 2^53", (m) =>
+    mustBe("position.sequence", "below 2^53", (m) =>
       m.position.every(({ sequence }) => sequence < SAFE_INTEGERS),
     ),
   ],
   tenantIds: [
     itemCount("tenant_ids", (m) => m.tenantIds, TENANTS_MAX),
-    withFinding(
-      plain("tenant_ids", "a list of tenant ids of 1 to 128 bytes each", (m) =>
+    withDetail(
+      mustBe("tenant_ids", "a list of tenant ids of 1 to 128 bytes each", (m) =>
         m.tenantIds.every((id) => id !== "" && utf8Bytes(id) <= 128),
       ),
-      (m) => entryFinding(m.tenantIds, 128),
+      (m) => entryDetail(m.tenantIds, 128),
     ),
   ],
   deploymentId: [identifier("deployment_id", (m) => m.deploymentId, { bytesMax: 128 })],
@@ -61,6 +61,6 @@ export const SYNC_RULES = rulesOf<Omit<SyncRevocationsRequest, keyof PositionedR
   staleAllowed: [],
   // This count is only shown to operators, so any caller that may Sync is trusted to report it.
   staleAccepts: [
-    plain("stale_accepts", "below 2^32", ({ staleAccepts }) => staleAccepts < STALE_ACCEPTS_END),
+    mustBe("stale_accepts", "below 2^32", ({ staleAccepts }) => staleAccepts < STALE_ACCEPTS_END),
   ],
 });

@@ -26,8 +26,7 @@ import { putVarint, varintBytes } from "./varint.js";
  * generated encoder. The tests check that both ways decode to the same message.
  */
 
-/** The caching terms that are added to every response. */
-interface ReplyTerms {
+interface CachingOptions {
   /** The staleness bound L, in ms. */
   readonly maxStalenessMs: number;
   /**
@@ -62,9 +61,9 @@ const UPDATED_AT = 0x52;
 const VERSION = 0x58;
 
 // Tags inside Timestamp, Duration and Revision, which have the same field layout.
-const FIRST = 0x08;
-const SECOND = 0x10;
-const THIRD = 0x18;
+const FIELD_1 = 0x08;
+const FIELD_2 = 0x10;
+const FIELD_3 = 0x18;
 
 /**
  * The buffer size for all fields except the stored session data. 5 timestamps of at most 19 bytes,
@@ -74,10 +73,10 @@ const THIRD = 0x18;
 const SCRATCH_BYTES = 512;
 
 /** Encodes the store's result as a `ValidateSessionResponse`. */
-export function encodeValidateReply(reply: ValidateReply, terms: ReplyTerms): Buffer {
+export function encodeValidateReply(reply: ValidateReply, caching: CachingOptions): Buffer {
   return reply.outcome === "valid" && reply.record !== undefined
-    ? spliceValid(reply, reply.record, terms)
-    : encode(refusalOf(reply, terms.maxStalenessMs));
+    ? spliceValid(reply, reply.record, caching)
+    : encode(responseWithoutSession(reply, caching.maxStalenessMs));
 }
 
 /**
@@ -87,7 +86,7 @@ export function encodeValidateReply(reply: ValidateReply, terms: ReplyTerms): Bu
 export function encodeFollowedReply(reply: ValidateReply, maxStalenessMs: number): Buffer {
   const { record, tokenFamily, recoverableForMs } = reply;
   const response = {
-    ...refusalOf(reply, maxStalenessMs),
+    ...responseWithoutSession(reply, maxStalenessMs),
     recoverableFor: recoverableForMs === undefined ? undefined : millisToDuration(recoverableForMs),
     ...(record && {
       issued: toWireRevision(record.issued),
@@ -119,7 +118,10 @@ export function validForMs(record: SessionRecord, graceLeftMs: number | undefine
 }
 
 /** Builds a response without a session: the outcome, how the session ended and caching terms. */
-function refusalOf(reply: ValidateReply, maxStalenessMs: number): ValidateSessionResponse {
+function responseWithoutSession(
+  reply: ValidateReply,
+  maxStalenessMs: number,
+): ValidateSessionResponse {
   return ValidateSessionResponse.create({
     outcome: toWireOutcome(reply.outcome),
     asOf: toWireRevision(reply.asOf),
@@ -132,15 +134,15 @@ function encode(response: ValidateSessionResponse): Buffer {
   return Buffer.from(ValidateSessionResponse.encode(response).finish());
 }
 
-function spliceValid(reply: ValidateReply, record: SessionRecord, terms: ReplyTerms): Buffer {
+function spliceValid(reply: ValidateReply, record: SessionRecord, caching: CachingOptions): Buffer {
   const writer = scratch;
   writer.reset();
-  writeVolatile(record);
-  const volatileBytes = writer.at;
-  writeTail(reply, record, terms);
-  const tailBytes = writer.at - volatileBytes;
+  writeRecordFields(record);
+  const recordBytes = writer.offset;
+  writeTail(reply, record, caching);
+  const tailBytes = writer.offset - recordBytes;
 
-  const sessionBytes = record.data.length + volatileBytes;
+  const sessionBytes = record.data.length + recordBytes;
   const headBytes = 3 + varintBytes(sessionBytes);
   const out = Buffer.allocUnsafe(headBytes + sessionBytes + tailBytes);
   out[0] = OUTCOME;
@@ -148,11 +150,11 @@ function spliceValid(reply: ValidateReply, record: SessionRecord, terms: ReplyTe
   out[2] = SESSION;
   putVarint(out, 3, sessionBytes);
   record.data.copy(out, headBytes);
-  writer.bytes.copy(out, headBytes + record.data.length, 0, volatileBytes + tailBytes);
+  writer.bytes.copy(out, headBytes + record.data.length, 0, recordBytes + tailBytes);
   return out;
 }
 
-function writeVolatile(record: SessionRecord): void {
+function writeRecordFields(record: SessionRecord): void {
   scratch.varint(STATE, SessionState.ACTIVE);
   scratch.millis(CREATED_AT, record.createdAtMs);
   scratch.millis(LAST_SEEN_AT, record.lastSeenAtMs);
@@ -164,7 +166,7 @@ function writeVolatile(record: SessionRecord): void {
   scratch.varint(VERSION, record.version);
 }
 
-function writeTail(reply: ValidateReply, record: SessionRecord, terms: ReplyTerms): void {
+function writeTail(reply: ValidateReply, record: SessionRecord, caching: CachingOptions): void {
   scratch.revision(AS_OF, reply.asOf);
   scratch.revision(ISSUED, record.issued);
   scratch.millis(VALID_FOR, validForMs(record, reply.graceLeftMs));
@@ -175,10 +177,10 @@ function writeTail(reply: ValidateReply, record: SessionRecord, terms: ReplyTerm
     // The issuer's clock may be ahead by as much skew as CreateSession allows.
     scratch.millis(AUTHENTICATION_AGE, Math.max(0, record.nowMs - reply.authenticatedAtMs));
   }
-  if (terms.cacheable) {
+  if (caching.cacheable) {
     scratch.varint(CACHEABLE, 1);
   }
-  scratch.millis(MAX_STALENESS, terms.maxStalenessMs);
+  scratch.millis(MAX_STALENESS, caching.maxStalenessMs);
   for (const field of reply.bindingWarnings) {
     scratch.text(BINDING_WARNINGS, field);
   }
@@ -188,50 +190,50 @@ function writeTail(reply: ValidateReply, record: SessionRecord, terms: ReplyTerm
 /** Writes small fields into a shared buffer, which is overwritten for the next response. */
 class ScratchWriter {
   readonly bytes = Buffer.alloc(SCRATCH_BYTES);
-  at = 0;
+  offset = 0;
 
   reset(): void {
-    this.at = 0;
+    this.offset = 0;
   }
 
   varint(tag: number, value: number): void {
-    this.bytes[this.at] = tag;
-    this.at = putVarint(this.bytes, this.at + 1, value);
+    this.bytes[this.offset] = tag;
+    this.offset = putVarint(this.bytes, this.offset + 1, value);
   }
 
   /** Writes a Timestamp or a Duration. Both consist of seconds and nanoseconds. */
   millis(tag: number, millis: number): void {
     const lengthAt = this.#open(tag);
     const { seconds, nanos } = splitMillis(millis);
-    if (seconds !== 0) this.varint(FIRST, seconds);
-    if (nanos !== 0) this.varint(SECOND, nanos);
+    if (seconds !== 0) this.varint(FIELD_1, seconds);
+    if (nanos !== 0) this.varint(FIELD_2, nanos);
     this.#close(lengthAt);
   }
 
   revision(tag: number, revision: Revision): void {
     const lengthAt = this.#open(tag);
-    if (revision.partition !== 0) this.varint(FIRST, revision.partition);
-    if (revision.generation !== 0) this.varint(SECOND, revision.generation);
-    if (revision.sequence !== 0) this.varint(THIRD, revision.sequence);
+    if (revision.partition !== 0) this.varint(FIELD_1, revision.partition);
+    if (revision.generation !== 0) this.varint(FIELD_2, revision.generation);
+    if (revision.sequence !== 0) this.varint(FIELD_3, revision.sequence);
     this.#close(lengthAt);
   }
 
   /** Writes an ASCII string that is shorter than 128 bytes. */
   text(tag: number, value: string): void {
     const lengthAt = this.#open(tag);
-    this.at += this.bytes.write(value, this.at, "latin1");
+    this.offset += this.bytes.write(value, this.offset, "latin1");
     this.#close(lengthAt);
   }
 
   // Every message written here is below 128 bytes, so its length is one byte.
   #open(tag: number): number {
-    this.bytes[this.at] = tag;
-    this.at += 2;
-    return this.at - 1;
+    this.bytes[this.offset] = tag;
+    this.offset += 2;
+    return this.offset - 1;
   }
 
   #close(lengthAt: number): void {
-    this.bytes[lengthAt] = this.at - lengthAt - 1;
+    this.bytes[lengthAt] = this.offset - lengthAt - 1;
   }
 }
 

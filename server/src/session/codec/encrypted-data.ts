@@ -18,7 +18,7 @@ import { encodeSessionData } from "./session-codec.js";
  */
 
 /** The protobuf tag of field 1000. It must match `server/lua/lib/version.lua`. */
-const MARK = Buffer.from([0xc2, 0x3e]);
+const CIPHERTEXT_TAG = Buffer.from([0xc2, 0x3e]);
 
 interface StoredData extends Pick<SessionRecord, "sessionId" | "data"> {
   /** True if `data` holds the session's private attributes. */
@@ -51,7 +51,7 @@ export function encryptSessionData(
   // Older authority instances expect two bytes here, even if one would be enough.
   const rest = length < 2 ** 14 ? [length >> 7] : [((length >> 7) & 127) | 128, length >> 14];
   return Buffer.concat([
-    MARK,
+    CIPHERTEXT_TAG,
     Buffer.from([(length & 127) | 128, ...rest, writeKey.id.length]),
     Buffer.from(writeKey.id, "latin1"),
     sealed,
@@ -111,7 +111,7 @@ export function reencryptSessionData(keyring: Keyring, stored: StoredData): Buff
 
 /** Returns the id of the key that encrypted the attributes, or undefined if they are plaintext. */
 export function keyIdOf(data: Buffer): string | undefined {
-  if (data[0] !== MARK[0] || data[1] !== MARK[1]) return undefined;
+  if (data[0] !== CIPHERTEXT_TAG[0] || data[1] !== CIPHERTEXT_TAG[1]) return undefined;
   const start = fieldStart(data);
   return data.toString("latin1", start + 1, start + 1 + (data[start] ?? 0));
 }

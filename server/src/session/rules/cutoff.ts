@@ -46,7 +46,7 @@ export interface IssuedSession {
   readonly createdAtMs: number;
 }
 
-function isUnder(cutoff: Cutoff, session: IssuedSession): boolean {
+function endsSession(cutoff: Cutoff, session: IssuedSession): boolean {
   if (cutoff.createdBeforeMs !== undefined) {
     return session.createdAtMs < cutoff.createdBeforeMs;
   }
@@ -60,7 +60,7 @@ export function firstCutoff(
   session: IssuedSession,
 ): Cutoff | undefined {
   return cutoffs
-    .filter((cutoff) => isUnder(cutoff, session))
+    .filter((cutoff) => endsSession(cutoff, session))
     .toSorted((a, b) => compareRevisions(a.revision, b.revision))[0];
 }
 

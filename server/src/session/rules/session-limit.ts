@@ -53,8 +53,8 @@ export function applySessionLimit(
       return { kind: "admit", evict: idsOf(live.slice(0, excess)) };
     case "evict-least-recently-used": {
       // The sort is stable, so the older session is evicted if two have the same last activity.
-      const byUse = live.toSorted((a, b) => a.lastSeenAtMs - b.lastSeenAtMs);
-      return { kind: "admit", evict: idsOf(byUse.slice(0, excess)) };
+      const leastRecentFirst = live.toSorted((a, b) => a.lastSeenAtMs - b.lastSeenAtMs);
+      return { kind: "admit", evict: idsOf(leastRecentFirst.slice(0, excess)) };
     }
   }
 }
@@ -76,10 +76,10 @@ export function applyBothLimits(
     return { kind: "device-full", liveSessions: first.liveSessions };
   }
   const remaining = live.filter(({ sessionId }) => !first.evict.includes(sessionId));
-  const second = applySessionLimit(remaining, subject);
-  return second.kind === "deny"
-    ? second
-    : { kind: "admit", evict: [...first.evict, ...second.evict] };
+  const subjectDecision = applySessionLimit(remaining, subject);
+  return subjectDecision.kind === "deny"
+    ? subjectDecision
+    : { kind: "admit", evict: [...first.evict, ...subjectDecision.evict] };
 }
 
 /**
@@ -95,8 +95,8 @@ export function findSurplus(
   if (action === "deny") {
     return [];
   }
-  const evicting = action === "evict-all" ? "evict-oldest" : action;
-  const decision = applySessionLimit(live, { max: max + 1, action: evicting });
+  const surplusAction = action === "evict-all" ? "evict-oldest" : action;
+  const decision = applySessionLimit(live, { max: max + 1, action: surplusAction });
   return decision.kind === "admit" ? decision.evict : [];
 }
 

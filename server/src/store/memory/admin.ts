@@ -14,9 +14,9 @@ export function setIncident(
   command: SetIncidentCommand,
 ): SetIncidentResult {
   const nowMs = partition.now();
-  const heldRank = partition.incident.rank;
-  const rank = command.leads ? Math.max(nowMs, heldRank + 1, command.rank) : command.rank;
-  if (rank > heldRank) {
+  const storedRank = partition.incident.rank;
+  const rank = command.leads ? Math.max(nowMs, storedRank + 1, command.rank) : command.rank;
+  if (rank > storedRank) {
     const { maxStalenessMs, stopCaching, stopCreating, lastsMs } = command;
     const mode = { maxStalenessMs, stopCaching, stopCreating, endsAtMs: nowMs + lastsMs };
     partition.incident = { mode: lastsMs > 0 ? mode : undefined, rank };
@@ -41,8 +41,8 @@ export function readStatistics(
   }
   const key = keyDigest(query.tenantId);
   return {
-    counted: counts.countedOf(key),
-    active: counts.liveOf(key),
+    counted: counts.totalCount(key),
+    active: counts.liveCount(key),
     ...statistics.read(key, query),
   };
 }

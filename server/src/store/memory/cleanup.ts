@@ -57,7 +57,7 @@ export function eraseSession(partition: MemoryPartition, sessionId: string): Era
   if (record !== undefined && record.ended === undefined) {
     const verdict = partition.statusOf(record, partition.now());
     if (verdict.kind === "live" || verdict.revision === undefined) return "not-ended";
-    partition.archive.skipping(() => {
+    partition.archive.withoutArchiving(() => {
       partition.markEnded(record, verdict);
     });
   }
@@ -89,7 +89,7 @@ export function reapSessions(partition: MemoryPartition, limit: number): number 
   partition.providerLogins.forgetExpired(nowMs, limit);
   partition.providerLogouts.forgetExpired(nowMs, limit);
   const expired = partition.audit.trim(nowMs, limit);
-  partition.log.age(nowMs);
+  partition.log.trimExpired(nowMs);
   partition.cutoffs.dropSetBefore(nowMs - partition.lifetimeMaxMs);
   return Math.max(scanned, expired);
 }

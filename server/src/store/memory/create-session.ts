@@ -12,7 +12,7 @@ import type { CreateCommand, CreateStep } from "../commands/create-session.js";
 import { StoreUnavailableError } from "../store-error.js";
 import { sweepSessions } from "./cleanup.js";
 import { removeDead, scanOldest } from "./limit-scan.js";
-import type { Remembered } from "./partition/idempotency-records.js";
+import type { SavedResult } from "./partition/idempotency-records.js";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
 import type { MemoryRecord } from "./partition/memory-record.js";
 import { findRecoverable, transfer, inherit } from "./partition/recovery.js";
@@ -122,25 +122,25 @@ function enforceLimit(creation: Creation): Step {
   if (decision.kind === "deny") {
     return reject(creation, {
       kind: "limit-reached",
-      liveSessions: scan.counted - scan.dead.length,
+      liveSessions: scan.indexedCount - scan.dead.length,
     });
   }
-  if (!scan.isWhole) {
+  if (!scan.isComplete) {
     const surplus = findSurplus(scan.live, limit);
     evict(creation, surplus);
     removeDead(partition, scan);
-    return goOn(creation, surplus, progress.all);
+    return requestNextStep(creation, surplus, progress.all);
   }
   // A new or lowered device limit may require more evictions than one step allows.
   const onDevice = findSurplus(scan.onDevice, device).slice(0, STEP_MAX);
   if (onDevice.length > 0) {
     evict(creation, onDevice);
-    return goOn(creation, onDevice, undefined);
+    return requestNextStep(creation, onDevice, undefined);
   }
   const expired = scan.dead.filter(({ until }) => until === "gone").slice(0, STEP_MAX);
-  const ending =
+  const endingCount =
     decision.evict.length + expired.length + (creation.recovered === undefined ? 0 : 1);
-  if (isTenantFull(partition, command, ending)) {
+  if (isTenantFull(partition, command, endingCount)) {
     // Sessions covered by a cutoff count until they are swept, so run some sweep steps before
     // rejecting.
     if (partition.pendingSweep === undefined || progress.swept >= SWEEP_STEPS_MAX) {
@@ -156,7 +156,7 @@ function enforceLimit(creation: Creation): Step {
     const first = decision.evict.slice(0, STEP_MAX);
     evict(creation, first);
     partition.requests.save(command.request, { kind: "evict-all" }, creation.nowMs);
-    return goOn(creation, first, []);
+    return requestNextStep(creation, first, []);
   }
   evict(creation, decision.evict);
   const record = add(creation);
@@ -164,7 +164,7 @@ function enforceLimit(creation: Creation): Step {
   if (creation.recovered !== undefined) {
     transfer(partition, creation.recovered, record);
   }
-  return remember(creation, record, [...(progress.all ?? []), ...decision.evict]);
+  return saveResult(creation, record, [...(progress.all ?? []), ...decision.evict]);
 }
 
 function reject({ partition, command, nowMs }: Creation, refusal: Step): Step {
@@ -182,7 +182,7 @@ function deviceLimitOf({ command, progress }: Creation): SessionLimit {
 }
 
 /** Returns the result that requests another step after some evictions. */
-function goOn(
+function requestNextStep(
   { progress }: Creation,
   evicted: readonly string[],
   all: readonly string[] | undefined,
@@ -222,7 +222,7 @@ function add(creation: Creation): MemoryRecord {
 }
 
 /** Stores the idempotency record and the claim, and builds the result. */
-function remember(creation: Creation, record: MemoryRecord, evicted: readonly string[]): Step {
+function saveResult(creation: Creation, record: MemoryRecord, evicted: readonly string[]): Step {
   const { partition, command, progress, nowMs } = creation;
   const { sessionId, nonce, tokenDigest } = command;
   const revision = partition.log.head;
@@ -245,11 +245,12 @@ function claimOf({ claim }: CreateCommand): { key: string; argumentsDigest: stri
 function isTenantFull(
   partition: MemoryPartition,
   { tenantId, tenantSessionsMax }: CreateCommand,
-  ending: number,
+  endingCount: number,
 ): boolean {
   return (
     tenantSessionsMax !== undefined &&
-    partition.counts.liveOf(keyDigest(tenantId)) - ending >= partitionShare(tenantSessionsMax)
+    partition.counts.liveCount(keyDigest(tenantId)) - endingCount >=
+      partitionShare(tenantSessionsMax)
   );
 }
 
@@ -260,7 +261,7 @@ function isLive(partition: MemoryPartition, sessionId: string, nowMs: number): b
 
 function replayCreation(
   partition: MemoryPartition,
-  known: Extract<Remembered, { kind: "create" }>,
+  known: Extract<SavedResult, { kind: "create" }>,
   nowMs: number,
 ): Step {
   const record = partition.records.get(known.sessionId);
@@ -334,7 +335,7 @@ function newRecord(
     recoveryDigest: command.recoveryDigest,
     chainId: undefined,
     latestRecoveredId: undefined,
-    handOut: undefined,
+    lastRotation: undefined,
     ended: undefined,
   };
 }

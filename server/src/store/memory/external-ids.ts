@@ -14,9 +14,9 @@ export function upsertImportMapping(
   { mappingKey, keepMs, sessionId }: ImportMappingCommand,
 ): string | undefined {
   const nowMs = partition.now();
-  const held = partition.importMappings.read(mappingKey, nowMs);
-  if (keepMs === undefined) return held;
-  const stored = held ?? sessionId;
+  const mappedId = partition.importMappings.read(mappingKey, nowMs);
+  if (keepMs === undefined) return mappedId;
+  const stored = mappedId ?? sessionId;
   if (stored !== undefined) partition.importMappings.write(mappingKey, stored, nowMs + keepMs);
   return stored;
 }

@@ -22,7 +22,7 @@ interface Creation {
  * An ended session that the scan found. `until` is "recovered" if it can still be recovered, and
  * "gone" otherwise.
  */
-interface Dead {
+interface EndedSession {
   readonly record: MemoryRecord;
   readonly ended: RecordedEnd;
   readonly until: "gone" | "recovered";
@@ -34,24 +34,24 @@ interface LimitScan {
   readonly live: readonly MemoryRecord[];
   /**
    * The live sessions on the new session's device. Empty unless a per-device limit applies and
-   * `isWhole` is true.
+   * `isComplete` is true.
    */
   readonly onDevice: readonly MemoryRecord[];
-  readonly dead: readonly Dead[];
+  readonly dead: readonly EndedSession[];
   /**
    * The number of ids in the subject's index that are not marked as recovered or waiting for
    * recovery.
    */
-  readonly counted: number;
+  readonly indexedCount: number;
   /**
    * True if the new session is within the subject's limit even if every counted session is live.
    */
   readonly hasCapacity: boolean;
   /**
-   * True if no unscanned session can need eviction, because `hasCapacity` is true or the scan covered
-   * every counted session.
+   * True if no unscanned session can need eviction, because `hasCapacity` is true or the scan
+   * covered every counted session.
    */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
 /**
@@ -63,13 +63,13 @@ export function scanOldest(
   { max, device }: { readonly max: number; readonly device: SessionLimit },
 ): LimitScan {
   const index = max === 0 ? undefined : partition.indexOf(subjectKey);
-  const counted = index?.walkable ?? 0;
-  const hasCapacity = max === 0 || counted < max;
-  const isSearched = device.max > 0;
+  const indexedCount = index?.unmarkedCount ?? 0;
+  const hasCapacity = max === 0 || indexedCount < max;
+  const hasDeviceLimit = device.max > 0;
   const oldest =
-    index?.oldestWalkable(hasCapacity && !isSearched ? SCAN_MAX : max + STEP_MAX) ?? [];
+    index?.oldestUnmarked(hasCapacity && !hasDeviceLimit ? SCAN_MAX : max + STEP_MAX) ?? [];
   const live: MemoryRecord[] = [];
-  const dead: Dead[] = [];
+  const dead: EndedSession[] = [];
   for (const { sessionId } of oldest) {
     const record = partition.records.get(sessionId);
     const verdict = record && partition.statusOf(record, nowMs);
@@ -80,10 +80,12 @@ export function scanOldest(
       dead.push({ record, ended: verdict, until });
     }
   }
-  const isWhole = hasCapacity || counted === oldest.length;
+  const isComplete = hasCapacity || indexedCount === oldest.length;
   const onDevice =
-    isSearched && isWhole ? live.filter(({ device: its }) => its.id === command.device.id) : [];
-  return { live, onDevice, dead, counted, hasCapacity, isWhole };
+    hasDeviceLimit && isComplete
+      ? live.filter((record) => record.device.id === command.device.id)
+      : [];
+  return { live, onDevice, dead, indexedCount, hasCapacity, isComplete };
 }
 
 /**

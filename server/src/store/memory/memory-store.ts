@@ -53,8 +53,8 @@ import { touchSessions, validateSession } from "./validate-session.js";
  * An in-process store for local development and for the tests of services that use Coatcheck.
  * Nothing survives a restart.
  *
- * It implements the same contract as the Redis store. `test/store/contract/` runs against both, and any
- * difference is a bug in one of them.
+ * It implements the same contract as the Redis store. `test/store/contract/` runs against both, and
+ * any difference is a bug in one of them.
  *
  * Each step completes synchronously, but its result is still returned as a promise, so that no
  * caller comes to rely on synchronous results. Callers must expect any store to become unavailable,
@@ -105,10 +105,10 @@ const REAP_BATCH = 500;
  * sweeper.
  */
 export function createMemoryStore(options: MemoryStoreOptions): MemoryStore {
-  return new ProcessStore(options);
+  return new InProcessStore(options);
 }
 
-class ProcessStore implements MemoryStore {
+class InProcessStore implements MemoryStore {
   readonly kind = "memory";
   readonly sessions: SessionStore;
   readonly log: RevocationLog;
@@ -162,9 +162,10 @@ class ProcessStore implements MemoryStore {
     this.audit = this.#createAudit();
     this.control = {
       openGeneration: (partition, { lostEvents }) => {
-        this.#at(partition).openGeneration(lostEvents);
+        this.#byIndex(partition).openGeneration(lostEvents);
       },
-      recoveryDigest: (sessionId) => this.#of(sessionId).records.get(sessionId)?.recoveryDigest,
+      recoveryDigest: (sessionId) =>
+        this.#bySession(sessionId).records.get(sessionId)?.recoveryDigest,
     };
   }
 
@@ -179,15 +180,15 @@ class ProcessStore implements MemoryStore {
   }
 
   async setIncident(command: SetIncidentCommand): Promise<SetIncidentResult> {
-    return await this.#respond(() => setIncident(this.#at(command.partition), command));
+    return await this.#respond(() => setIncident(this.#byIndex(command.partition), command));
   }
 
   async exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined> {
-    return await this.#respond(() => exportArchive(this.#at(step.partition), step));
+    return await this.#respond(() => exportArchive(this.#byIndex(step.partition), step));
   }
 
   async readStatistics(query: StatisticsQuery): Promise<PartitionStatistics> {
-    return await this.#respond(() => readStatistics(this.#at(query.partition), query));
+    return await this.#respond(() => readStatistics(this.#byIndex(query.partition), query));
   }
 
   async deploymentId(): Promise<string> {
@@ -244,46 +245,55 @@ class ProcessStore implements MemoryStore {
           isAwaited,
         ),
       validate: (command) =>
-        this.#respond(() => validateSession(this.#of(command.sessionId), command)),
-      touch: (partition, uses, tenantIds) =>
-        this.#respond(() => touchSessions(this.#at(partition), uses, tenantIds)),
+        this.#respond(() => validateSession(this.#bySession(command.sessionId), command)),
+      touch: (partition, touches, tenantIds) =>
+        this.#respond(() => touchSessions(this.#byIndex(partition), touches, tenantIds)),
       read: (sessionId, precondition, options) =>
         this.#respond(() =>
-          readSession(this.#of(sessionId), sessionId, { ...options, precondition }),
+          readSession(this.#bySession(sessionId), sessionId, { ...options, precondition }),
         ),
-      hasRequest: (partition, key) => this.#respond(() => hasRequest(this.#at(partition), key)),
+      hasRequest: (partition, key) =>
+        this.#respond(() => hasRequest(this.#byIndex(partition), key)),
       upsertImportMapping: (command) =>
-        this.#respond(() => upsertImportMapping(this.#at(command.partition), command)),
+        this.#respond(() => upsertImportMapping(this.#byIndex(command.partition), command)),
       indexProvider: (command) =>
-        this.#respond(() => indexProvider(this.#at(command.partition), command)),
-      list: (query) => this.#respond(() => listSessions(this.#ofSubject(query), query)),
-      listLabeled: (query) => this.#respond(() => listLabeled(this.#at(query.partition), query)),
-      find: (query) => this.#respond(() => findSessions(this.#at(query.partition), query)),
-      scanSubject: (query) => this.#respond(() => scanSubject(this.#ofSubject(query), query)),
-      erase: (sessionId) => this.#respond(() => eraseSession(this.#of(sessionId), sessionId)),
-      update: (command) => this.#respond(() => updateSession(this.#of(command.sessionId), command)),
+        this.#respond(() => indexProvider(this.#byIndex(command.partition), command)),
+      list: (query) => this.#respond(() => listSessions(this.#bySubject(query), query)),
+      listLabeled: (query) =>
+        this.#respond(() => listLabeled(this.#byIndex(query.partition), query)),
+      find: (query) => this.#respond(() => findSessions(this.#byIndex(query.partition), query)),
+      scanSubject: (query) => this.#respond(() => scanSubject(this.#bySubject(query), query)),
+      erase: (sessionId) =>
+        this.#respond(() => eraseSession(this.#bySession(sessionId), sessionId)),
+      update: (command) =>
+        this.#respond(() => updateSession(this.#bySession(command.sessionId), command)),
       rewrite: (command) =>
-        this.#respond(() => rewriteSession(this.#of(command.sessionId), command)),
-      rotate: (command) => this.#respond(() => rotateSession(this.#of(command.sessionId), command)),
+        this.#respond(() => rewriteSession(this.#bySession(command.sessionId), command)),
+      rotate: (command) =>
+        this.#respond(() => rotateSession(this.#bySession(command.sessionId), command)),
       replace: (command) =>
-        this.#respond(() => replaceSession(this.#of(command.sessionId), command)),
-      revoke: (command) => this.#respond(() => revokeSession(this.#of(command.sessionId), command)),
+        this.#respond(() => replaceSession(this.#bySession(command.sessionId), command)),
+      revoke: (command) =>
+        this.#respond(() => revokeSession(this.#bySession(command.sessionId), command)),
       revokeScope: async (command) => {
-        const result = await this.#respond(() => revokeScope(this.#at(command.partition), command));
+        const result = await this.#respond(() =>
+          revokeScope(this.#byIndex(command.partition), command),
+        );
         if (command.scope.kind !== "subject") this.#sweeper.sweepSoon(command.partition);
         return result;
       },
       revokeDevice: (command) =>
-        this.#respond(() => revokeDevice(this.#ofSubject(command), command)),
+        this.#respond(() => revokeDevice(this.#bySubject(command), command)),
       sweep: (partition, pauseMs) =>
-        this.#respond(() => sweepSessions(this.#at(partition), pauseMs)),
-      reap: (partition, limit) => this.#respond(() => reapSessions(this.#at(partition), limit)),
+        this.#respond(() => sweepSessions(this.#byIndex(partition), pauseMs)),
+      reap: (partition, limit) =>
+        this.#respond(() => reapSessions(this.#byIndex(partition), limit)),
     };
   }
 
   #createLog(): RevocationLog {
     const pull: RevocationLog["pull"] = (partition, from, limit) =>
-      this.#respond(() => pullRevocations(this.#at(partition), from, limit));
+      this.#respond(() => pullRevocations(this.#byIndex(partition), from, limit));
     return {
       pull,
       pullHistory: pull,
@@ -295,10 +305,10 @@ class ProcessStore implements MemoryStore {
     return {
       appendDenied: (partition, calls) =>
         this.#respond(() => {
-          appendDenied(this.#at(partition), calls);
+          appendDenied(this.#byIndex(partition), calls);
         }),
-      read: (query) => this.#respond(() => readAudit(this.#at(query.partition), query)),
-      export: (step) => this.#respond(() => exportAudit(this.#at(step.partition), step)),
+      read: (query) => this.#respond(() => readAudit(this.#byIndex(query.partition), query)),
+      export: (step) => this.#respond(() => exportAudit(this.#byIndex(step.partition), step)),
     };
   }
 
@@ -310,18 +320,18 @@ class ProcessStore implements MemoryStore {
           "memory_sessions_max, or use Redis",
       );
     }
-    return createSession(this.#of(command.sessionId), command, progress);
+    return createSession(this.#bySession(command.sessionId), command, progress);
   }
 
-  #of(sessionId: string): MemoryPartition {
-    return this.#at(partitionOf(sessionId));
+  #bySession(sessionId: string): MemoryPartition {
+    return this.#byIndex(partitionOf(sessionId));
   }
 
-  #ofSubject({ tenantId, subject }: { tenantId: string; subject: string }): MemoryPartition {
-    return this.#at(subjectPartition(tenantId, subject));
+  #bySubject({ tenantId, subject }: { tenantId: string; subject: string }): MemoryPartition {
+    return this.#byIndex(subjectPartition(tenantId, subject));
   }
 
-  #at(partition: number): MemoryPartition {
+  #byIndex(partition: number): MemoryPartition {
     const found = this.#partitions[partition];
     if (found === undefined) {
       throw new RangeError(

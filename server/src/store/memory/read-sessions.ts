@@ -13,12 +13,12 @@ import type {
 import type { ReadOptions, SessionRecord } from "../commands/session-record.js";
 import { SESSIONS_PER_STEP } from "../steps.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
-import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
+import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.js";
 import { findLatestRecovered } from "./partition/recovery.js";
 import type { SubjectIndex } from "./partition/session-index.js";
 
 /** The maximum number of sessions that one step skips because of their tenant or state. */
-const PASSED_MAX = 500;
+const SKIPPED_MAX = 500;
 
 /**
  * Runs one step of a search through a partition's sessions, in order of creation. The cursor
@@ -30,20 +30,20 @@ export function findSessions(
 ): FindStep {
   const nowMs = partition.now();
   const { generation } = partition.log.head;
-  const [placeIn, place = 0] = (after ?? "").split("-").map(Number);
-  let last = placeIn === generation ? place : 0;
-  let [passed, read, matched] = [0, 0, 0];
+  const [cursorGeneration, cursorNumber = 0] = (after ?? "").split("-").map(Number);
+  let last = cursorGeneration === generation ? cursorNumber : 0;
+  let [skipped, read, matched] = [0, 0, 0];
   let next: string | undefined;
   const records: SessionRecord[] = [];
   for (const record of partition.records.values()) {
     if (record.number <= last) continue;
-    if (read === SESSIONS_PER_STEP || passed === PASSED_MAX || matched === limit) {
+    if (read === SESSIONS_PER_STEP || skipped === SKIPPED_MAX || matched === limit) {
       next = `${generation}-${last}`;
       break;
     }
     last = record.number;
     if (!isCandidate(record, filter)) {
-      passed += 1;
+      skipped += 1;
       continue;
     }
     read += 1;
@@ -53,13 +53,14 @@ export function findSessions(
     if (limit !== undefined) records.push(snapshot);
   }
   const { tenantId } = filter;
-  const ofTenant = tenantId === undefined ? 0 : partition.counts.liveOf(keyDigest(tenantId));
-  return { records, read, matched, tenantSessions: ofTenant, next };
+  const tenantSessions =
+    tenantId === undefined ? 0 : partition.counts.liveCount(keyDigest(tenantId));
+  return { records, read, matched, tenantSessions, next };
 }
 
 function isCandidate(record: MemoryRecord, { tenantId, state }: SessionFilter): boolean {
-  const isOfTenant = tenantId === undefined || tenantId === record.tenantId;
-  return isOfTenant && (state !== "active" || record.ended === undefined);
+  const matchesTenant = tenantId === undefined || tenantId === record.tenantId;
+  return matchesTenant && (state !== "active" || record.ended === undefined);
 }
 
 function isMatch(snapshot: SessionRecord, { state, createdBeforeMs, dataContains }: SessionFilter) {
@@ -82,7 +83,7 @@ export function readSession(
   }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): SessionRecord | undefined {
   const record = partition.records.get(sessionId);
-  if (record === undefined || isForeign(record, precondition)) return undefined;
+  if (record === undefined || failsPrecondition(record, precondition)) return undefined;
   const read = latest === true ? findLatestRecovered(partition, record) : record;
   return {
     ...partition.snapshot(read, partition.now()),

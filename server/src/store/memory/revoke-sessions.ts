@@ -17,7 +17,7 @@ import type {
 import { beginSweep, SWEEP_MAX, sweepRecords } from "./cleanup.js";
 import { CLIENT_CUTOFFS_MAX, type CutoffScope } from "./partition/cutoff-table.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
-import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
+import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.js";
 import { findLatestRecovered, isRevoked, latestRecoveredIdOf } from "./partition/recovery.js";
 
 /** The maximum number of the subject's sessions that one batch checks for the device. */
@@ -47,18 +47,18 @@ export function revokeDevice(
   if (known?.finished === true) {
     return { kind: "progress", finished: true, progress: known.progress, leaseMaxMs };
   }
-  const from = known?.progress ?? command.progress ?? begin(partition, nowMs);
+  const from = known?.progress ?? command.progress ?? initialProgress(partition, nowMs);
   const index = partition.indexOf(keyDigest(command.tenantId, command.subject));
   // Read one extra entry to find out whether this is the last batch.
   const found = index?.after(from.after, DEVICE_SCAN_MAX + 1) ?? [];
   let { after, revision, revokedCount } = from;
   let scanned = 0;
-  let ofDevice = 0;
+  let deviceMatches = 0;
   for (const entry of found.slice(0, DEVICE_SCAN_MAX)) {
-    if (ofDevice === DEVICE_END_MAX) break;
+    if (deviceMatches === DEVICE_END_MAX) break;
     const record = partition.records.get(entry.sessionId);
     if (record?.device.id === command.deviceId) {
-      ofDevice += 1;
+      deviceMatches += 1;
       const latest = findLatestRecovered(partition, record);
       if (isOlder(record, from) && !isRevoked(partition, latest, nowMs)) {
         revokedCount += 1;
@@ -96,7 +96,7 @@ function appendChangedSubject(
   });
 }
 
-function begin(partition: MemoryPartition, nowMs: number): DeviceProgress {
+function initialProgress(partition: MemoryPartition, nowMs: number): DeviceProgress {
   const { head } = partition.log;
   return {
     startHead: head,
@@ -143,15 +143,15 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   const nowMs = partition.now();
   const { leaseMaxMs } = partition;
   const record = partition.records.get(command.sessionId);
-  if (isForeign(record, command.precondition)) {
-    return withoutRecord(partition, command, nowMs);
+  if (failsPrecondition(record, command.precondition)) {
+    return revokeUnknownSession(partition, command, nowMs);
   }
   const known = partition.requests.find(command.request, nowMs);
   if (known !== undefined) {
     return known.kind === "revoke" ? { ...known, kind: "revoked", leaseMaxMs } : REQUEST_ID_REUSED;
   }
   if (record === undefined) {
-    return withoutRecord(partition, command, nowMs);
+    return revokeUnknownSession(partition, command, nowMs);
   }
   if (!holdsToken(record, command.presentedDigest, nowMs)) {
     return { kind: "not-found" };
@@ -159,7 +159,7 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   const sessionId = latestRecoveredIdOf(partition, record);
   const latest = partition.records.get(sessionId);
   if (latest === undefined) {
-    return withoutRecord(partition, { ...command, sessionId }, nowMs);
+    return revokeUnknownSession(partition, { ...command, sessionId }, nowMs);
   }
   const recoveredAs = latest === record ? undefined : latest.sessionId;
   const verdict = partition.statusOf(latest, nowMs);
@@ -178,7 +178,7 @@ export function revokeSession(partition: MemoryPartition, command: RevokeCommand
   return { kind: "revoked", ...result, leaseMaxMs };
 }
 
-function withoutRecord(
+function revokeUnknownSession(
   partition: MemoryPartition,
   { sessionId, precondition, eventId, notifiesCaches }: RevokeCommand,
   atMs: number,
@@ -214,7 +214,7 @@ export function revokeScope(
     return known.kind === "scope" ? { ...known, kind: "revoked", leaseMaxMs } : REQUEST_ID_REUSED;
   }
   const scope = toCutoffScope(command.scope);
-  const createdBeforeMs = boundInstant(command.scope, nowMs);
+  const createdBeforeMs = cappedCreatedBeforeMs(command.scope, nowMs);
   const exempt = findExempt(partition, command.scope, nowMs);
   if (exempt === "not-live") {
     return { kind: "except-not-live" };
@@ -230,7 +230,8 @@ export function revokeScope(
   const revision = append(partition, command, { createdBeforeMs, nowMs });
   const countEstimate =
     command.scope.kind === "tenant"
-      ? (command.scope.countEstimate ?? partition.counts.liveOf(keyDigest(command.scope.tenantId)))
+      ? (command.scope.countEstimate ??
+        partition.counts.liveCount(keyDigest(command.scope.tenantId)))
       : indexed - (exempt === undefined ? 0 : 1);
   const { reason, initiatingEntity, reasonUser } = command.cause;
   const end = { reason, atMs: nowMs, initiatingEntity, reasonUser };
@@ -245,7 +246,7 @@ export function revokeScope(
     // the rest.
     const records = recordsOf(partition, index.after(undefined, SWEEP_MAX));
     if (command.skipsArchive === true)
-      partition.archive.skipping(() => sweepRecords(partition, records));
+      partition.archive.withoutArchiving(() => sweepRecords(partition, records));
     else sweepRecords(partition, records);
   }
   // `indexed` includes the exempted session, which may have used one of this step's slots.
@@ -312,7 +313,7 @@ function toCutoffScope(scope: RevocationScope): CutoffScope {
  * Caps `createdBeforeMs` at the current time, because a future time would revoke sessions that do
  * not exist yet.
  */
-function boundInstant(scope: RevocationScope, nowMs: number): number | undefined {
+function cappedCreatedBeforeMs(scope: RevocationScope, nowMs: number): number | undefined {
   return scope.kind === "tenant" && scope.createdBeforeMs !== undefined
     ? Math.min(scope.createdBeforeMs, nowMs)
     : undefined;

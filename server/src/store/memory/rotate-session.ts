@@ -10,7 +10,11 @@ import type {
   RotateResult,
 } from "../commands/rotate-session.js";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
-import { type HandOut, isForeign, type MemoryRecord } from "./partition/memory-record.js";
+import {
+  type SavedRotation,
+  failsPrecondition,
+  type MemoryRecord,
+} from "./partition/memory-record.js";
 
 /** The context of a rotation whose session record exists. */
 interface Rotation {
@@ -24,7 +28,7 @@ interface Rotation {
 export function rotateSession(partition: MemoryPartition, command: RotateCommand): RotateResult {
   const nowMs = partition.now();
   const record = partition.records.get(command.sessionId);
-  if (isForeign(record, command.precondition)) {
+  if (failsPrecondition(record, command.precondition)) {
     return refuse("not-found");
   }
   const known = partition.requests.find(command.request, nowMs);
@@ -41,7 +45,7 @@ export function rotateSession(partition: MemoryPartition, command: RotateCommand
     return rotate(rotation);
   }
   return partition.isUsable(record, known.successorDigest, nowMs)
-    ? returnRotation(rotation, known)
+    ? rotatedResult(rotation, known)
     : { kind: "superseded", sessionId: command.sessionId };
 }
 
@@ -63,37 +67,37 @@ function rotate(rotation: Rotation): RotateResult {
     case "reuse":
       return command.harmlessIfLate === true ? refuse("rotated") : revokeForReuse(rotation);
     case "hand-out":
-      return record.handOut === undefined
+      return record.lastRotation === undefined
         ? refuse("rotated")
-        : returnRotation(rotation, record.handOut);
+        : rotatedResult(rotation, record.lastRotation);
     case "install-with-grace":
     case "install-at-once":
-      return install(rotation);
+      return installToken(rotation);
   }
 }
 
-function install(rotation: Rotation): RotateResult {
+function installToken(rotation: Rotation): RotateResult {
   const { partition, record, command, nowMs } = rotation;
-  const { dataUpdate: raised, trigger, eventId, successorDigest, nonce } = command;
-  if (raised !== undefined && raised.expectedVersion !== record.version) {
+  const { dataUpdate, trigger, eventId, successorDigest, nonce } = command;
+  if (dataUpdate !== undefined && dataUpdate.expectedVersion !== record.version) {
     return { kind: "version-conflict", version: record.version };
   }
   const revision = partition.appendChanged(record, { eventId, trigger, atMs: nowMs });
   partition.appendAudit(command.audit, { eventId, ...ownerOf(record), revision }, nowMs);
-  const handOut = { nonce, successorDigest, revision };
+  const savedRotation = { nonce, successorDigest, revision };
   if (trigger === "periodic") {
     const graceMs = record.policy.rotationGraceMs;
     record.tokens = succeedWithGrace(record.tokens, successorDigest, { nowMs, graceMs });
-    record.handOut = handOut;
+    record.lastRotation = savedRotation;
   } else {
     record.tokens = succeedAtOnce(record.tokens, successorDigest, nowMs);
     record.tokenFamily = revision;
-    record.handOut = undefined;
+    record.lastRotation = undefined;
   }
-  if (raised !== undefined) {
-    record.data = raised.data;
+  if (dataUpdate !== undefined) {
+    record.data = dataUpdate.data;
     record.authentication = toStoredAuthentication(
-      raised.authentication,
+      dataUpdate.authentication,
       nowMs,
       record.authentication,
     );
@@ -101,17 +105,17 @@ function install(rotation: Rotation): RotateResult {
   }
   record.recoveryDigest = command.recoveryDigest;
   record.updatedAtMs = nowMs;
-  partition.requests.save(command.request, { kind: "rotate", ...handOut }, nowMs);
-  return returnRotation(rotation, handOut);
+  partition.requests.save(command.request, { kind: "rotate", ...savedRotation }, nowMs);
+  return rotatedResult(rotation, savedRotation);
 }
 
 /**
  * Builds the result of a successful rotation, which includes the remaining grace period of the
  * presented token.
  */
-function returnRotation(
+function rotatedResult(
   { partition, record, command, nowMs }: Rotation,
-  { nonce, successorDigest, revision }: HandOut,
+  { nonce, successorDigest, revision }: SavedRotation,
 ): RotateResult {
   const presented = findToken(record.tokens, command.presentedDigest, nowMs);
   return {

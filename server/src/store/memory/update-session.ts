@@ -7,13 +7,13 @@ import type {
   UpdateResult,
 } from "../commands/update-session.js";
 import { type MemoryPartition, ownerOf } from "./partition/memory-partition.js";
-import { isForeign, type MemoryRecord } from "./partition/memory-record.js";
+import { failsPrecondition, type MemoryRecord } from "./partition/memory-record.js";
 
 /** Replaces the data or idle timeout of a live session, if its version is the expected one. */
 export function updateSession(partition: MemoryPartition, command: UpdateCommand): UpdateResult {
   const nowMs = partition.now();
   const record = partition.records.get(command.sessionId);
-  if (isForeign(record, command.precondition)) {
+  if (failsPrecondition(record, command.precondition)) {
     return { kind: "not-found" };
   }
   const known = partition.requests.find(command.request, nowMs);

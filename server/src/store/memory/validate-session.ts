@@ -6,10 +6,10 @@ import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/v
 import { StoreBehindError } from "../store-error.js";
 import type { MemoryPartition } from "./partition/memory-partition.js";
 import {
-  isForeign,
+  failsPrecondition,
   isRecoverable,
   type MemoryRecord,
-  recordUse,
+  recordTouch,
   retainedUntilMs,
 } from "./partition/memory-record.js";
 
@@ -22,36 +22,36 @@ export function validateSession(
   command: ValidateCommand,
 ): ValidateReply {
   const asOf = partition.log.head;
-  requireSeen(partition, command);
+  requireMinRevision(partition, command);
   const nowMs = partition.now();
   const record = partition.records.get(command.sessionId);
-  if (record === undefined || !isAddressee(record, command)) {
+  if (record === undefined || !matchesTenant(record, command)) {
     return refuse(partition, { outcome: "not-found", end: undefined });
   }
   const tokenStatus = tokenStatusOf(record, command, nowMs);
-  const refusal = refuseBySession(partition, { record, tokenStatus, command, nowMs });
+  const refusal = checkSession(partition, { record, tokenStatus, command, nowMs });
   if (refusal !== undefined) {
     return refuse(partition, refusal);
   }
-  const { device, policy, authentication: checked } = record;
+  const { device, policy, authentication } = record;
   const modes = policy.binding;
   const prefixes = { v4: modes.ipPrefixV4 ?? 0, v6: modes.ipPrefixV6 ?? 0 };
   const binding = evaluateBinding(command.binding, { device, modes, prefixes });
   if (binding.mismatch) {
     return refuse(partition, { outcome: "binding-mismatch", end: undefined });
   }
-  const unmet = evaluateRequirements(command.requirements, checked, nowMs);
-  if (unmet !== undefined) {
-    return refuse(partition, { outcome: unmet, end: undefined });
+  const unmetRequirement = evaluateRequirements(command.requirements, authentication, nowMs);
+  if (unmetRequirement !== undefined) {
+    return refuse(partition, { outcome: unmetRequirement, end: undefined });
   }
   if (command.touch) {
-    recordUse(record, nowMs);
+    recordTouch(record, nowMs);
   }
   return {
     outcome: "valid",
     asOf,
     record: partition.snapshot(record, nowMs),
-    authenticatedAtMs: checked.authenticatedAtMs,
+    authenticatedAtMs: authentication.authenticatedAtMs,
     graceLeftMs: tokenStatus.kind === "previous" ? tokenStatus.graceLeftMs : undefined,
     tokenFamily: record.tokenFamily,
     end: undefined,
@@ -72,7 +72,7 @@ function tokenStatusOf(record: MemoryRecord, command: ValidateCommand, nowMs: nu
     : { kind: "retired", endedAtMs: nowMs };
 }
 
-function requireSeen(partition: MemoryPartition, { minRevision }: ValidateCommand): void {
+function requireMinRevision(partition: MemoryPartition, { minRevision }: ValidateCommand): void {
   const head = partition.log.head;
   const isAhead =
     minRevision?.partition === head.partition && compareRevisions(minRevision, head) > 0;
@@ -85,11 +85,11 @@ function requireSeen(partition: MemoryPartition, { minRevision }: ValidateComman
   }
 }
 
-function isAddressee(record: MemoryRecord, command: ValidateCommand): boolean {
+function matchesTenant(record: MemoryRecord, command: ValidateCommand): boolean {
   return record.tenantId === command.tenantId;
 }
 
-function refuseBySession(
+function checkSession(
   partition: MemoryPartition,
   {
     record,
@@ -143,20 +143,20 @@ export function touchSessions(
   touches: readonly SessionTouch[],
   tenantIds: readonly string[] | undefined,
 ): readonly ValidationOutcome[] {
-  return touches.map((use) => touchSession(partition, use, tenantIds));
+  return touches.map((touch) => touchSession(partition, touch, tenantIds));
 }
 
 function touchSession(
   partition: MemoryPartition,
-  use: SessionTouch,
+  touch: SessionTouch,
   tenantIds: readonly string[] | undefined,
 ): ValidationOutcome {
   const nowMs = partition.now();
-  const record = partition.records.get(use.sessionId);
-  if (isForeign(record, tenantIds && { tenantIds }) || isOfAnother(record, use)) {
+  const record = partition.records.get(touch.sessionId);
+  if (failsPrecondition(record, tenantIds && { tenantIds }) || isTenantMismatch(record, touch)) {
     return "not-found";
   }
-  const tokenStatus = record && findToken(record.tokens, use.tokenDigest, nowMs);
+  const tokenStatus = record && findToken(record.tokens, touch.tokenDigest, nowMs);
   if (record === undefined || tokenStatus === undefined || tokenStatus.kind === "unknown") {
     return "not-found";
   }
@@ -167,10 +167,10 @@ function touchSession(
   if (tokenStatus.kind === "retired") {
     return "rotated";
   }
-  recordUse(record, nowMs - Math.max(use.idleForMs, 0));
+  recordTouch(record, nowMs - Math.max(touch.idleForMs, 0));
   return "valid";
 }
 
-function isOfAnother(record: MemoryRecord | undefined, { tenantId }: SessionTouch): boolean {
+function isTenantMismatch(record: MemoryRecord | undefined, { tenantId }: SessionTouch): boolean {
   return tenantId !== undefined && tenantId !== record?.tenantId;
 }

@@ -13,15 +13,15 @@ import { readCounts, ReplyList } from "./scripts/reply.js";
 
 /** Sets the incident mode of a partition. */
 export async function setIncident(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: SetIncidentCommand,
 ): Promise<SetIncidentResult> {
   const { partition } = command;
   const reply = new ReplyList(
-    await link.run("set_incident", {
+    await runner.run("set_incident", {
       partition,
       attempt: "set the incident mode",
-      keys: [link.keys.head(partition)],
+      keys: [runner.keys.head(partition)],
       args: [
         JSON.stringify({
           lasts: command.lastsMs,
@@ -31,13 +31,13 @@ export async function setIncident(
           rank: command.rank,
           leads: command.leads,
           event: command.eventId,
-          ...link.auditArgument(command.audit, command.reasonAdmin),
+          ...runner.auditArgument(command.audit, command.reasonAdmin),
         }),
       ],
     }),
   );
-  link.state.incidents.record(partition, { rank: reply.number(2), mode: reply.text(3) });
-  await link.state.saved?.();
+  runner.state.incidents.record(partition, { rank: reply.number(2), mode: reply.text(3) });
+  await runner.state.journalFlushed?.();
   const endsAtMs = reply.number(0);
   return {
     endsAtMs: endsAtMs === 0 ? undefined : endsAtMs,
@@ -48,16 +48,16 @@ export async function setIncident(
 
 /** Reads the daily statistics of one partition. */
 export async function readStatistics(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   { partition, tenantId, firstDay, days }: StatisticsQuery,
 ): Promise<PartitionStatistics> {
   const reply = new ReplyList(
-    await link.run("read_statistics", {
+    await runner.run("read_statistics", {
       partition,
       attempt: "read statistics",
       weight: days,
-      keys: [link.keys.head(partition)],
-      args: [firstDay, days, tenantId === "" ? "" : link.keys.tenant(tenantId)],
+      keys: [runner.keys.head(partition)],
+      args: [firstDay, days, tenantId === "" ? "" : runner.keys.tenant(tenantId)],
     }),
   );
   const counted = Math.max(0, reply.number(0));
@@ -77,19 +77,19 @@ export async function readStatistics(
 }
 
 /** Returns the size of every partition, omitting those that cannot be read. */
-export async function measurePartitions(link: ScriptRunner): Promise<readonly PartitionSize[]> {
+export async function measurePartitions(runner: ScriptRunner): Promise<readonly PartitionSize[]> {
   const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
   const replies = await Promise.allSettled(
-    partitions.map(async (partition) => await measurePartition(link, partition)),
+    partitions.map(async (partition) => await measurePartition(runner, partition)),
   );
   return replies.flatMap((reply) => (reply.status === "fulfilled" ? [reply.value] : []));
 }
 
-async function measurePartition(link: ScriptRunner, partition: number): Promise<PartitionSize> {
-  const reply = await link.run("measure_partition", {
+async function measurePartition(runner: ScriptRunner, partition: number): Promise<PartitionSize> {
+  const reply = await runner.run("measure_partition", {
     partition,
     attempt: "read the size of a partition",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [IDLE_SAMPLES_MAX, "peak", "reaped", "lasted", ...LIFETIME_BUCKETS],
   });
   const counts = new ReplyList(reply);

@@ -24,7 +24,7 @@ const FIRST_OFFSET = { atMs: 0, order: 0 };
 const CHAIN_LENGTH = 40;
 
 /** Reads entries of the audit trail, newest first. */
-export async function readAudit(link: ScriptRunner, query: AuditQuery): Promise<AuditPage> {
+export async function readAudit(runner: ScriptRunner, query: AuditQuery): Promise<AuditPage> {
   const {
     partition,
     stream,
@@ -34,10 +34,10 @@ export async function readAudit(link: ScriptRunner, query: AuditQuery): Promise<
     sinceMs = 0,
     filter,
   } = query;
-  const reply = await link.run("read_audit", {
+  const reply = await runner.run("read_audit", {
     partition,
     attempt: "read the audit trail",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [
       JSON.stringify({
         trail: stream,
@@ -64,15 +64,15 @@ export async function readAudit(link: ScriptRunner, query: AuditQuery): Promise<
 
 /** Returns the oldest audit entries that have not been exported yet. */
 export async function exportAudit(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   { partition, stream, exporter, claimMs, limit, written }: ExportStep,
 ): Promise<ExportBatch | undefined> {
   const offset = written?.offset ?? FIRST_OFFSET;
   const isLegacy = offset.order >= ORDERS_PER_MS;
-  const reply = await link.run("export_audit", {
+  const reply = await runner.run("export_audit", {
     partition,
     attempt: "export the audit trail",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [
       JSON.stringify({
         trail: stream,
@@ -143,17 +143,17 @@ function decodeEntry(partition: number, offset: AuditOffset, entry: string): Aud
 
 /** Writes denied calls to the audit trail. */
 export async function appendDenied(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   partition: number,
   calls: readonly DeniedCall[],
 ): Promise<void> {
-  await link.run("append_denied", {
+  await runner.run("append_denied", {
     partition,
     attempt: "write denied calls to the audit trail",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [
       JSON.stringify({
-        max: link.auditLength,
+        max: runner.auditLength,
         calls: calls.slice(0, DENIED_BATCH_MAX).map((call) => ({
           id: call.eventId,
           method: call.method,
@@ -170,7 +170,7 @@ export async function appendDenied(
 
 /** Returns the ended sessions that have waited longest to be archived. */
 export async function exportArchive(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   { partition, exporter, claimMs, limit, waitingMax, written }: ArchiveStep,
 ): Promise<ArchiveBatch | undefined> {
   const command = {
@@ -182,10 +182,10 @@ export async function exportArchive(
     written: written?.records.map(({ sessionId }) => sessionId) ?? [],
     told: written?.missed ?? 0,
   };
-  const reply = await link.run("export_archive", {
+  const reply = await runner.run("export_archive", {
     partition,
     attempt: "export the archive",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [JSON.stringify(command)],
   });
   if (reply === null) return undefined;

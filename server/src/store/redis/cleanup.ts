@@ -1,5 +1,5 @@
 import type { EraseResult, SweepResult } from "../commands/cleanup.js";
-import { mutate, mutateSession, unexpected } from "./connection/mutation.js";
+import { mutate, mutateSession, unexpectedStatus } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
 
 /** The number of entries that one catch-up step deletes from each audit trail. */
@@ -22,20 +22,20 @@ interface ReapStep extends Retentions {
 
 /** Deletes records, audit entries and revocation events whose retention period has ended. */
 export async function reapSessions(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   partition: number,
   step: ReapStep,
 ): Promise<number> {
-  const reply = await link.run("reap_sessions", {
+  const reply = await runner.run("reap_sessions", {
     partition,
     attempt: "clean up expired sessions",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [
       JSON.stringify({
         limit: step.limit,
         audit_limit: step.auditLimit,
         audit_retention: step.auditRetentionMs,
-        audit_max: link.auditLength,
+        audit_max: runner.auditLength,
         log_retention: step.logRetentionMs,
       }),
     ],
@@ -48,23 +48,23 @@ export async function reapSessions(
  * due as fast as they were written, which can be faster than the pace of the rounds.
  */
 export async function catchUpOnAudit(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   partition: number,
   retentions: Retentions,
 ): Promise<void> {
   const step = { ...retentions, limit: 0, auditLimit: AUDIT_BATCH };
   for (let steps = 0; steps < AUDIT_BATCHES_MAX; steps += 1) {
-    if ((await reapSessions(link, partition, step)) < AUDIT_BATCH) return;
+    if ((await reapSessions(runner, partition, step)) < AUDIT_BATCH) return;
   }
 }
 
 /** Runs one step of the sweep that marks the sessions covered by a cutoff as revoked. */
 export async function sweepSessions(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   partition: number,
   pauseMs: number,
 ): Promise<SweepResult> {
-  const reply = await mutate(link, {
+  const reply = await mutate(runner, {
     script: "settle_sessions",
     attempt: "sweep revoked sessions",
     partition,
@@ -78,8 +78,8 @@ export async function sweepSessions(
 }
 
 /** Deletes an ended session's record, and its copy in the archive's queue. */
-export async function eraseSession(link: ScriptRunner, sessionId: string): Promise<EraseResult> {
-  const reply = await mutateSession(link, sessionId, {
+export async function eraseSession(runner: ScriptRunner, sessionId: string): Promise<EraseResult> {
+  const reply = await mutateSession(runner, sessionId, {
     script: "erase_session",
     attempt: "erase a session",
     command: {},
@@ -88,5 +88,5 @@ export async function eraseSession(link: ScriptRunner, sessionId: string): Promi
   if (status === "ERASED") return "erased";
   if (status === "ABSENT") return "absent";
   if (status === "NOT_ENDED") return "not-ended";
-  throw unexpected("erase_session", status);
+  throw unexpectedStatus("erase_session", status);
 }

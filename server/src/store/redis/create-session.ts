@@ -5,21 +5,21 @@ import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type { CreateCommand, CreateResult, CreateStep } from "../commands/create-session.js";
 import { createInSteps } from "../steps.js";
 import { StoreUnavailableError } from "../store-error.js";
-import { encodePrecondition, mutateSession, unexpected } from "./connection/mutation.js";
+import { encodePrecondition, mutateSession, unexpectedStatus } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
 import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
 export async function createSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: CreateCommand,
   isAwaited?: () => boolean,
 ): Promise<CreateResult> {
   return await createInSteps<unknown>(async (progress) => {
-    const reply = await mutateSession(link, command.sessionId, {
+    const reply = await mutateSession(runner, command.sessionId, {
       script: "create_session",
       attempt: "create a session",
-      command: encodeCreate(command, link.auditLength, progress),
+      command: encodeCreate(command, runner.auditLength, progress),
       data: command.data,
       privateData: command.privateData,
     });
@@ -61,7 +61,7 @@ function decodeStep(reply: ReplyList, { sessionId }: CreateCommand): CreateStep<
         "no",
       );
     default:
-      throw unexpected("create_session", status);
+      throw unexpectedStatus("create_session", status);
   }
 }
 
@@ -113,13 +113,13 @@ export function encodeCreate(
     audit?.method ?? false,
     audit?.caller ?? false,
     audit?.origin ?? false,
-    encodeRare(command, progress),
+    encodeOptionalValues(command, progress),
     ...encodeFields(command),
   ];
 }
 
 /** Encodes the values that most creations do not have. */
-function encodeRare(command: CreateCommand, progress: unknown): object {
+function encodeOptionalValues(command: CreateCommand, progress: unknown): object {
   const { tenantId, subject, policy, tenantSessionsMax, imported, recovers } = command;
   return {
     progress,
@@ -152,7 +152,7 @@ function encodeRare(command: CreateCommand, progress: unknown): object {
  * because formatting numbers in Lua is slow. An optional field is omitted if it is empty or 0.
  */
 function encodeFields(command: CreateCommand): string[] {
-  const { policy, authentication: checked } = command;
+  const { policy, authentication } = command;
   const fields = [
     ...["idle", String(policy.idleTimeoutMs), "touch", String(policy.touchIntervalMs)],
     ...["grace", String(policy.rotationGraceMs), "retention", String(policy.retentionMs)],
@@ -162,8 +162,8 @@ function encodeFields(command: CreateCommand): string[] {
     idle_max: command.maxIdleTimeoutMs,
     window: policy.recoveryWindowMs,
     recovery: command.recoveryDigest,
-    aal: checked.aal,
-    amr: JSON.stringify(checked.amr),
+    aal: authentication.aal,
+    amr: JSON.stringify(authentication.amr),
     ...encodeBinding(policy, command.device),
   };
   for (const [name, value] of Object.entries(optional)) {

@@ -16,37 +16,42 @@ import { encodeRevision, ReplyList, toBytes } from "./scripts/reply.js";
  * lifetime. Imports and void mappings are copied, so that they can be replayed if Redis loses them.
  */
 export async function upsertImportMapping(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   { partition, mappingKey, keepMs, sessionId, imported }: ImportMappingCommand,
 ): Promise<string | undefined> {
-  const { state } = link;
+  const { state } = runner;
   // The copy comes first, because this mapping makes the session usable.
-  if (imported !== undefined) await copy(link, imported.issued, encodeImport(imported));
-  const before = state.history(partition);
-  const reply = await link.run("keep_ticket", {
+  if (imported !== undefined)
+    await rememberMapping(runner, imported.issued, encodeImport(imported));
+  const before = state.lastSeen(partition);
+  const reply = await runner.run("keep_ticket", {
     partition,
     attempt: "read or store an import mapping",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [JSON.stringify({ ticket: mappingKey, keep: keepMs, session: sessionId })],
   });
-  const held = reply === null ? undefined : toBytes(reply).toString();
-  if (sessionId === VOID_MAPPING && held === VOID_MAPPING && keepMs !== undefined) {
-    const { generation } = state.history(partition);
+  const mappedId = reply === null ? undefined : toBytes(reply).toString();
+  if (sessionId === VOID_MAPPING && mappedId === VOID_MAPPING && keepMs !== undefined) {
+    const { generation } = state.lastSeen(partition);
     const sequence = generation === before.generation ? before.sequence : 0;
     const expires = Math.ceil(state.now() + keepMs);
-    await copy(link, { partition, generation, sequence }, { ticket: mappingKey, expires });
+    await rememberMapping(
+      runner,
+      { partition, generation, sequence },
+      { ticket: mappingKey, expires },
+    );
   }
-  return held;
+  return mappedId;
 }
 
 /** Copies a mapping that was written after revision `head` to memory and the journal. */
-async function copy(
+async function rememberMapping(
   { state }: ScriptRunner,
   head: Revision,
   effect: WrittenMapping["effect"],
 ): Promise<void> {
   state.imports.remember({ revision: { ...head, sequence: head.sequence + 1 }, effect });
-  await state.saved?.();
+  await state.journalFlushed?.();
 }
 
 function encodeImport(imported: ImportedSession): object {
@@ -65,15 +70,15 @@ function encodeImport(imported: ImportedSession): object {
 
 /** Runs one step on a provider index. */
 export async function indexProvider(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: ProviderIndexCommand,
 ): Promise<ProviderIndexResult> {
   const { partition } = command;
   const reply = new ReplyList(
-    await link.run("index_provider", {
+    await runner.run("index_provider", {
       partition,
       attempt: "read or change the index of provider logins",
-      keys: [link.keys.head(partition)],
+      keys: [runner.keys.head(partition)],
       args: [JSON.stringify(command)],
     }),
   );

@@ -38,13 +38,12 @@ export interface WitnessSearch {
   readonly alone: boolean;
 }
 
-/** The result of a successful pull. */
-interface Pulled extends PullFindings {
+interface CompletedPull extends PullFindings {
   readonly kind: "pulled";
 }
 
 /** The pull returned no events because no witness has responded yet. */
-interface Unwitnessed {
+interface AwaitingWitness {
   readonly kind: "unwitnessed";
   readonly asked: number;
 }
@@ -54,30 +53,33 @@ interface Unwitnessed {
  * closed.
  */
 export async function pullRevocations(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: PullCommand,
-): Promise<Pulled | Unwitnessed> {
+): Promise<CompletedPull | AwaitingWitness> {
   const { partition, from } = command;
-  const seen = link.state.history(partition);
+  const seen = runner.state.lastSeen(partition);
   const reply = new ReplyList(
-    await link.send("pull_revocations", {
+    await runner.send("pull_revocations", {
       partition,
       attempt: "read the revocation log",
-      keys: [link.keys.head(partition)],
+      keys: [runner.keys.head(partition)],
       args: [
-        ...link.logArguments,
+        ...runner.logArguments,
         JSON.stringify({
           partition,
-          above: link.state.generation(partition),
+          above: runner.state.generation(partition),
           lmax: command.leaseMaxMs,
           limit: Math.min(Math.max(command.limit, 1), PULL_MAX),
           gen: from?.generation,
           seq: from?.sequence,
           deployment: command.deploymentId,
-          rid: seen.rid,
-          unseen: seen.unseen,
-          left: seen.left && [seen.left.generation, seen.left.sequence],
-          incident: link.state.incidents.of(partition),
+          rid: seen.replicationId,
+          unseen: seen.ageMs,
+          left: seen.previousTimeline && [
+            seen.previousTimeline.generation,
+            seen.previousTimeline.sequence,
+          ],
+          incident: runner.state.incidents.of(partition),
           ...(command.search && { ...command.search, pulled: seen.pulled }),
         }),
       ],
@@ -98,8 +100,8 @@ export async function pullRevocations(
     found: reply.text(8),
     generation: head.generation,
   };
-  link.state.recordPull(partition, history, seen);
-  link.state.incidents.record(partition, { rank: reply.number(9), mode: reply.text(10) });
+  runner.state.recordPull(partition, history, seen);
+  runner.state.incidents.record(partition, { rank: reply.number(9), mode: reply.text(10) });
   return {
     kind: "pulled",
     result: decodeResult(head, reply),

@@ -18,7 +18,7 @@ import { ReplyList, toBytes } from "./scripts/reply.js";
 
 /** Reads the record of a session, live or ended. */
 export async function readSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   sessionId: string,
   {
     precondition,
@@ -28,10 +28,10 @@ export async function readSession(
   }: ReadOptions & { readonly precondition: Precondition | undefined },
 ): Promise<SessionRecord | undefined> {
   const partition = partitionOf(sessionId);
-  const reply = await link.run("read_session", {
+  const reply = await runner.run("read_session", {
     partition,
     attempt: "read a session",
-    keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
+    keys: [runner.keys.head(partition), runner.keys.session(partition, sessionId)],
     args: [
       JSON.stringify({
         ...encodePrecondition(precondition),
@@ -55,14 +55,14 @@ export async function readSession(
 
 /** Checks whether an unexpired idempotency record exists. */
 export async function hasRequest(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   partition: number,
   key: string,
 ): Promise<boolean> {
-  const reply = await link.run("has_request", {
+  const reply = await runner.run("has_request", {
     partition,
     attempt: "look up an idempotency record",
-    keys: [link.keys.head(partition)],
+    keys: [runner.keys.head(partition)],
     args: [JSON.stringify({ request: key })],
   });
   return reply === 1;
@@ -76,25 +76,25 @@ interface IndexQuery extends Pick<ListQuery, "limit" | "after"> {
 }
 
 /** Reads one page of a subject's live sessions. */
-export async function listSessions(link: ScriptRunner, query: ListQuery): Promise<ListPage> {
+export async function listSessions(runner: ScriptRunner, query: ListQuery): Promise<ListPage> {
   const { tenantId, subject } = query;
   const partition = subjectPartition(tenantId, subject);
-  const index = link.keys.index(partition, keyDigest(tenantId, subject));
-  return await listIndex(link, { ...query, partition, index, includesEnded: false });
+  const index = runner.keys.index(partition, keyDigest(tenantId, subject));
+  return await listIndex(runner, { ...query, partition, index, includesEnded: false });
 }
 
 /** Reads one page of a partition's live and ended sessions that have a label. */
-export async function listLabeled(link: ScriptRunner, query: LabelQuery): Promise<ListPage> {
-  const index = link.keys.label(query.partition, query.labelDigest);
-  return await listIndex(link, { ...query, index, includesEnded: true });
+export async function listLabeled(runner: ScriptRunner, query: LabelQuery): Promise<ListPage> {
+  const index = runner.keys.label(query.partition, query.labelDigest);
+  return await listIndex(runner, { ...query, index, includesEnded: true });
 }
 
 /** Reads a few sessions per script call. It checks at most `limit` ids, so a page may be short. */
-async function listIndex(link: ScriptRunner, query: IndexQuery): Promise<ListPage> {
+async function listIndex(runner: ScriptRunner, query: IndexQuery): Promise<ListPage> {
   const records: SessionRecord[] = [];
   let { after } = query;
   for (let left = query.limit; ; left -= SESSIONS_PER_STEP) {
-    const page = await listStep(link, {
+    const page = await listStep(runner, {
       ...query,
       after,
       limit: Math.min(left, SESSIONS_PER_STEP),
@@ -107,13 +107,13 @@ async function listIndex(link: ScriptRunner, query: IndexQuery): Promise<ListPag
   }
 }
 
-async function listStep(link: ScriptRunner, query: IndexQuery): Promise<ListPage> {
+async function listStep(runner: ScriptRunner, query: IndexQuery): Promise<ListPage> {
   const { partition, index, limit, after, includesEnded } = query;
-  const reply = await link.run("list_sessions", {
+  const reply = await runner.run("list_sessions", {
     partition,
     attempt: "list sessions",
     weight: limit,
-    keys: [link.keys.head(partition), index],
+    keys: [runner.keys.head(partition), index],
     args: [limit, after?.sessionId ?? "", after?.createdAtMs ?? 0, ...(includesEnded ? [1] : [])],
   });
   const list = new ReplyList(reply);
@@ -130,7 +130,7 @@ async function listStep(link: ScriptRunner, query: IndexQuery): Promise<ListPage
 }
 
 /** Runs one step of a search for matching sessions in a partition. */
-export async function findSessions(link: ScriptRunner, query: FindQuery): Promise<FindStep> {
+export async function findSessions(runner: ScriptRunner, query: FindQuery): Promise<FindStep> {
   const { partition, filter, after, limit } = query;
   const { tenantId, state, createdBeforeMs, dataContains } = filter;
   const command = {
@@ -138,12 +138,12 @@ export async function findSessions(link: ScriptRunner, query: FindQuery): Promis
     tenant: tenantId === undefined ? undefined : keyDigest(tenantId),
     state: state === undefined ? undefined : encodeState(state),
   };
-  const reply = await link.run("find_sessions", {
+  const reply = await runner.run("find_sessions", {
     partition,
     attempt: "find sessions",
     weight: SESSIONS_PER_STEP,
-    keys: [link.keys.head(partition)],
-    args: [...link.logArguments, JSON.stringify(command), ...dataContains],
+    keys: [runner.keys.head(partition)],
+    args: [...runner.logArguments, JSON.stringify(command), ...dataContains],
   });
   const list = new ReplyList(reply);
   const next = list.text(0);
@@ -160,19 +160,19 @@ export async function findSessions(link: ScriptRunner, query: FindQuery): Promis
 
 /** Runs one step of a scan for a subject's stored sessions. */
 export async function scanSubject(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   { tenantId, subject, archivedWith, after }: SubjectScanQuery,
 ): Promise<SubjectScanStep> {
   const partition = subjectPartition(tenantId, subject);
   const archive = archivedWith !== undefined;
   const command = { partition, archive, after, subject: keyDigest(tenantId, subject) };
   const reply = new ReplyList(
-    await link.run("scan_subject", {
+    await runner.run("scan_subject", {
       partition,
       attempt: "find a subject's stored sessions",
       weight: SESSIONS_PER_STEP,
-      keys: [link.keys.head(partition)],
-      args: [...link.logArguments, JSON.stringify(command), archivedWith ?? ""],
+      keys: [runner.keys.head(partition)],
+      args: [...runner.logArguments, JSON.stringify(command), archivedWith ?? ""],
     }),
   );
   const next = reply.text(0) === "" ? undefined : reply.text(0);

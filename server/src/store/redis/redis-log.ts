@@ -10,8 +10,7 @@ import { preloadEvents } from "./failover/replay-events.js";
 import { PauseGate } from "./pause-gate.js";
 import { type PullCommand, pullRevocations, type WitnessSearch } from "./pull-revocations.js";
 
-/** The partition that stores the deployment id. */
-const NAMING_PARTITION = 0;
+const DEPLOYMENT_ID_PARTITION = 0;
 
 /**
  * The delays between polls for a witness (see `RedisLog`), in ms. A running instance responds
@@ -74,12 +73,12 @@ export class RedisLog implements RevocationLog {
    */
   readonly #servedAtMs: number[];
   /** The partitions whose recent events have been loaded for replay, or are being loaded. */
-  readonly #restored = new Set<number>();
+  readonly #preloadedPartitions = new Set<number>();
   readonly #listeners = new NotificationListeners();
-  readonly #pauses: PauseGate;
+  readonly #pauseGate: PauseGate;
   #deploymentId = randomBase62(22);
-  #isNamed = false;
-  #revoking = 0;
+  #hasDeploymentId = false;
+  #revocationsInFlight = 0;
 
   constructor({ connections, leaseMaxMs, clock, repair, pubSub, callsFirstMs }: LogOptions) {
     this.#connections = connections;
@@ -88,27 +87,28 @@ export class RedisLog implements RevocationLog {
     this.#repair = repair;
     this.#pubSub = pubSub;
     this.#servedAtMs = Array<number>(PARTITION_COUNT).fill(clock.monotonicMs());
-    this.#pauses = new PauseGate({
+    this.#pauseGate = new PauseGate({
       clock,
       pauseMs: leaseMaxMs,
       requestPull: this.notify.bind(this),
     });
-    for (const link of [connections.calls, connections.revocations]) {
+    for (const runner of [connections.calls, connections.revocations]) {
       // Without a listener, nothing pulls regularly, and a long gap between pulls is normal.
-      link.holdWith((partition) =>
-        this.#listeners.isEmpty ? undefined : this.#pauses.hold(partition),
+      runner.setGate((partition) =>
+        this.#listeners.isEmpty ? undefined : this.#pauseGate.hold(partition),
       );
     }
-    connections.calls.openWith(async (partition) => {
+    connections.calls.setOpener(async (partition) => {
       await this.#pull(connections.calls, { partition, from: undefined, limit: 1 });
     });
-    connections.revocations.openWith(async (partition) => {
+    connections.revocations.setOpener(async (partition) => {
       // Let the `calls` connection reconnect first. It may reveal a new primary while this
       // connection still leads to the old one, where a revocation would be lost.
       const endsAtMs = systemClock.monotonicMs() + (callsFirstMs ?? CALLS_FIRST_MS);
       const isDown =
         !connections.revocations.isConnected && (this.unservedMs()[partition] ?? 0) > DOWN_MS;
-      if (!isDown) await waitWithDeadline(endsAtMs, this.#callsAreOpen(partition, endsAtMs));
+      if (!isDown)
+        await waitWithDeadline(endsAtMs, this.#waitForCallsConnection(partition, endsAtMs));
       await this.#pull(connections.revocations, { partition, from: undefined, limit: 1 });
     });
   }
@@ -125,8 +125,8 @@ export class RedisLog implements RevocationLog {
    * Returns the deployment id. Once it has been read, this works even while Redis is unreachable.
    */
   async deploymentId(): Promise<string> {
-    if (!this.#isNamed) {
-      await this.#connections.revocations.ready(NAMING_PARTITION);
+    if (!this.#hasDeploymentId) {
+      await this.#connections.revocations.ready(DEPLOYMENT_ID_PARTITION);
     }
     return this.#deploymentId;
   }
@@ -137,10 +137,10 @@ export class RedisLog implements RevocationLog {
       await revocations.ready(partition);
       const result = await this.#pull(revocations, { partition, from, limit });
       this.#openForCalls(partition);
-      this.#restoreMemory(partition);
+      this.#preloadEvents(partition);
       return result;
     } finally {
-      this.#pauses.recordPull(partition);
+      this.#pauseGate.recordPull(partition);
     }
   }
 
@@ -176,13 +176,13 @@ export class RedisLog implements RevocationLog {
     partition: number,
     revoke: () => Promise<Result>,
   ): Promise<Result> {
-    this.#revoking += 1;
+    this.#revocationsInFlight += 1;
     try {
       const result = revoke();
-      if (this.#pubSub && this.#revoking <= NOTIFYING_MAX) this.notify(partition);
+      if (this.#pubSub && this.#revocationsInFlight <= NOTIFYING_MAX) this.notify(partition);
       return await result;
     } finally {
-      this.#revoking -= 1;
+      this.#revocationsInFlight -= 1;
     }
   }
 
@@ -190,7 +190,7 @@ export class RedisLog implements RevocationLog {
    * Waits until the `calls` connection has reconnected and its attempt to open the partition has
    * succeeded or failed.
    */
-  async #callsAreOpen(partition: number, endsAtMs: number): Promise<void> {
+  async #waitForCallsConnection(partition: number, endsAtMs: number): Promise<void> {
     const { calls } = this.#connections;
     while (!calls.isConnected && systemClock.monotonicMs() < endsAtMs) await sleep(5);
     await calls.ready(partition).catch(() => undefined);
@@ -210,11 +210,11 @@ export class RedisLog implements RevocationLog {
    * Loads the revocations from before this instance started, once per partition and in the
    * background.
    */
-  #restoreMemory(partition: number): void {
-    if (this.#restored.has(partition)) return;
-    this.#restored.add(partition);
+  #preloadEvents(partition: number): void {
+    if (this.#preloadedPartitions.has(partition)) return;
+    this.#preloadedPartitions.add(partition);
     preloadEvents(this.#connections.calls, partition).catch(() => {
-      this.#restored.delete(partition);
+      this.#preloadedPartitions.delete(partition);
     });
   }
 
@@ -226,41 +226,43 @@ export class RedisLog implements RevocationLog {
 
   /** Pulls a partition. If necessary, it first waits for a witness and replays lost events. */
   async #pull(
-    link: ScriptRunner,
+    runner: ScriptRunner,
     range: Pick<PullCommand, "partition" | "from" | "limit">,
   ): Promise<PullResult> {
-    const isNaming = range.partition === NAMING_PARTITION;
+    const storesDeploymentId = range.partition === DEPLOYMENT_ID_PARTITION;
     // Check by elapsed time, because a paused process can miss a restore without losing its
     // connection.
-    const isFollowed = link.state.isFollowed(range.partition, this.#leaseMaxMs);
-    let search: WitnessSearch | undefined = isFollowed ? undefined : { asked: 0, alone: false };
-    for (let wait = 0; ; wait += 1) {
-      const pulled = await pullRevocations(link, {
+    const wasPulledRecently = runner.state.wasPulledWithin(range.partition, this.#leaseMaxMs);
+    let search: WitnessSearch | undefined = wasPulledRecently
+      ? undefined
+      : { asked: 0, alone: false };
+    for (let attempt = 0; ; attempt += 1) {
+      const pulled = await pullRevocations(runner, {
         partition: range.partition,
         from: range.from,
         limit: range.limit,
         leaseMaxMs: this.#leaseMaxMs,
-        deploymentId: isNaming ? this.#deploymentId : undefined,
+        deploymentId: storesDeploymentId ? this.#deploymentId : undefined,
         search,
       });
       if (pulled.kind === "pulled") {
-        this.#repair.recordPull(pulled, link === this.#connections.revocations);
-        if (isNaming) {
+        this.#repair.recordPull(pulled, runner === this.#connections.revocations);
+        if (storesDeploymentId) {
           this.#deploymentId = pulled.deploymentId;
-          this.#isNamed = true;
+          this.#hasDeploymentId = true;
         }
-        if (link === this.#connections.revocations) this.#remember(pulled.result);
+        if (runner === this.#connections.revocations) this.#remember(pulled.result);
         if (this.#repair.isRepaired(pulled.result.head)) return pulled.result;
         // The log may lack events that this instance remembers. Replay them and pull again before
         // returning a result.
-        await this.#repair.repair(link, pulled.result.head);
+        await this.#repair.repair(runner, pulled.result.head);
         search = undefined;
         continue;
       }
       await new Promise<void>((resolve) => {
-        systemClock.setTimer(WITNESS_WAITS_MS[wait] ?? 0, resolve);
+        systemClock.setTimer(WITNESS_WAITS_MS[attempt] ?? 0, resolve);
       });
-      search = { asked: pulled.asked, alone: wait + 1 >= WITNESS_WAITS_MS.length };
+      search = { asked: pulled.asked, alone: attempt + 1 >= WITNESS_WAITS_MS.length };
     }
   }
 }

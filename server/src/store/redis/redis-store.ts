@@ -23,7 +23,7 @@ import {
   type Retentions,
   sweepSessions,
 } from "./cleanup.js";
-import { LinkState } from "./connection/availability-log.js";
+import { AvailabilityLog } from "./connection/availability-log.js";
 import { createPlainClient, sentinelsOf } from "./connection/create-client.js";
 import { failureReason } from "./connection/failure-reason.js";
 import type { RedisCredentials } from "./connection/login.js";
@@ -32,7 +32,7 @@ import { parseRedisUrl, type RedisTarget } from "./connection/redis-url.js";
 import { type DeclaredReplicas, ReplicaDeclaration } from "./connection/replica-declaration.js";
 import type { Sentinels } from "./connection/sentinels.js";
 import { createSession } from "./create-session.js";
-import { Rights } from "./doctor/permission-monitor.js";
+import { PermissionMonitor } from "./doctor/permission-monitor.js";
 import { Preflight, UnsafeRedisError } from "./doctor/preflight.js";
 import { indexProvider, upsertImportMapping } from "./external-ids.js";
 import { LossRepair, type RepairSources } from "./failover/loss-repair.js";
@@ -57,7 +57,7 @@ import { createValidate, touchSessions } from "./validate-session.js";
  * The production store. Each operation runs a script from `server/lua/`, and each script is one
  * atomic step in one partition. Any number of authority instances can therefore share one Redis
  * without storing sessions themselves. The files in this folder encode a script's arguments and
- * decode its reply. `link/` runs the script, and fails the call if the reply could be stale.
+ * decode its reply. `connection/` runs the script, and fails the call if the reply could be stale.
  *
  * Calls are not queued while Redis is unreachable. They fail immediately, and the connection is
  * restored in the background.
@@ -117,9 +117,9 @@ class RedisStore implements Store {
   readonly #options: RedisStoreOptions;
   readonly #connections: RedisConnections;
   readonly #subscriber: ScriptClient | undefined;
-  readonly #state: LinkState;
+  readonly #state: AvailabilityLog;
   readonly #preflight: Preflight;
-  readonly #rights: Rights;
+  readonly #permissions: PermissionMonitor;
   readonly #log: RedisLog;
   readonly #repair: LossRepair;
   readonly #replicaWaits: ReplicaWaits;
@@ -138,7 +138,7 @@ class RedisStore implements Store {
     this.#channel = keys.notificationChannel;
     const { clock, log = silentLog, meter: command } = options;
     this.#repair = new LossRepair({ ...options, namespace, log });
-    this.#state = new LinkState(clock, log, PARTITION_COUNT);
+    this.#state = new AvailabilityLog(clock, log, PARTITION_COUNT);
     const { replicas, skippedChecks } = options;
     const declaration = replicas && new ReplicaDeclaration(replicas, this.#recheck);
     const sentinels = this.#createSentinels(target, log);
@@ -154,9 +154,9 @@ class RedisStore implements Store {
       auditLength: options.auditLength ?? AUDIT_LENGTH,
       partitionState: this.#repair.state,
       states: this.#state,
-      onDenied: this.#checkRights,
+      onDenied: this.#checkPermissions,
       onReady: () => {
-        this.#checkRights();
+        this.#checkPermissions();
         // After startup, a failed check is only logged and counted in a metric. It never stops the
         // authority.
         if (this.#hasStarted) this.#preflight.check().catch(ignore);
@@ -167,7 +167,14 @@ class RedisStore implements Store {
     });
     const { client } = this.#connections;
     const noAudit = options.auditLength === 0;
-    this.#rights = new Rights({ client, keys, user: target.username, noAudit, clock, log });
+    this.#permissions = new PermissionMonitor({
+      client,
+      keys,
+      user: target.username,
+      noAudit,
+      clock,
+      log,
+    });
     this.#preflight = new Preflight({ client, target, declaration, skippedChecks, clock, log });
     this.audit = {
       appendDenied: (partition, calls) => appendDenied(this.#connections.calls, partition, calls),
@@ -209,7 +216,7 @@ class RedisStore implements Store {
     this.#hasStarted = true;
     if (this.#connections.calls.isConnected) {
       await this.#preflight.check();
-      if (this.#rights.isDue) await this.#rights.check();
+      if (this.#permissions.isDue) await this.#permissions.check();
     }
     const { blockers } = this.#preflight;
     if (blockers.length > 0 && this.#options.dangerousRedis !== true) {
@@ -236,11 +243,11 @@ class RedisStore implements Store {
   }
 
   health(): StoreHealth {
-    const { isBlocking } = this.#rights;
+    const { isBlocking } = this.#permissions;
     const failed = new Set(this.#preflight.failures.map(({ check }) => check));
     return {
-      ...this.#repair.condition(),
-      ...this.#connections.condition(),
+      ...this.#repair.health(),
+      ...this.#connections.health(),
       unavailableMs: this.#log.unservedMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
       failedChecks: isBlocking ? [...failed, "permissions"] : [...failed],
     };
@@ -251,7 +258,7 @@ class RedisStore implements Store {
   }
 
   stalePrimaryWindowMs(): number {
-    return this.#preflight.replacedForMs;
+    return this.#preflight.stalePrimaryWindowMs;
   }
 
   takeMinLatencyMs(): number {
@@ -268,7 +275,7 @@ class RedisStore implements Store {
 
   async close(): Promise<void> {
     this.#closed = true;
-    for (const reporter of [this.#state, this.#rights, this.#preflight]) reporter.stop();
+    for (const reporter of [this.#state, this.#permissions, this.#preflight]) reporter.stop();
     this.#reapTimer?.cancel();
     this.#sweeper.stop();
     await Promise.all([
@@ -278,8 +285,8 @@ class RedisStore implements Store {
     await this.#repair.close();
   }
 
-  readonly #checkRights = (): void => {
-    this.#rights.check().catch(ignore);
+  readonly #checkPermissions = (): void => {
+    this.#permissions.check().catch(ignore);
   };
 
   readonly #recheck = (): void => {
@@ -294,33 +301,34 @@ class RedisStore implements Store {
         log.warn({}, message);
       },
       onCorrection: () => {
-        this.#repair.state.distrust();
+        this.#repair.state.distrustRevisions();
       },
     });
   }
 
   #createSessions(): SessionStore {
-    const { calls: link, revocations } = this.#connections;
+    const { calls: runner, revocations } = this.#connections;
     const log = this.#log;
     return {
-      create: (command, isAwaited) => createSession(link, command, isAwaited),
-      validate: createValidate(link),
-      touch: (partition, uses, tenantIds) => touchSessions(link, { partition, uses, tenantIds }),
+      create: (command, isAwaited) => createSession(runner, command, isAwaited),
+      validate: createValidate(runner),
+      touch: (partition, touches, tenantIds) =>
+        touchSessions(runner, { partition, touches, tenantIds }),
       read: (sessionId, precondition, options) =>
-        readSession(link, sessionId, { ...options, precondition }),
+        readSession(runner, sessionId, { ...options, precondition }),
       hasRequest: (partition, key) => hasRequest(revocations, partition, key),
-      upsertImportMapping: (command) => upsertImportMapping(link, command),
+      upsertImportMapping: (command) => upsertImportMapping(runner, command),
       indexProvider: (command) =>
-        indexProvider(command.step === "logout" ? revocations : link, command),
-      list: (query) => listSessions(link, query),
-      listLabeled: (query) => listLabeled(link, query),
-      find: (query) => findSessions(link, query),
-      scanSubject: (query) => scanSubject(link, query),
-      erase: (sessionId) => eraseSession(link, sessionId),
-      update: (command) => updateSession(link, command),
-      rewrite: (command) => rewriteSession(link, command),
-      rotate: (command) => rotateSession(link, command),
-      replace: (command) => replaceSession(link, command),
+        indexProvider(command.step === "logout" ? revocations : runner, command),
+      list: (query) => listSessions(runner, query),
+      listLabeled: (query) => listLabeled(runner, query),
+      find: (query) => findSessions(runner, query),
+      scanSubject: (query) => scanSubject(runner, query),
+      erase: (sessionId) => eraseSession(runner, sessionId),
+      update: (command) => updateSession(runner, command),
+      rewrite: (command) => rewriteSession(runner, command),
+      rotate: (command) => rotateSession(runner, command),
+      replace: (command) => replaceSession(runner, command),
       revoke: (command) =>
         log.withNotification(partitionOf(command.sessionId), () =>
           revokeSession(revocations, command),
@@ -332,10 +340,10 @@ class RedisStore implements Store {
         if (command.scope.kind !== "subject") this.#sweeper.sweepSoon(command.partition);
         return result;
       },
-      revokeDevice: (command) => revokeDevice(link, command),
-      sweep: (partition, pauseMs) => sweepSessions(link, partition, pauseMs),
+      revokeDevice: (command) => revokeDevice(runner, command),
+      sweep: (partition, pauseMs) => sweepSessions(runner, partition, pauseMs),
       reap: (partition, limit) =>
-        reapSessions(link, partition, { ...this.#retentions(), limit, auditLimit: limit }),
+        reapSessions(runner, partition, { ...this.#retentions(), limit, auditLimit: limit }),
     };
   }
 
@@ -356,7 +364,7 @@ class RedisStore implements Store {
     }
     subscriber.on("ready", () => {
       subscriber.subscribe(this.#channel).catch((error: unknown) => {
-        if (failureReason(error) === "NOPERM") this.#checkRights();
+        if (failureReason(error) === "NOPERM") this.#checkPermissions();
       });
     });
     subscriber.on("message", (_channel: string, partition: string) => {
@@ -385,7 +393,7 @@ class RedisStore implements Store {
     if (this.#connections.client.status === "ready") {
       const { isDue } = this.#preflight;
       if (isDue) await this.#preflight.check();
-      if (isDue || this.#rights.isDue) await this.#rights.check();
+      if (isDue || this.#permissions.isDue) await this.#permissions.check();
     }
     await this.#connections.prepare();
     for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {

@@ -29,8 +29,7 @@ export interface RestoreOptions extends Omit<RedisStoreOptions, "clock"> {
   readonly namespace: string;
 }
 
-/** The outcome of a repair. */
-interface Restored {
+interface RestoreResult {
   /** The number of revocations that Redis lacked and that still had an effect. */
   readonly revocations: number;
   readonly replication: Replication;
@@ -55,7 +54,7 @@ export class RestoreError extends Error {
 export async function applyJournals(
   options: RestoreOptions,
   paths: readonly string[],
-): Promise<Restored & { readonly newestEventsMs: readonly number[] }> {
+): Promise<RestoreResult & { readonly newestEventsMs: readonly number[] }> {
   const data = await readData(options);
   const otherJournals = paths.map((path) => new JournalDirectory(path, options.namespace));
   const defects: string[] = [];
@@ -152,7 +151,7 @@ async function scanJournal(
 async function withStore(
   options: RestoreOptions,
   repair: (store: Store, partition: number) => Promise<Revision>,
-): Promise<Restored> {
+): Promise<RestoreResult> {
   const store = createRedisStore({
     ...options,
     clock: systemClock,

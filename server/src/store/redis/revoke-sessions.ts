@@ -16,22 +16,22 @@ import {
   encodeScope,
   mutate,
   mutateSession,
-  unexpected,
+  unexpectedStatus,
 } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeRevision, encodeRevision, type ReplyList } from "./scripts/reply.js";
 
 export async function revokeSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: RevokeCommand,
 ): Promise<RevokeResult> {
   const { sessionId } = command;
-  const reply = await mutateSession(link, sessionId, {
+  const reply = await mutateSession(runner, sessionId, {
     script: "revoke_session",
     attempt: "revoke a session",
     command: {
       ...encodeRequest(command.request),
-      ...link.auditArgument(command.audit, command.cause.reasonAdmin),
+      ...runner.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
       presented: command.presentedDigest,
       tell: command.notifiesCaches === true ? (command.precondition?.tenantIds ?? [""]) : undefined,
@@ -64,24 +64,24 @@ export async function revokeSession(
     case "REUSED":
       return REQUEST_ID_REUSED;
     default:
-      throw unexpected("revoke_session", status);
+      throw unexpectedStatus("revoke_session", status);
   }
 }
 
 /** Revokes a group of sessions with a single cutoff event. */
 export async function revokeScope(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: RevokeScopeCommand,
 ): Promise<RevokeScopeResult> {
   const { partition } = command;
-  const reply = await mutate(link, {
+  const reply = await mutate(runner, {
     script: "revoke_scope",
     attempt: "revoke sessions",
     partition,
     keys: [],
     command: {
       ...encodeRequest(command.request),
-      ...link.auditArgument(command.audit, command.cause.reasonAdmin),
+      ...runner.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
       skips_archive: command.skipsArchive,
       ...encodeScope(command.scope),
@@ -106,25 +106,25 @@ export async function revokeScope(
     case "REUSED":
       return REQUEST_ID_REUSED;
     default:
-      throw unexpected("revoke_scope", status);
+      throw unexpectedStatus("revoke_scope", status);
   }
 }
 
 /** Revokes one batch of a subject's sessions on one device. */
 export async function revokeDevice(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: RevokeDeviceCommand,
 ): Promise<RevokeDeviceResult> {
   const { tenantId, subject } = command;
   const partition = subjectPartition(tenantId, subject);
-  const reply = await mutate(link, {
+  const reply = await mutate(runner, {
     script: "revoke_device",
     attempt: "revoke a device's sessions",
     partition,
-    keys: [link.keys.index(partition, keyDigest(tenantId, subject))],
+    keys: [runner.keys.index(partition, keyDigest(tenantId, subject))],
     command: {
       ...encodeRequest(command.request),
-      ...link.auditArgument(command.audit, command.cause.reasonAdmin),
+      ...runner.auditArgument(command.audit, command.cause.reasonAdmin),
       event: command.eventId,
       tenant_id: tenantId,
       subject_id: subject,
@@ -146,7 +146,7 @@ export async function revokeDevice(
     case "REUSED":
       return REQUEST_ID_REUSED;
     default:
-      throw unexpected("revoke_device", status);
+      throw unexpectedStatus("revoke_device", status);
   }
 }
 

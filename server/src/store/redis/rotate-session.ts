@@ -7,11 +7,11 @@ import type {
   RotateResult,
 } from "../commands/rotate-session.js";
 import {
-  encodeChecked,
+  encodeAuthentication,
   encodePrecondition,
   encodeRequest,
   mutateSession,
-  unexpected,
+  unexpectedStatus,
 } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeEnd, decodeRecord, parseOutcome } from "./scripts/decode-session.js";
@@ -19,16 +19,16 @@ import { decodeRevision, type ReplyList } from "./scripts/reply.js";
 
 /** Replaces a session's token, or returns the result of the rotation that already replaced it. */
 export async function rotateSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: RotateCommand,
 ): Promise<RotateResult> {
-  const { sessionId, dataUpdate: raised } = command;
-  const reply = await mutateSession(link, sessionId, {
+  const { sessionId, dataUpdate } = command;
+  const reply = await mutateSession(runner, sessionId, {
     script: "rotate_session",
     attempt: "rotate a token",
     command: {
       ...encodeRequest(command.request),
-      ...link.auditArgument(command.audit),
+      ...runner.auditArgument(command.audit),
       event: command.eventId,
       presented: command.presentedDigest,
       trigger: command.trigger,
@@ -37,11 +37,14 @@ export async function rotateSession(
       recovery: command.recoveryDigest,
       harmless: command.harmlessIfLate,
       ...encodePrecondition(command.precondition),
-      ...(raised === undefined
+      ...(dataUpdate === undefined
         ? {}
-        : { version: raised.expectedVersion, ...encodeChecked(raised.authentication) }),
+        : {
+            version: dataUpdate.expectedVersion,
+            ...encodeAuthentication(dataUpdate.authentication),
+          }),
     },
-    data: raised?.data,
+    data: dataUpdate?.data,
   });
   const status = reply.text(0);
   switch (status) {
@@ -56,7 +59,7 @@ export async function rotateSession(
     case "REUSED":
       return REQUEST_ID_REUSED;
     default:
-      throw unexpected("rotate_session", status);
+      throw unexpectedStatus("rotate_session", status);
   }
 }
 
@@ -83,14 +86,14 @@ function toRefused(sessionId: string, reply: ReplyList): RotateResult {
 
 /** Ends a live session because another session replaces it. */
 export async function replaceSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: ReplaceCommand,
 ): Promise<ReplaceResult> {
-  const reply = await mutateSession(link, command.sessionId, {
+  const reply = await mutateSession(runner, command.sessionId, {
     script: "replace_session",
     attempt: "replace a session",
     command: {
-      ...link.auditArgument(command.audit),
+      ...runner.auditArgument(command.audit),
       event: command.eventId,
       presented: command.presentedDigest,
       successor: command.successorId,
@@ -110,6 +113,6 @@ export async function replaceSession(
         end: decodeEnd(reply.bytes(2)),
       };
     default:
-      throw unexpected("replace_session", status);
+      throw unexpectedStatus("replace_session", status);
   }
 }

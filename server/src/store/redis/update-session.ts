@@ -10,7 +10,7 @@ import {
   encodePrecondition,
   encodeRequest,
   mutateSession,
-  unexpected,
+  unexpectedStatus,
 } from "./connection/mutation.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
 import { decodeRecord, packHistory } from "./scripts/decode-session.js";
@@ -18,16 +18,16 @@ import { decodeRevision, ReplyList } from "./scripts/reply.js";
 
 /** Replaces the data or idle timeout of a live session. */
 export async function updateSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   command: UpdateCommand,
 ): Promise<UpdateResult> {
   const { sessionId } = command;
-  const reply = await mutateSession(link, sessionId, {
+  const reply = await mutateSession(runner, sessionId, {
     script: "update_session",
     attempt: "update a session",
     command: {
       ...encodeRequest(command.request),
-      ...link.auditArgument(command.audit),
+      ...runner.auditArgument(command.audit),
       ...encodePrecondition(command.precondition),
       event: command.eventId,
       version: command.expectedVersion,
@@ -55,20 +55,20 @@ export async function updateSession(
     case "REUSED":
       return REQUEST_ID_REUSED;
     default:
-      throw unexpected("update_session", status);
+      throw unexpectedStatus("update_session", status);
   }
 }
 
 /** Replaces a session's stored data and its earlier versions, for example after re-encryption. */
 export async function rewriteSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   { sessionId, expectedVersion, data, privateData, history }: RewriteCommand,
 ): Promise<RewriteResult> {
   const partition = partitionOf(sessionId);
-  const reply = await link.run("rewrite_session", {
+  const reply = await runner.run("rewrite_session", {
     partition,
     attempt: "re-encrypt a session's attributes",
-    keys: [link.keys.head(partition), link.keys.session(partition, sessionId)],
+    keys: [runner.keys.head(partition), runner.keys.session(partition, sessionId)],
     args: [
       String(expectedVersion),
       data,
@@ -79,5 +79,5 @@ export async function rewriteSession(
   const status = new ReplyList(reply).text(0);
   if (status === "REWRITTEN") return "rewritten";
   if (status === "OVERTAKEN") return "overtaken";
-  throw unexpected("rewrite_session", status);
+  throw unexpectedStatus("rewrite_session", status);
 }

@@ -6,7 +6,7 @@ import type { SessionTouch, ValidateCommand, ValidateReply } from "../commands/v
 import { inSteps, SESSIONS_PER_STEP } from "../steps.js";
 import { StoreBehindError } from "../store-error.js";
 import { isRefusal } from "./connection/redis-error.js";
-import type { LinkCall, ScriptRunner } from "./connection/script-runner.js";
+import type { PartitionCall, ScriptRunner } from "./connection/script-runner.js";
 import { decodeOutcome, readEnd, readRecord } from "./scripts/decode-session.js";
 import { encodeRevision, PackedReader, type Reply, ReplyList, toBytes } from "./scripts/reply.js";
 
@@ -36,17 +36,17 @@ const NO_TOKEN = "0".repeat(DIGEST_CHARS);
 
 /** Returns the store's `validate` function, which batches the calls of one event loop turn. */
 export function createValidate(
-  link: ScriptRunner,
+  runner: ScriptRunner,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
   const unsent = new Map<number, QueuedValidation[]>();
   function flush(): void {
     for (const [partition, requests] of unsent) {
       for (let first = 0; first < requests.length; first += SESSIONS_PER_STEP) {
-        send(link, partition, requests.slice(first, first + SESSIONS_PER_STEP));
+        send(runner, partition, requests.slice(first, first + SESSIONS_PER_STEP));
       }
     }
     unsent.clear();
-    link.flush();
+    runner.flush();
   }
   return (command) =>
     new Promise((resolve, reject) => {
@@ -60,33 +60,39 @@ export function createValidate(
 }
 
 /** Runs one script for a batch, and resolves or rejects each of its requests. */
-function send(link: ScriptRunner, partition: number, requests: readonly QueuedValidation[]): void {
-  sendBatch(link, partition, requests).catch((error: unknown) => {
+function send(
+  runner: ScriptRunner,
+  partition: number,
+  requests: readonly QueuedValidation[],
+): void {
+  sendBatch(runner, partition, requests).catch((error: unknown) => {
     for (const { reject } of requests) reject(error);
   });
 }
 
 async function sendBatch(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
 ): Promise<void> {
   // One corrupt record fails the whole batch. So does one missing key during a slot migration, even
   // for a forged token. Resending the requests individually limits the failure to that request.
-  function splitAtError(code: string): Promise<Reply> | undefined {
-    const mayBeOfOne = code === "TRYAGAIN" || !isRefusal(code);
-    return requests.length > 1 && mayBeOfOne ? Promise.resolve(null) : undefined;
+  function splitOnError(code: string): Promise<Reply> | undefined {
+    const mayAffectOneRequest = code === "TRYAGAIN" || !isRefusal(code);
+    return requests.length > 1 && mayAffectOneRequest ? Promise.resolve(null) : undefined;
   }
-  const call = toCall(link, partition, requests);
+  const call = toCall(runner, partition, requests);
   const traces: CallTrace[] = [];
   for (const request of requests) traces.push(...request.traces);
   const reply = await withTraces(traces, () =>
-    link.run("validate_session", call, (code) =>
-      code === "MISCONF" ? link.send("validate_readonly", call, splitAtError) : splitAtError(code),
+    runner.run("validate_session", call, (code) =>
+      code === "MISCONF"
+        ? runner.send("validate_readonly", call, splitOnError)
+        : splitOnError(code),
     ),
   );
   if (reply === null && requests.length > 1) {
-    for (const request of requests) send(link, partition, [request]);
+    for (const request of requests) send(runner, partition, [request]);
   } else {
     resolveAll(requests, new ReplyList(reply));
   }
@@ -103,18 +109,19 @@ function resolveAll(requests: readonly QueuedValidation[], replies: ReplyList): 
 }
 
 function toCall(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
-): LinkCall {
-  const keys = [link.keys.head(partition)];
+): PartitionCall {
+  const keys = [runner.keys.head(partition)];
   let packed = "";
   let options: Record<number, object> | undefined;
   for (const { command } of requests) {
-    const own = toOptions(partition, command);
-    if (own !== undefined) (options ??= {})[keys.length] = own;
-    keys.push(link.keys.session(partition, command.sessionId));
-    packed += digestOf(command) + link.keys.tenant(command.tenantId) + (command.touch ? "1" : "0");
+    const commandOptions = toOptions(partition, command);
+    if (commandOptions !== undefined) (options ??= {})[keys.length] = commandOptions;
+    keys.push(runner.keys.session(partition, command.sessionId));
+    packed +=
+      digestOf(command) + runner.keys.tenant(command.tenantId) + (command.touch ? "1" : "0");
   }
   const args = [packed, options === undefined ? "" : JSON.stringify(options)];
   const weight = requests.length;
@@ -234,25 +241,28 @@ function decodeResult(sessionId: string, packed: Buffer): ValidateReply {
 /** A batch of touches for sessions in one partition. */
 interface TouchCall {
   readonly partition: number;
-  readonly uses: readonly SessionTouch[];
+  readonly touches: readonly SessionTouch[];
   /** If set, sessions of other tenants are reported as not found. */
   readonly tenantIds: readonly string[] | undefined;
 }
 
 /** Records the activity that clients reported for cache hits, a few sessions per script call. */
 export async function touchSessions(
-  link: ScriptRunner,
-  { uses: touches, ...call }: TouchCall,
+  runner: ScriptRunner,
+  { touches, ...call }: TouchCall,
 ): Promise<readonly ValidationOutcome[]> {
-  return await inSteps(touches, async (part) => await touchStep(link, { ...call, uses: part }));
+  return await inSteps(
+    touches,
+    async (part) => await touchStep(runner, { ...call, touches: part }),
+  );
 }
 
 async function touchStep(
-  link: ScriptRunner,
-  { partition, uses: touches, tenantIds }: TouchCall,
+  runner: ScriptRunner,
+  { partition, touches, tenantIds }: TouchCall,
 ): Promise<readonly ValidationOutcome[]> {
-  const { keys } = link;
-  const reply = await link.run("touch_sessions", {
+  const { keys } = runner;
+  const reply = await runner.run("touch_sessions", {
     partition,
     attempt: "record session activity",
     weight: touches.length,

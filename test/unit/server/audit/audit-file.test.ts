@@ -67,7 +67,7 @@ async function deny(...eventIds: readonly string[]): Promise<void> {
   }
 }
 
-/** The ids in the file, in order of their names; the streams of a trail have no common order. */
+/** The ids in the file, sorted because the audit streams have no common order. */
 function written(from = path): readonly string[] {
   const lines = readFileSync(from, "utf8")
     .split("\n")
@@ -80,8 +80,8 @@ function written(from = path): readonly string[] {
     .sort();
 }
 
-describe("the file of the audit trail", () => {
-  it("gets each entry once, as a line of JSON, from one look to the next", async () => {
+describe("the audit file", () => {
+  it("receives each entry once, as a JSON line, across polls", async () => {
     const file = open();
     file.start();
     await deny("a", "b");
@@ -98,7 +98,7 @@ describe("the file of the audit trail", () => {
     );
   });
 
-  it("is begun anew where it was renamed, and goes on after half a line", async () => {
+  it("is recreated after a rename, and starts a new line after a partial one", async () => {
     await deny("a");
     await open().stop();
     renameSync(path, `${path}.1`);
@@ -113,7 +113,7 @@ describe("the file of the audit trail", () => {
     expect([half, last]).toEqual(['{"event_id":"hal', expect.stringContaining('"event_id":"c"')]);
   });
 
-  it("repeats what a replica wrote that died before it could say so, and skips nothing", async () => {
+  it("repeats entries that a crashed instance did not acknowledge, and skips none", async () => {
     await deny("a", "b");
     let isDead = false;
     const dying = open({
@@ -131,7 +131,7 @@ describe("the file of the audit trail", () => {
     expect(written()).toEqual(["a", "a", "b"]);
   });
 
-  it("writes what other partitions have where one cannot be read", async () => {
+  it("exports the other partitions if one cannot be read", async () => {
     await deny("a", "b", "c");
     const file = open({
       export: async (step) => {
@@ -145,7 +145,7 @@ describe("the file of the audit trail", () => {
     expect(written()).toEqual(["a", "c"]);
   });
 
-  it("turns to other partitions while one always has more", async () => {
+  it("does not let a busy partition starve the others", async () => {
     await deny("a", "other");
     const busy: string[] = [];
     const file = open({
@@ -165,7 +165,7 @@ describe("the file of the audit trail", () => {
     expect(readFileSync(path, "utf8")).toMatch(/"other".*"busy-11"/s);
   });
 
-  it("is shared by two replicas, which lose and repeat nothing", async () => {
+  it("is shared by two instances without lost or duplicate entries", async () => {
     const ids = Array.from({ length: 16 }, (_, index) => String.fromCharCode(97 + index));
     await deny(...ids);
     const [one, other] = [open(), open()];
@@ -176,7 +176,7 @@ describe("the file of the audit trail", () => {
     expect(one.written + other.written).toBe(ids.length);
   });
 
-  it("says what was missed, in the file and in the log", async () => {
+  it("reports missed entries in the file and in the log", async () => {
     await store.close();
     store = makeStore(2);
     await open().stop();
@@ -193,7 +193,7 @@ describe("the file of the audit trail", () => {
     );
   });
 
-  it("is one line of the log while it cannot be written, and one when it can again", async () => {
+  it("logs once when writes start to fail, and once when they recover", async () => {
     const missing = join(folder, "missing");
     path = join(missing, "audit.jsonl");
     const file = open();
@@ -214,7 +214,7 @@ describe("the file of the audit trail", () => {
     expect(log.entries.map(({ level }) => level)).toEqual(["error", "info"]);
   });
 
-  it("leaves a stream to others while its own disk is full", async () => {
+  it("leaves entries to other exporters while its own disk is full", async () => {
     await deny("a");
     const good = path;
     path = FULL;

@@ -5,7 +5,7 @@ const CANARY = "canary-10.0.0.7:6379";
 
 class OddError extends Error {}
 
-describe("traceOf", () => {
+describe("safeStackTrace", () => {
   it("names the class and the first frames", () => {
     const trace = safeStackTrace(new OddError(CANARY), 2);
 

@@ -1,12 +1,12 @@
 import { KeyedMutex } from "#server/base/keyed-mutex.js";
 import { describe, expect, it } from "vitest";
 
-describe("Turns", () => {
+describe("KeyedMutex", () => {
   it("runs the tasks for one key sequentially, in order", async () => {
-    const turns = new KeyedMutex();
+    const mutex = new KeyedMutex();
     const seen: string[] = [];
-    const works = ["a", "b", "c"].map((name) =>
-      turns.runExclusive("key", async () => {
+    const tasks = ["a", "b", "c"].map((name) =>
+      mutex.runExclusive("key", async () => {
         seen.push(`${name} begins`);
         await Promise.resolve();
         seen.push(`${name} ends`);
@@ -14,30 +14,30 @@ describe("Turns", () => {
       }),
     );
 
-    expect(await Promise.all(works)).toEqual(["a", "b", "c"]);
+    expect(await Promise.all(tasks)).toEqual(["a", "b", "c"]);
     expect(seen).toEqual(["a begins", "a ends", "b begins", "b ends", "c begins", "c ends"]);
   });
 
   it("does not make a task wait for tasks with another key", async () => {
-    const turns = new KeyedMutex();
+    const mutex = new KeyedMutex();
     let release: () => void = () => undefined;
-    const held = turns.runExclusive(
+    const blockedTask = mutex.runExclusive(
       "held",
       () => new Promise<void>((resolve) => (release = resolve)),
     );
 
-    expect(await turns.runExclusive("free", () => Promise.resolve("done"))).toBe("done");
+    expect(await mutex.runExclusive("free", () => Promise.resolve("done"))).toBe("done");
     release();
-    await held;
+    await blockedTask;
   });
 
   it("rejects only the caller of a failed task, runs the next task, and retains no key (R8)", async () => {
-    const turns = new KeyedMutex();
-    const failed = turns.runExclusive("key", () => Promise.reject(new Error("broken")));
-    const next = turns.runExclusive("key", () => Promise.resolve("done"));
+    const mutex = new KeyedMutex();
+    const failed = mutex.runExclusive("key", () => Promise.reject(new Error("broken")));
+    const next = mutex.runExclusive("key", () => Promise.resolve("done"));
 
     await expect(failed).rejects.toThrow("broken");
     expect(await next).toBe("done");
-    expect(turns.size).toBe(0);
+    expect(mutex.size).toBe(0);
   });
 });

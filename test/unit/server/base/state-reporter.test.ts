@@ -3,70 +3,68 @@ import { beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
 
-describe("StateReport", () => {
+describe("StateReporter", () => {
   let clock: ManualClock;
-  let told: ReportedState[];
-  let report: StateReporter;
+  let reports: ReportedState[];
+  let reporter: StateReporter;
 
   beforeEach(() => {
     clock = new ManualClock();
-    told = [];
-    report = new StateReporter(clock, (state) => told.push(state));
+    reports = [];
+    reporter = new StateReporter(clock, (state) => reports.push(state));
   });
 
   /** Formats each report as the problem and its duration. */
   function lines(): readonly string[] {
-    return told.map(
-      ({ problem: trouble, problemMs: troubledMs }) => `${trouble ?? "well"} ${troubledMs}`,
-    );
+    return reports.map(({ problem, problemMs }) => `${problem ?? "well"} ${problemMs}`);
   }
 
   it("reports each change once, with the duration of the problem", () => {
     clock.advance(40);
-    report.record(undefined);
-    report.record(undefined);
+    reporter.record(undefined);
+    reporter.record(undefined);
     clock.advance(5_000);
-    report.record("away");
+    reporter.record("away");
     clock.advance(20_000);
-    report.record("away");
-    report.record("locked");
+    reporter.record("away");
+    reporter.record("locked");
     clock.advance(1_000);
-    report.record(undefined);
+    reporter.record(undefined);
 
     expect(lines()).toEqual(["well 40", "away 0", "locked 20000", "well 21000"]);
   });
 
-  it("measures the first problem from the creation of the report", () => {
+  it("measures the first problem from the creation of the reporter", () => {
     clock.advance(500);
-    report.record("away");
+    reporter.record("away");
 
     expect(lines()).toEqual(["away 500"]);
   });
 
   it("repeats a continuing problem every minute, and never repeats a healthy state", () => {
-    report.record("away");
+    reporter.record("away");
     for (let second = 0; second < 150; second += 1) {
       clock.advance(1_000);
-      report.record("away");
+      reporter.record("away");
     }
-    report.record(undefined);
+    reporter.record(undefined);
     clock.advance(600_000);
-    report.record(undefined);
+    reporter.record(undefined);
 
     expect(lines()).toEqual(["away 0", "away 60000", "away 120000", "well 150000"]);
-    expect(told.map(({ isRepeat }) => isRepeat)).toEqual([false, true, true, false]);
+    expect(reports.map(({ isRepeat }) => isRepeat)).toEqual([false, true, true, false]);
   });
 
   it("reports a flapping state five times and then every 15 s, with the number of suppressed changes", () => {
     for (let change = 0; change < 610; change += 1) {
-      report.record(change % 2 === 0 ? "away" : undefined);
+      reporter.record(change % 2 === 0 ? "away" : undefined);
       clock.advance(100);
     }
 
     // Just over a minute of flapping gives a burst of five reports, and then four more.
-    expect(told).toHaveLength(9);
-    const untold = told.reduce((sum, { changesUntold }) => sum + changesUntold, 0);
-    expect(untold + told.length).toBeGreaterThan(400);
+    expect(reports).toHaveLength(9);
+    const suppressed = reports.reduce((sum, { changesUntold }) => sum + changesUntold, 0);
+    expect(suppressed + reports.length).toBeGreaterThan(400);
   });
 
   /**
@@ -75,34 +73,34 @@ describe("StateReport", () => {
    */
   function flap(changes: number): void {
     for (let change = 0; change < changes; change += 1) {
-      report.record(change % 2 === 0 ? "away" : undefined);
+      reporter.record(change % 2 === 0 ? "away" : undefined);
     }
   }
 
-  it("reports the last suppressed change later, even without another call of note()", () => {
+  it("reports the last suppressed change later, even without another call of record()", () => {
     flap(6);
-    expect(told.at(-1)?.problem).toBe("away");
+    expect(reports.at(-1)?.problem).toBe("away");
 
     clock.advance(15_000);
 
-    expect(told).toHaveLength(6);
-    expect(told.at(-1)).toMatchObject({ problem: undefined, changesUntold: 0 });
+    expect(reports).toHaveLength(6);
+    expect(reports.at(-1)).toMatchObject({ problem: undefined, changesUntold: 0 });
   });
 
   it("later reports suppressed changes that cancelled each other out, with their number", () => {
     flap(7);
-    expect(told).toHaveLength(5);
+    expect(reports).toHaveLength(5);
 
     clock.advance(15_000);
 
-    expect(told).toHaveLength(6);
-    expect(told.at(-1)).toMatchObject({ problem: "away", isRepeat: true, changesUntold: 1 });
+    expect(reports).toHaveLength(6);
+    expect(reports.at(-1)).toMatchObject({ problem: "away", isRepeat: true, changesUntold: 1 });
   });
 
   it("excludes the rate limit's delay from the reported duration of a problem", () => {
     flap(5);
     clock.advance(2_000);
-    report.record(undefined);
+    reporter.record(undefined);
 
     clock.advance(60_000);
 
@@ -112,11 +110,11 @@ describe("StateReport", () => {
   it("reports nothing and leaves no timer after stop()", () => {
     flap(6);
 
-    report.stop();
+    reporter.stop();
     expect(clock.timerCount).toBe(0);
-    report.record("away");
+    reporter.record("away");
     clock.advance(60_000);
 
-    expect(told).toHaveLength(5);
+    expect(reports).toHaveLength(5);
   });
 });

@@ -97,7 +97,7 @@ export class WatchBench {
         return eventCodec.batch(range, events);
       },
     };
-    const environment = {
+    const context = {
       log,
       clock: this.clock,
       codec,
@@ -108,9 +108,9 @@ export class WatchBench {
         ...options,
       }),
     };
-    this.hub = new RevocationHub(environment);
+    this.hub = new RevocationHub(context);
     this.#countListeners();
-    this.watchers = new WatcherRegistry({ ...environment, hub: this.hub });
+    this.watchers = new WatcherRegistry({ ...context, hub: this.hub });
   }
 
   #countListeners(): void {

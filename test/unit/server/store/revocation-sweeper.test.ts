@@ -114,9 +114,9 @@ describe("RevocationSweeper", () => {
   it("never runs without an interval, and leaves no timer when it is stopped", async () => {
     const store = new FakeStore();
     store.fill(1);
-    const off = store.sweeper(0);
-    off.start();
-    off.sweepSoon(0);
+    const disabledSweeper = store.sweeper(0);
+    disabledSweeper.start();
+    disabledSweeper.sweepSoon(0);
     await store.clock.advanceAsync(5_000);
     expect(store.polls).toBe(0);
 

@@ -5,7 +5,7 @@ import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/s
 import { createLog } from "#server/telemetry/logging.js";
 import { describe, expect, it } from "vitest";
 
-function createBook(): { log: Log; written: () => string } {
+function captureLog(): { log: Log; written: () => string } {
   let text = "";
   const log = createLog("debug", {
     write: (line) => {
@@ -31,7 +31,7 @@ const FORGERIES: readonly (readonly [name: string, text: string])[] = [
 
 describe("a log entry", () => {
   it.each(FORGERIES)("stays one line with %s in it (S-45)", (_name, forgery) => {
-    const { log, written } = createBook();
+    const { log, written } = captureLog();
 
     log.warn({ field: `before${forgery}` }, `message${forgery}`);
 
@@ -46,7 +46,7 @@ describe("a log entry", () => {
   });
 
   it("has its time in UTC, its level and its service (S-45)", () => {
-    const { log, written } = createBook();
+    const { log, written } = captureLog();
 
     log.info({ method: "x" }, "y");
 
@@ -60,7 +60,7 @@ describe("a log entry", () => {
   });
 
   it("has tokens and digests redacted, but not session ids (S-46)", () => {
-    const { log, written } = createBook();
+    const { log, written } = captureLog();
     const sessionId = mintSessionId(3);
     const token = formatToken(sessionId, randomSecret());
     const digest = tokenDigest(token);
@@ -77,7 +77,7 @@ describe("a log entry", () => {
   });
 
   it("keeps hex strings that are longer or shorter than a digest", () => {
-    const { log, written } = createBook();
+    const { log, written } = captureLog();
     const id = randomBytes(16).toString("hex");
 
     log.info({ id, long: "ab".repeat(40) }, "kept");

@@ -22,7 +22,7 @@ export class AuditExport {
   }
 
   /** Counts a dropped entry as missed if an exporter has run but has not exported that entry. */
-  forget({ offset }: AuditEntry): void {
+  recordDrop({ offset }: AuditEntry): void {
     if (this.#exported !== undefined && encodeOffset(offset) > this.#exported) this.#missed += 1;
   }
 
@@ -44,9 +44,9 @@ export class AuditExport {
     }
     const entries = read(this.#exported);
     const missed = this.#missed - this.#acknowledged;
-    const isNothing = entries.length === 0 && missed === 0;
-    this.#claim = { exporter, untilMs: isNothing ? 0 : nowMs + claimMs };
-    return isNothing
+    const isEmpty = entries.length === 0 && missed === 0;
+    this.#claim = { exporter, untilMs: isEmpty ? 0 : nowMs + claimMs };
+    return isEmpty
       ? undefined
       : { entries, missed, mark: { offset: entries.at(-1)?.offset, missed: this.#missed } };
   }

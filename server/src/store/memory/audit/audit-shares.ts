@@ -1,7 +1,6 @@
 import { type AuditEntry, callerDigest, ownerOf } from "../../audit-trail.js";
 
-/** The fields that identify the owner of an audit entry. */
-type Owned = Pick<AuditEntry, "caller" | "tenantId">;
+type OwnerFields = Pick<AuditEntry, "caller" | "tenantId">;
 
 /**
  * Counts an audit stream's entries per caller and tenant, to choose which entry to evict. The keys
@@ -15,13 +14,13 @@ export class AuditShares {
    * The owner whose oldest entry is evicted next. It is the caller with the most entries, combined
    * with that caller's tenant with the most entries.
    */
-  get longest(): string | undefined {
+  get largestOwner(): string | undefined {
     const caller = largest(this.#callers);
     return caller === undefined ? undefined : largest(this.#owners.get(caller) ?? new Map());
   }
 
   /** Updates the counts for an entry that was added (1) or removed (-1). */
-  count(entry: Owned, change: 1 | -1): void {
+  count(entry: OwnerFields, change: 1 | -1): void {
     const caller = callerDigest(entry.caller);
     const owners = this.#owners.get(caller) ?? new Map<string, number>();
     this.#owners.set(caller, owners);
@@ -40,11 +39,11 @@ function add(counts: Map<string, number>, name: string, change: number): void {
 /** Returns the name with the largest count. In a tie, the name that sorts last wins. */
 function largest(counts: ReadonlyMap<string, number>): string | undefined {
   let found: string | undefined;
-  let most = 0;
+  let largestCount = 0;
   for (const [name, count] of counts) {
-    if (count > most || (count === most && found !== undefined && name > found)) {
+    if (count > largestCount || (count === largestCount && found !== undefined && name > found)) {
       found = name;
-      most = count;
+      largestCount = count;
     }
   }
   return found;

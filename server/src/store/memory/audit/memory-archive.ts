@@ -29,7 +29,7 @@ export class MemoryArchive {
   }
 
   /** Runs `work` without queuing the sessions that it ends. */
-  skipping(work: () => void): void {
+  withoutArchiving(work: () => void): void {
     const waitingMax = this.#waitingMax;
     this.#waitingMax = undefined;
     work();
@@ -59,9 +59,9 @@ export class MemoryArchive {
     if (!isHolder && nowMs < this.#claim.untilMs) return undefined;
     if (isHolder) this.#missed = Math.max(0, this.#missed - (written?.missed ?? 0));
     this.#waitingMax = waitingMax;
-    const isNothing = this.size === 0 && this.#missed === 0;
-    this.#claim = isNothing ? { exporter: "", untilMs: 0 } : { exporter, untilMs: nowMs + claimMs };
-    if (isNothing) return undefined;
+    const isEmpty = this.size === 0 && this.#missed === 0;
+    this.#claim = isEmpty ? { exporter: "", untilMs: 0 } : { exporter, untilMs: nowMs + claimMs };
+    if (isEmpty) return undefined;
     return { records: [...this.#waiting.values()].slice(0, limit), missed: this.#missed };
   }
 }

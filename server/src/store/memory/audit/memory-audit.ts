@@ -29,14 +29,14 @@ export interface AuditLimits {
 }
 
 /** An audit entry with its owner's key, which is cached because computing it needs a hash. */
-interface Held {
+interface StoredEntry {
   readonly owner: string;
   readonly entry: AuditEntry;
 }
 
 /** The audit trail of one partition: a bounded list for each stream, oldest first. */
 export class MemoryAudit {
-  readonly #streams = forEachStream((): Held[] => []);
+  readonly #streams = forEachStream((): StoredEntry[] => []);
   readonly #shares = forEachStream(() => new AuditShares());
   readonly #exports = forEachStream(() => new AuditExport());
   readonly #evicted = forEachStream(() => 0);
@@ -59,8 +59,8 @@ export class MemoryAudit {
       newest === undefined ? 0 : encodeOffset(newest) + 1,
     );
     if (entries.length >= this.#limits.length) {
-      const owner = this.#shares[stream].longest;
-      const position = entries.findIndex((held) => held.owner === owner);
+      const owner = this.#shares[stream].largestOwner;
+      const position = entries.findIndex((stored) => stored.owner === owner);
       this.#remove(stream, position, 1);
       this.#evicted[stream] += 1;
     }
@@ -130,7 +130,7 @@ export class MemoryAudit {
   #remove(stream: AuditStream, position: number, count: number): void {
     for (const { entry } of this.#streams[stream].splice(position, count)) {
       this.#shares[stream].count(entry, -1);
-      this.#exports[stream].forget(entry);
+      this.#exports[stream].recordDrop(entry);
     }
   }
 }
@@ -162,7 +162,7 @@ function matches(entry: AuditEntry, filter: AuditFilter | undefined): boolean {
   );
 }
 
-function countBefore(entries: readonly Held[], before: AuditOffset): number {
+function countBefore(entries: readonly StoredEntry[], before: AuditOffset): number {
   let low = 0;
   let high = entries.length;
   while (low < high) {

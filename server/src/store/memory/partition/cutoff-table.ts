@@ -42,20 +42,22 @@ export class CutoffTable {
 
   /** Returns the earliest cutoff that covers the session, or undefined if none does. */
   find(keys: CutoffKeys, session: IssuedSession): Cutoff | undefined {
-    const inForce = fieldsCovering(keys)
+    const cutoffs = fieldsCovering(keys)
       .map((field) => this.#cutoffs.get(field))
       .filter((cutoff) => cutoff !== undefined);
-    return firstCutoff(inForce, session);
+    return firstCutoff(cutoffs, session);
   }
 
-  /** True if a cutoff of the session's whole tenant ended it. */
-  isUnderTenant({ tenantKey }: Pick<CutoffKeys, "tenantKey">, session: IssuedSession): boolean {
+  isEndedByTenantCutoff(
+    { tenantKey }: Pick<CutoffKeys, "tenantKey">,
+    session: IssuedSession,
+  ): boolean {
     const cutoff = this.#cutoffs.get(fieldOf({ kind: "tenant", tenantKey }, false));
     return cutoff !== undefined && firstCutoff([cutoff], session) !== undefined;
   }
 
   /** False if the cutoff would exceed the tenant's limit of `CLIENT_CUTOFFS_MAX`. */
-  hasCapacityFor(scope: CutoffScope, isInstant: boolean): boolean {
+  hasCapacityFor(scope: CutoffScope, isTimeBased: boolean): boolean {
     if (scope.kind !== "client") {
       return true;
     }
@@ -63,7 +65,7 @@ export class CutoffTable {
     return (
       fields === undefined ||
       fields.size < CLIENT_CUTOFFS_MAX ||
-      fields.has(fieldOf(scope, isInstant))
+      fields.has(fieldOf(scope, isTimeBased))
     );
   }
 
@@ -117,8 +119,8 @@ function fieldsCovering({ subjectKey, tenantKey, clientKey }: CutoffKeys): reado
     : [fieldOf({ kind: "subject", subjectKey }, false), ...fields];
 }
 
-function fieldOf(scope: CutoffScope, isInstant: boolean): string {
-  const before = isInstant ? "before:" : "";
+function fieldOf(scope: CutoffScope, isTimeBased: boolean): string {
+  const before = isTimeBased ? "before:" : "";
   switch (scope.kind) {
     case "subject":
       return `s:${scope.subjectKey}`;

@@ -13,7 +13,7 @@ const REQUEST_TTL_MS = 600_000;
  * The parts of a mutation's result that are needed to respond to a retry. They include no session
  * data and no secrets.
  */
-export type Remembered =
+export type SavedResult =
   | {
       readonly kind: "create";
       readonly sessionId: string;
@@ -43,7 +43,7 @@ export type Remembered =
 interface Entry {
   readonly argumentsDigest: string;
   readonly expiresAtMs: number;
-  readonly result: Remembered;
+  readonly result: SavedResult;
 }
 
 /**
@@ -71,7 +71,7 @@ export class IdempotencyRecords {
   find(
     request: IdempotentRequest | undefined,
     nowMs: number,
-  ): Remembered | RequestIdReused | undefined {
+  ): SavedResult | RequestIdReused | undefined {
     const entry = request === undefined ? undefined : this.#entries.get(request.key);
     if (request === undefined || entry === undefined || nowMs >= entry.expiresAtMs) {
       return undefined;
@@ -80,7 +80,7 @@ export class IdempotencyRecords {
   }
 
   /** Stores the result of a request. A later batch of the same request replaces that result. */
-  save(request: IdempotentRequest | undefined, result: Remembered, nowMs: number): void {
+  save(request: IdempotentRequest | undefined, result: SavedResult, nowMs: number): void {
     if (request === undefined) {
       return;
     }

@@ -63,7 +63,7 @@ export class MemoryLog {
   }
 
   /** Drops the events that are older than the retention period, by the same rules as Redis. */
-  age(nowMs: number): void {
+  trimExpired(nowMs: number): void {
     const dueMs = nowMs - this.#limits.logRetentionMs;
     if ((this.#events[0]?.atMs ?? Infinity) + TRIM_DELAY_MS > dueMs) return;
     const due = this.#events.findLastIndex(({ atMs }) => atMs <= dueMs) + 1;

@@ -39,8 +39,8 @@ interface PartitionOptions {
 }
 
 /**
- * The state of a sweep over all sessions. `needsRerun` is true if another cutoff arrived after the sweep
- * began.
+ * The state of a sweep over all sessions. `needsRerun` is true if another cutoff arrived after the
+ * sweep began.
  */
 interface PendingSweep {
   readonly walk: Iterator<MemoryRecord>;
@@ -52,7 +52,7 @@ interface PendingSweep {
  * The details of a revocation, with its event id and the id of any session that replaces the
  * revoked one.
  */
-interface Ending {
+interface RevocationDetails {
   readonly end: SessionEnd;
   readonly eventId: string;
   readonly successorId?: string;
@@ -221,7 +221,10 @@ export class MemoryPartition {
    * Revokes one session: appends the event, marks the record as ended, and removes it from the
    * subject's index.
    */
-  revoke(record: MemoryRecord, { end, eventId, successorId, ...asked }: Ending): Revision {
+  revoke(
+    record: MemoryRecord,
+    { end, eventId, successorId, ...details }: RevocationDetails,
+  ): Revision {
     const revision = this.append({
       eventId,
       kind: "revoked",
@@ -238,10 +241,10 @@ export class MemoryPartition {
       ...ownerOf(record),
       reason: end.reason,
       initiatingEntity: end.initiatingEntity,
-      reasonAdmin: asked.reasonAdmin ?? "",
+      reasonAdmin: details.reasonAdmin ?? "",
       revision,
     };
-    this.appendAudit(asked.audit, entry, end.atMs);
+    this.appendAudit(details.audit, entry, end.atMs);
     this.markEnded(record, { outcome: outcomeOf(end), end, revision, successorId });
     return revision;
   }
@@ -306,7 +309,7 @@ export class MemoryPartition {
    */
   #recordEnd(record: MemoryRecord, ended: RecordedEnd): void {
     const nowMs = this.now();
-    this.counts.remove(record.tenantKey, this.cutoffs.isUnderTenant(record, record));
+    this.counts.remove(record.tenantKey, this.cutoffs.isEndedByTenantCutoff(record, record));
     this.statistics.countEnd(record, ended, nowMs);
     this.archive.add(toSessionRecord(record, { ...ended, kind: "dead" }, nowMs));
     if (ended.revision !== undefined) return;
@@ -350,6 +353,6 @@ interface IncidentState {
 /** Returns the incident mode that is in effect at `nowMs`, or undefined if there is none. */
 export function activeIncident({ mode }: IncidentState, nowMs: number): IncidentMode | undefined {
   if (mode === undefined || mode.endsAtMs <= nowMs) return undefined;
-  const { endsAtMs, ...shown } = mode;
-  return { ...shown, leftMs: endsAtMs - nowMs };
+  const { endsAtMs, ...settings } = mode;
+  return { ...settings, leftMs: endsAtMs - nowMs };
 }

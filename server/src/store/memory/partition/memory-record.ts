@@ -33,7 +33,7 @@ export interface MemoryRecord {
   readonly absoluteDeadlineMs: number;
   /**
    * Together with the creation time, this determines the position in the subject's index. See
-   * `subject-index.ts`.
+   * `session-index.ts`.
    */
   indexedFrom: number;
   data: Buffer;
@@ -63,12 +63,12 @@ export interface MemoryRecord {
    * The last periodic rotation, whose result is returned again if the previous token is rotated
    * during its grace period.
    */
-  handOut: HandOut | undefined;
+  lastRotation: SavedRotation | undefined;
   ended: RecordedEnd | undefined;
 }
 
 /** The data that is needed to return a rotation's new token again. */
-export interface HandOut {
+export interface SavedRotation {
   readonly nonce: string;
   readonly successorDigest: string;
   readonly revision: Revision;
@@ -93,7 +93,7 @@ export type Verdict = { readonly kind: "live" } | ({ readonly kind: "dead" } & R
  * True if a session fails a precondition, and must therefore be treated as nonexistent (S-28). A
  * missing record fails any restriction, because it may have belonged to another tenant or subject.
  */
-export function isForeign(
+export function failsPrecondition(
   record: MemoryRecord | undefined,
   precondition: Precondition | undefined,
 ): boolean {
@@ -101,10 +101,11 @@ export function isForeign(
     return false;
   }
   const { tenantIds, subject, recoveryDigest } = precondition;
-  const isOfTenant = tenantIds?.some((id) => id === record?.tenantId) ?? true;
-  const isOwner = subject === undefined || subject === record?.subject;
-  const isHeld = recoveryDigest === undefined || recoveryDigest === record?.recoveryDigest;
-  return !isOfTenant || !isOwner || !isHeld;
+  const matchesTenant = tenantIds?.some((id) => id === record?.tenantId) ?? true;
+  const matchesSubject = subject === undefined || subject === record?.subject;
+  const matchesRecoveryToken =
+    recoveryDigest === undefined || recoveryDigest === record?.recoveryDigest;
+  return !matchesTenant || !matchesSubject || !matchesRecoveryToken;
 }
 
 export function toSessionRecord(
@@ -158,7 +159,7 @@ function stateOf(verdict: Verdict): SessionRecord["state"] {
 }
 
 /** Records activity in the session, unless the last touch was written too recently. */
-export function recordUse(record: MemoryRecord, usedAtMs: number): void {
+export function recordTouch(record: MemoryRecord, usedAtMs: number): void {
   if (isTouchDue(record, usedAtMs)) {
     record.lastSeenAtMs = usedAtMs;
     record.recordedUses += 1;

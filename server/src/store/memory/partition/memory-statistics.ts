@@ -31,7 +31,7 @@ interface Day {
 }
 
 /** An event to count. The tenant's session count has already changed by `change`. */
-interface Occurrence {
+interface CountedEvent {
   readonly tenantKey: string;
   readonly counts: Counts;
   readonly change: -1 | 0 | 1;
@@ -100,16 +100,16 @@ export class MemoryStatistics {
     return { subjects: all.size, days: read };
   }
 
-  #count({ tenantKey, counts, change, subjectKey }: Occurrence, nowMs: number): void {
+  #count({ tenantKey, counts, change, subjectKey }: CountedEvent, nowMs: number): void {
     const day = this.#dayOf(Math.floor(nowMs / DAY_MS));
     const hour = Math.floor((nowMs % DAY_MS) / HOUR_MS);
-    const hasOwn = day.tallies.has(tenantKey) || day.tallies.size <= STATISTICS_TENANTS_MAX;
-    day.hasTooManyTenants ||= !hasOwn;
+    const hasTenantTally = day.tallies.has(tenantKey) || day.tallies.size <= STATISTICS_TENANTS_MAX;
+    day.hasTooManyTenants ||= !hasTenantTally;
     const hasCapacity = (day.tallies.get("")?.subjects.size ?? 0) < DAY_SUBJECTS_MAX;
-    for (const key of hasOwn ? ["", tenantKey] : [""]) {
+    for (const key of hasTenantTally ? ["", tenantKey] : [""]) {
       const tally = day.tallies.get(key) ?? emptyTally();
       day.tallies.set(key, tally);
-      const live = key === "" ? this.#sessions.total : this.#sessions.countedOf(key);
+      const live = key === "" ? this.#sessions.total : this.#sessions.totalCount(key);
       const peak = tally.counts.get(`peak:${hour}`);
       if (peak === undefined) tally.counts.set(`from:${hour}`, live - change);
       addCounts(tally.counts, counts).set(`peak:${hour}`, Math.max(peak ?? live - change, live));
@@ -118,9 +118,9 @@ export class MemoryStatistics {
   }
 
   #dayOf(number: number): Day {
-    for (const old of this.#days.keys()) {
-      if (old > number - STATISTICS_DAYS_MAX) break;
-      this.#days.delete(old);
+    for (const dayNumber of this.#days.keys()) {
+      if (dayNumber > number - STATISTICS_DAYS_MAX) break;
+      this.#days.delete(dayNumber);
     }
     const day = this.#days.get(number) ?? {
       tallies: new Map<string, Tally>(),

@@ -3,7 +3,12 @@ import { idleLimitMs, nextDeadlineMs } from "../../../session/rules/liveness.js"
 import { isReuse } from "../../../session/rules/token-reuse.js";
 import type { CreateCommand, CreateResult } from "../../commands/create-session.js";
 import type { MemoryPartition } from "./memory-partition.js";
-import { isForeign, isRecoverable, type MemoryRecord, retainedUntilMs } from "./memory-record.js";
+import {
+  failsPrecondition,
+  isRecoverable,
+  type MemoryRecord,
+  retainedUntilMs,
+} from "./memory-record.js";
 import { RECOVERED_FROM } from "./session-index.js";
 
 /*
@@ -31,7 +36,7 @@ export function findRecoverable(
   const record = partition.records.get(sessionId);
   if (
     record === undefined ||
-    isForeign(record, { tenantIds: [tenantId], subject, recoveryDigest })
+    failsPrecondition(record, { tenantIds: [tenantId], subject, recoveryDigest })
   ) {
     return refuse("not-found");
   }

@@ -40,7 +40,7 @@ export const WAITING_FROM = 1e15;
 export const RECOVERED_FROM = 2e15;
 
 /** The fields of a session that determine its position in the index. */
-interface Indexed {
+interface IndexedSession {
   readonly sessionId: string;
   readonly createdAtMs: number;
   /** The offset that is added to the creation time: 0, `WAITING_FROM` or `RECOVERED_FROM`. */
@@ -66,17 +66,17 @@ export class SubjectIndex {
   }
 
   /** The number of ids, excluding sessions that are marked as recovered or waiting for recovery. */
-  get walkable(): number {
+  get unmarkedCount(): number {
     return this.#indexFrom({ createdAtMs: WAITING_FROM, sessionId: "" });
   }
 
-  add(session: Indexed): void {
+  add(session: IndexedSession): void {
     const entry = listCursorOf(session);
     this.#entries.splice(this.#indexFrom(entry), 0, entry);
   }
 
   /** Removes an id. Does nothing if the id is not in the index. */
-  remove(session: Indexed): void {
+  remove(session: IndexedSession): void {
     const entry = listCursorOf(session);
     const index = this.#indexFrom(entry);
     if (this.#entries[index]?.sessionId === entry.sessionId) {
@@ -93,8 +93,8 @@ export class SubjectIndex {
   }
 
   /** Reads the oldest `limit` entries that are not marked as recovered or waiting for recovery. */
-  oldestWalkable(limit: number): readonly ListCursor[] {
-    return this.#entries.slice(0, Math.min(limit, this.walkable));
+  oldestUnmarked(limit: number): readonly ListCursor[] {
+    return this.#entries.slice(0, Math.min(limit, this.unmarkedCount));
   }
 
   /** Returns the array index of the first entry at or after a cursor. */
@@ -114,7 +114,7 @@ export class SubjectIndex {
   }
 }
 
-function listCursorOf({ sessionId, createdAtMs, indexedFrom }: Indexed): ListCursor {
+function listCursorOf({ sessionId, createdAtMs, indexedFrom }: IndexedSession): ListCursor {
   return { sessionId, createdAtMs: indexedFrom + createdAtMs };
 }
 

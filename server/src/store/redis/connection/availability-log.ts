@@ -22,7 +22,7 @@ import { isRefusal } from "./redis-error.js";
 const PULL: ScriptName = "pull_revocations";
 
 /** Transient script errors that are not logged, because a retry or a pull follows immediately. */
-const PASSING = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY"]);
+const TRANSIENT_CODES = new Set(["CLOSED", "MOVED", "NOSCRIPT", "NOTPRIMARY"]);
 
 /** Call failures that may only be symptoms of a connection error, which is then logged instead. */
 const SECONDARY_CODES = new Set(["CLOSED", "TIMEOUT", "UNKNOWN"]);
@@ -37,12 +37,12 @@ const UNSPECIFIC_CODES = new Set(["CLOSED", "UNKNOWN"]);
 const DISCONNECT_CODES = new Set(["ECONNRESET", "EPIPE"]);
 
 /** Combines the state of all Redis connections and logs each change. */
-export class LinkState {
+export class AvailabilityLog {
   readonly #report: StateReporter;
   readonly #partitions: number;
   readonly #connections: ConnectionState[] = [];
   /** The reason why a connection is down, or undefined while all are up. */
-  #downBy: string | undefined = "CLOSED";
+  #downReason: string | undefined = "CLOSED";
   /** The last error reason that any connection reported. */
   #cause = "CLOSED";
   readonly #clock: Clock;
@@ -73,8 +73,8 @@ export class LinkState {
       return;
     }
     this.#cause = reason;
-    if (this.#downBy !== undefined) {
-      this.#downBy = reason;
+    if (this.#downReason !== undefined) {
+      this.#downReason = reason;
       this.report();
     }
   }
@@ -83,15 +83,15 @@ export class LinkState {
   connectionDown(): number {
     // The driver disconnects without an error from a primary that has become a Redis replica, so
     // keep the previous reason.
-    const before = this.#downBy ?? this.#reasons() ?? "CLOSED";
-    this.#downBy = this.#cause === "CLOSED" ? before : this.#cause;
+    const before = this.#downReason ?? this.#reasons() ?? "CLOSED";
+    this.#downReason = this.#cause === "CLOSED" ? before : this.#cause;
     return this.#clock.monotonicMs();
   }
 
   /** Notes that a connection came up. */
   connectionUp(): void {
     if (this.#connections.every(({ isDown }) => !isDown)) {
-      this.#downBy = undefined;
+      this.#downReason = undefined;
       this.#cause = "CLOSED";
     }
   }
@@ -103,17 +103,20 @@ export class LinkState {
 
   /** True if a connection is down for an unknown reason, which the reconnect attempt may reveal. */
   get isDownWithoutReason(): boolean {
-    return this.#downBy === "CLOSED";
+    return this.#downReason === "CLOSED";
   }
 
   /** Logs the state if it has changed. */
   report(): void {
-    const problem = this.#downBy ?? this.#reasons();
+    const problem = this.#downReason ?? this.#reasons();
     const disconnectedAtMs = this.#takeDisconnect();
     if (problem !== undefined || disconnectedAtMs !== undefined) {
       this.#report.record(problem ?? "CLOSED", disconnectedAtMs);
     }
-    if (problem === undefined && this.#connections.every(({ isRead }) => isRead)) {
+    if (
+      problem === undefined &&
+      this.#connections.every(({ hasReadAllPartitions }) => hasReadAllPartitions)
+    ) {
       this.#cause = "CLOSED";
       this.#report.record(undefined);
     }
@@ -145,20 +148,20 @@ export class ConnectionState {
    * scripts.
    */
   readonly problems = new Map<number | string, string>();
-  readonly #state: LinkState;
+  readonly #state: AvailabilityLog;
   readonly #partitions: readonly number[];
   /** The partitions that no pull has read since the connection came up. */
-  readonly #unread: Set<number>;
+  readonly #unreadPartitions: Set<number>;
 
-  constructor(state: LinkState, partitions: number) {
+  constructor(state: AvailabilityLog, partitions: number) {
     this.#state = state;
     this.#partitions = Array.from({ length: partitions }, (_, partition) => partition);
-    this.#unread = new Set(this.#partitions);
+    this.#unreadPartitions = new Set(this.#partitions);
   }
 
   /** True if every partition has been read since the connection came up. */
-  get isRead(): boolean {
-    return this.#unread.size === 0;
+  get hasReadAllPartitions(): boolean {
+    return this.#unreadPartitions.size === 0;
   }
 
   /** Notes an error of the connection. */
@@ -172,7 +175,7 @@ export class ConnectionState {
     const atMs = this.#state.connectionDown();
     this.isDown = true;
     this.problems.clear();
-    for (const partition of this.#partitions) this.#unread.add(partition);
+    for (const partition of this.#partitions) this.#unreadPartitions.add(partition);
     // If the reason is unknown, delay the log line: the reconnect attempt will either reveal it or
     // succeed.
     if (this.#state.isDownWithoutReason && this.disconnectedAtMs === undefined)
@@ -188,20 +191,20 @@ export class ConnectionState {
 
   recordSuccess(script: ScriptName, partition: number): void {
     const key = script === PULL ? partition : script;
-    const wasUnread = script === PULL && this.#unread.delete(partition);
+    const wasUnread = script === PULL && this.#unreadPartitions.delete(partition);
     const hadProblem = this.problems.size > 0 && this.problems.delete(key);
     // A success here does not change the overall state while another connection is down.
     if ((wasUnread || hadProblem) && !this.#state.isDownWithoutReason) this.#state.report();
   }
 
-  failed(script: ScriptName, partition: number, reason: string): void {
-    if (script !== PULL && (PASSING.has(reason) || !isRefusal(reason))) {
+  recordFailure(script: ScriptName, partition: number, reason: string): void {
+    if (script !== PULL && (TRANSIENT_CODES.has(reason) || !isRefusal(reason))) {
       return;
     }
     const known = this.#state.causeOf(reason);
     if (known === "CLOSED") {
       // The connection's error event or the reconnect attempt will supply the reason.
-      this.#unread.add(partition);
+      this.#unreadPartitions.add(partition);
     } else if (!this.isDown) {
       this.problems.set(script === PULL ? partition : script, known);
       this.#state.report();

@@ -18,7 +18,7 @@ export interface Attempt {
   /** Aborts when the attempt fails or is cancelled, or when its socket closes. */
   readonly signal: AbortSignal;
   /** Closes the socket with an error, so that the driver connects again. Valid until the abort. */
-  readonly leave: (reason: Error) => void;
+  readonly reconnect: (reason: Error) => void;
 }
 
 /** The steps of a connection attempt. */
@@ -65,7 +65,7 @@ class Connector extends AbstractConnector {
     try {
       const located = await this.#route.locate?.({
         signal,
-        leave: (reason) => this.#socket?.destroy(reason),
+        reconnect: (reason) => this.#socket?.destroy(reason),
       });
       signal.throwIfAborted();
       this.stream = this.#socket = this.#route.open(located ?? this.#address);

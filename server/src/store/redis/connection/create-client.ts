@@ -44,7 +44,7 @@ export const RECONNECT_DELAY_MAX_MS = 1_000;
 
 /**
  * Creates a client for running scripts. It does not connect until `connect` is called. A command's
- * promise normally settles only when its reply arrives or the connection closes; `Outstanding`
+ * promise normally settles only when its reply arrives or the connection closes; `PendingCalls`
  * enforces the callers' shorter timeout.
  */
 export function createScriptClient(target: RedisTarget, options: ConnectionOptions): ScriptClient {
@@ -53,7 +53,7 @@ export function createScriptClient(target: RedisTarget, options: ConnectionOptio
     scripts: defineScripts(),
     // A command must count as outstanding until its reply arrives or the unresponsive connection is
     // replaced. The driver's timeout is only a last resort if neither happens.
-    settledAfterMs: 2 * SILENT_TIMEOUTS * options.commandTimeoutMs,
+    driverTimeoutMs: 2 * SILENT_TIMEOUTS * options.commandTimeoutMs,
   });
 }
 
@@ -62,7 +62,7 @@ export function createPlainClient(target: RedisTarget, options: ConnectionOption
   return createClient(target, {
     ...options,
     scripts: {},
-    settledAfterMs: options.commandTimeoutMs,
+    driverTimeoutMs: options.commandTimeoutMs,
   });
 }
 
@@ -101,8 +101,7 @@ async function isWorking(node: RedisTarget, credentials: () => RedisCredentials)
 /** The connection options plus those that depend on the client's purpose. */
 interface ClientOptions extends ConnectionOptions {
   readonly scripts: Record<string, { lua: string }>;
-  /** The driver's own command timeout, in ms. */
-  readonly settledAfterMs: number;
+  readonly driverTimeoutMs: number;
 }
 
 function sharedOptions(options: ClientOptions): Omit<RedisOptions, "replyMapping"> {
@@ -115,7 +114,7 @@ function sharedOptions(options: ClientOptions): Omit<RedisOptions, "replyMapping
     autoResendUnfulfilledCommands: false,
     enableOfflineQueue: false,
     maxRetriesPerRequest: 0,
-    commandTimeout: options.settledAfterMs,
+    commandTimeout: options.driverTimeoutMs,
     // Replace a connection that receives nothing, because it may be half-open.
     socketTimeout: SILENT_TIMEOUTS * options.commandTimeoutMs,
     connectTimeout: Math.max(CONNECT_TIMEOUT_MS, options.commandTimeoutMs),
@@ -160,7 +159,7 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
    * Requests one reconnect after READONLY. If a failover keeps the same address, the existing
    * connection still leads to the old primary, which is now a Redis replica.
    */
-  function leaveOnce(error: Error): boolean {
+  function reconnectOnReadonly(error: Error): boolean {
     const mustReconnect = !isReconnecting && error.message.startsWith("READONLY");
     isReconnecting ||= mustReconnect;
     return mustReconnect;
@@ -174,7 +173,7 @@ function createClient(target: RedisTarget, options: ClientOptions): ScriptClient
       login.applyTo(client.options);
       return reconnectDelayMs(attempt);
     },
-    reconnectOnError: leaveOnce,
+    reconnectOnError: reconnectOnReadonly,
   });
   client.on("close", () => {
     isReconnecting = false;

@@ -8,7 +8,7 @@ import { driverMessage } from "./redis-error.js";
  */
 
 /** Reason codes for errors that can only be recognized by their message. */
-const SENTENCES: readonly (readonly [part: RegExp, reason: string])[] = [
+const MESSAGE_PATTERNS: readonly (readonly [part: RegExp, reason: string])[] = [
   [/^Command timed out|^Socket timeout|^timeout$/, "TIMEOUT"],
   [/user executing the script can't|ACL failure in script/, "NOPERM"],
   [/non local key in a cluster node/, "TRYAGAIN"],
@@ -31,7 +31,7 @@ const CLIENT_CERTIFICATE_ADVICE =
   "COATCHECK_REDIS_KEY are set, and that Redis trusts that certificate";
 
 /** Explanations of the common reason codes, with the fix if there is one. */
-const MEANINGS: Readonly<Record<string, string>> = {
+const EXPLANATIONS: Readonly<Record<string, string>> = {
   ASK: "a slot of the Redis cluster is moving to another node",
   BUSY: "Redis is blocked by a long-running script. Wait for it, or stop it with SCRIPT KILL",
   CLOSED: "the connection to Redis was closed",
@@ -99,8 +99,8 @@ function findReason(error: unknown): string | undefined {
   }
   const message = driverMessage(error);
   const nested: unknown = Reflect.get(error, "lastNodeError");
-  const sentence = SENTENCES.find(([part]) => part.test(message))?.[1];
-  return findReason(nested) ?? systemCode(error) ?? sentence ?? codeIn(message);
+  const patternCode = MESSAGE_PATTERNS.find(([part]) => part.test(message))?.[1];
+  return findReason(nested) ?? systemCode(error) ?? patternCode ?? codeIn(message);
 }
 
 function systemCode(error: Error): string | undefined {
@@ -110,8 +110,8 @@ function systemCode(error: Error): string | undefined {
 }
 
 function codeIn(message: string): string | undefined {
-  const [, answered, system] = CODE.exec(message) ?? [];
-  return answered ?? system;
+  const [, redisCode, errnoCode] = CODE.exec(message) ?? [];
+  return redisCode ?? errnoCode;
 }
 
 /** True if the reason code comes from a failed TLS handshake. */
@@ -130,5 +130,5 @@ export function explainReason(reason: string): string {
   const fallback = isTlsFailure(reason)
     ? "the TLS handshake with Redis failed. Check its certificate and COATCHECK_REDIS_CA"
     : "a connection or command to Redis failed. Check the network and the Redis log";
-  return MEANINGS[reason] ?? fallback;
+  return EXPLANATIONS[reason] ?? fallback;
 }

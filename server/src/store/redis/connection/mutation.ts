@@ -25,14 +25,14 @@ interface Mutation {
 }
 
 /** Runs a script that appends to the log of its partition. */
-export async function mutate(link: ScriptRunner, mutation: Mutation): Promise<ReplyList> {
+export async function mutate(runner: ScriptRunner, mutation: Mutation): Promise<ReplyList> {
   const { script, attempt, partition, keys, command, data, privateData } = mutation;
-  const reply = await link.run(script, {
+  const reply = await runner.run(script, {
     partition,
     attempt,
-    keys: [link.keys.head(partition), ...keys],
+    keys: [runner.keys.head(partition), ...keys],
     args: [
-      ...link.logArguments,
+      ...runner.logArguments,
       JSON.stringify(Array.isArray(command) ? command : { partition, ...command }),
       ...(data === undefined ? [] : [data, ...(privateData ? [privateData] : [])]),
     ],
@@ -42,13 +42,13 @@ export async function mutate(link: ScriptRunner, mutation: Mutation): Promise<Re
 
 /** Runs a script that changes one session. */
 export async function mutateSession(
-  link: ScriptRunner,
+  runner: ScriptRunner,
   sessionId: string,
   mutation: Omit<Mutation, "partition" | "keys">,
 ): Promise<ReplyList> {
   const partition = partitionOf(sessionId);
-  const keys = [link.keys.session(partition, sessionId)];
-  return await mutate(link, { partition, keys, ...mutation });
+  const keys = [runner.keys.session(partition, sessionId)];
+  return await mutate(runner, { partition, keys, ...mutation });
 }
 
 /** Encodes the idempotency key and the digest of the arguments for a script. */
@@ -74,7 +74,11 @@ function ownerOf(tenantId: string, subject: string): string {
 /**
  * Encodes the authentication data (AAL, AMR and age) that validations check requirements against.
  */
-export function encodeChecked({ aal, amr, authenticationAgeMs }: StatedAuthentication): object {
+export function encodeAuthentication({
+  aal,
+  amr,
+  authenticationAgeMs,
+}: StatedAuthentication): object {
   return { aal, amr: JSON.stringify(amr), auth: authenticationAgeMs };
 }
 
@@ -114,7 +118,7 @@ export function encodeScope(scope: RevocationScope): object {
 }
 
 /** Creates the error for a reply status that the script's header does not document. */
-export function unexpected(script: ScriptName, status: string): Error {
+export function unexpectedStatus(script: ScriptName, status: string): Error {
   return new Error(
     `The Redis script ${script} returned the unknown status ${JSON.stringify(status)}`,
   );

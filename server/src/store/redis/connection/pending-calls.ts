@@ -13,7 +13,7 @@ import type { Clock, Timer } from "../../../base/clock.js";
  * overdue reply arrives, and new calls are rejected without being sent.
  */
 
-interface OutstandingOptions {
+interface PendingCallsOptions {
   readonly clock: Clock;
   /** The timeout for callers, in ms. */
   readonly waitMaxMs: number;
@@ -29,7 +29,7 @@ interface SentCall {
 }
 
 /** A sent call, with the state of its caller's timeout. */
-interface WaitedCall extends SentCall {
+interface TimedCall extends SentCall {
   readonly sentAtMs: number;
   /** Rejects the caller's promise. */
   readonly giveUp: (error: Error) => void;
@@ -38,13 +38,13 @@ interface WaitedCall extends SentCall {
 }
 
 /** Counts the outstanding calls of one connection and enforces their timeout. */
-export class Outstanding {
+export class PendingCalls {
   readonly #clock: Clock;
   readonly #waitMaxMs: number;
   /** The number of calls per queue that have timed out and still have no reply. */
-  readonly #late = new Map<number, number>();
+  readonly #overdueByQueue = new Map<number, number>();
   /** The calls that have not timed out, in the order in which they were sent. */
-  readonly #waited = new Yallist<WaitedCall>();
+  readonly #awaitedCalls = new Yallist<TimedCall>();
   /**
    * A single timer for the oldest call. A timer per call would cost more than the rest of this
    * class.
@@ -53,7 +53,7 @@ export class Outstanding {
   #weight = 0;
   #minLatencyMs = Infinity;
 
-  constructor({ clock, waitMaxMs }: OutstandingOptions) {
+  constructor({ clock, waitMaxMs }: PendingCallsOptions) {
     this.#clock = clock;
     this.#waitMaxMs = waitMaxMs;
   }
@@ -64,8 +64,8 @@ export class Outstanding {
   }
 
   /** True if a call in this queue has timed out and its reply has still not arrived. */
-  isSilent(queue: number): boolean {
-    return this.#late.size > 0 && this.#late.has(queue);
+  hasOverdueReply(queue: number): boolean {
+    return this.#overdueByQueue.size > 0 && this.#overdueByQueue.has(queue);
   }
 
   /**
@@ -82,12 +82,12 @@ export class Outstanding {
    * Counts a call until `reply` settles, and returns that reply. Rejects earlier if `waitMaxMs`
    * passes first.
    */
-  async watch<Reply>({ queue, weight }: SentCall, reply: Promise<Reply>): Promise<Reply> {
+  async track<Reply>({ queue, weight }: SentCall, reply: Promise<Reply>): Promise<Reply> {
     const sentAtMs = this.#clock.monotonicMs();
     this.#weight += weight;
     return await new Promise((resolve, reject) => {
-      const call = new Node<WaitedCall>({ queue, weight, sentAtMs, giveUp: reject, isLate: false });
-      this.#waited.pushNode(call);
+      const call = new Node<TimedCall>({ queue, weight, sentAtMs, giveUp: reject, isLate: false });
+      this.#awaitedCalls.pushNode(call);
       this.#arm();
       reply.then(
         (value) => {
@@ -107,12 +107,12 @@ export class Outstanding {
     });
   }
 
-  #complete(node: Node<WaitedCall>): void {
+  #complete(node: Node<TimedCall>): void {
     const call = node.value;
     this.#weight -= call.weight;
     node.list?.removeNode(node);
     if (call.isLate) this.#countLate(call.queue, -1);
-    if (this.#waited.length === 0) {
+    if (this.#awaitedCalls.length === 0) {
       this.#timer?.cancel();
       this.#timer = undefined;
     }
@@ -120,7 +120,7 @@ export class Outstanding {
 
   #arm(): void {
     if (this.#timer !== undefined) return;
-    const [first] = this.#waited;
+    const [first] = this.#awaitedCalls;
     if (first === undefined) return;
     const leftMs = first.sentAtMs + this.#waitMaxMs - this.#clock.monotonicMs();
     this.#timer = this.#clock.setTimer(Math.max(0, leftMs), () => {
@@ -137,10 +137,10 @@ export class Outstanding {
 
   /** Times out the calls that were sent at or before `latestMs`. */
   #giveUp(latestMs: number): void {
-    while (this.#waited.head !== undefined) {
-      const call = this.#waited.head.value;
+    while (this.#awaitedCalls.head !== undefined) {
+      const call = this.#awaitedCalls.head.value;
       if (call.sentAtMs > latestMs) return;
-      this.#waited.removeNode(this.#waited.head);
+      this.#awaitedCalls.removeNode(this.#awaitedCalls.head);
       call.isLate = true;
       this.#countLate(call.queue, 1);
       // Use the driver's own timeout message, which redis-error.ts and failure-reason.ts recognize.
@@ -149,8 +149,8 @@ export class Outstanding {
   }
 
   #countLate(queue: number, change: number): void {
-    const late = (this.#late.get(queue) ?? 0) + change;
-    if (late === 0) this.#late.delete(queue);
-    else this.#late.set(queue, late);
+    const late = (this.#overdueByQueue.get(queue) ?? 0) + change;
+    if (late === 0) this.#overdueByQueue.delete(queue);
+    else this.#overdueByQueue.set(queue, late);
   }
 }

@@ -14,28 +14,30 @@ const AGREED_WAIT_MS = 3_000;
 export const DISAGREEMENT_WAIT_MS = 15_000;
 
 /** A primary, as a Sentinel names it. */
-export interface NamedPrimary {
+export interface ReportedPrimary {
   readonly address: Address;
   /** The configuration epoch, which grows with each failover. NaN if the ACL hides it. */
   readonly epoch: number;
 }
 
 /** The latest reply of one Sentinel. */
-interface Vote extends NamedPrimary {
+interface Vote extends ReportedPrimary {
   /** True if the Sentinel is in the URL. Others may be duplicates, so they form no majority. */
   readonly isListed: boolean;
 }
 
 /** The most likely primary. */
-export interface Choice extends NamedPrimary {
-  /** True if a majority or a higher epoch supports it. Only then may it replace a working primary. */
+export interface Choice extends ReportedPrimary {
+  /**
+   * True if a majority or a higher epoch supports it. Only then may it replace a working primary.
+   */
   readonly isElected: boolean;
   /** The time to wait for a better choice before a connection uses this one, in ms. */
   readonly waitMs: number;
 }
 
 /** A node, with the highest epoch and the votes that it received. */
-interface Candidate extends NamedPrimary {
+interface Candidate extends ReportedPrimary {
   readonly votes: number;
 }
 
@@ -46,7 +48,7 @@ interface Candidate extends NamedPrimary {
 export function choosePrimary(
   votes: readonly Vote[],
   listed: number,
-  current: NamedPrimary | undefined,
+  current: ReportedPrimary | undefined,
 ): Choice | undefined {
   const listedVotes = votes.filter(({ isListed }) => isListed);
   const inUrl = rank(listedVotes, current);
@@ -71,16 +73,16 @@ export function choosePrimary(
  * Groups the votes by node, with the most likely primary first. The current primary loses a tie,
  * because a tie matters only if that node does not work.
  */
-function rank(votes: readonly Vote[], current: NamedPrimary | undefined): readonly Candidate[] {
+function rank(votes: readonly Vote[], current: ReportedPrimary | undefined): readonly Candidate[] {
   const candidates = votes
     .filter((vote, index) => votes.findIndex((other) => isSameNode(vote, other)) === index)
     .map((vote): Candidate => {
-      const own = votes.filter((other) => isSameNode(vote, other));
-      const epochs = own.map(({ epoch }) => epoch).filter(Number.isFinite);
+      const nodeVotes = votes.filter((other) => isSameNode(vote, other));
+      const epochs = nodeVotes.map(({ epoch }) => epoch).filter(Number.isFinite);
       return {
         address: vote.address,
         epoch: epochs.length === 0 ? NaN : Math.max(...epochs),
-        votes: own.length,
+        votes: nodeVotes.length,
       };
     });
   return candidates.sort((a, b) => {

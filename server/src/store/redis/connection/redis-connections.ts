@@ -2,13 +2,13 @@ import { systemClock, waitWithDeadline } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import type { StoreHealth } from "../../store-metrics.js";
 import { preloadScripts, type ScriptClient } from "../scripts/script-loader.js";
-import type { ConnectionState, LinkState } from "./availability-log.js";
+import type { ConnectionState, AvailabilityLog } from "./availability-log.js";
 import { type ConnectionOptions, createScriptClient } from "./create-client.js";
 import { DatabaseError } from "./database.js";
 import { failureReason } from "./failure-reason.js";
 import { DISAGREEMENT_WAIT_MS } from "./primary-choice.js";
 import type { RedisTarget } from "./redis-url.js";
-import { type LinkOptions, ScriptRunner } from "./script-runner.js";
+import { type ScriptRunnerOptions, ScriptRunner } from "./script-runner.js";
 import { CONNECT_TIMEOUT_MS } from "./socket.js";
 
 /*
@@ -25,13 +25,13 @@ import { CONNECT_TIMEOUT_MS } from "./socket.js";
 
 /** The options of both connections. */
 interface RedisConnectionsOptions extends Omit<
-  LinkOptions,
+  ScriptRunnerOptions,
   "client" | "state" | "waitMaxMs" | "isOpenElsewhere"
 > {
   readonly target: RedisTarget;
   readonly connection: Omit<ConnectionOptions, "name">;
   /** Receives the outcome of every connection attempt and script, for logging. */
-  readonly states: LinkState;
+  readonly states: AvailabilityLog;
   /** Called whenever a connection becomes ready, including after a reconnect. */
   readonly onReady: () => void;
   /** Called when the nodes or primaries of a cluster may have changed. */
@@ -54,8 +54,10 @@ export class RedisConnections {
   constructor(options: RedisConnectionsOptions) {
     this.client = this.#open("calls", options);
     const client = this.#open("revocations", options);
-    this.calls = makeLink(this.client, options, (partition) => this.revocations.isOpen(partition));
-    this.revocations = makeLink(client, options, (partition) => this.calls.isOpen(partition));
+    this.calls = createRunner(this.client, options, (partition) =>
+      this.revocations.isOpen(partition),
+    );
+    this.revocations = createRunner(client, options, (partition) => this.calls.isOpen(partition));
     this.#clients = [this.client, client];
     // The checks at startup need a connection, so wait for Sentinels that are slow or disagree.
     const lookupMs =
@@ -95,16 +97,16 @@ export class RedisConnections {
    * Returns the combined state of both connections. A partition counts as open only if it is open
    * on both.
    */
-  condition(): Pick<StoreHealth, "isConnected" | "openPartitions" | "outstanding" | "disconnects"> {
-    const links = [this.calls, this.revocations];
+  health(): Pick<StoreHealth, "isConnected" | "openPartitions" | "outstanding" | "disconnects"> {
+    const runners = [this.calls, this.revocations];
     const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
     return {
-      isConnected: links.every(({ isConnected }) => isConnected),
+      isConnected: runners.every(({ isConnected }) => isConnected),
       openPartitions: partitions.filter((partition) =>
-        links.every((link) => link.isOpen(partition)),
+        runners.every((runner) => runner.isOpen(partition)),
       ).length,
-      outstanding: links.reduce((sum, { outstanding }) => sum + outstanding.weight, 0),
-      disconnects: links.reduce((sum, { disconnects: breaks }) => sum + breaks, 0),
+      outstanding: runners.reduce((sum, { outstanding }) => sum + outstanding.weight, 0),
+      disconnects: runners.reduce((sum, { disconnects }) => sum + disconnects, 0),
     };
   }
 
@@ -144,10 +146,10 @@ export class RedisConnections {
   }
 }
 
-function makeLink(
+function createRunner(
   client: ScriptClient,
   options: RedisConnectionsOptions,
-  isOpenElsewhere: LinkOptions["isOpenElsewhere"],
+  isOpenElsewhere: ScriptRunnerOptions["isOpenElsewhere"],
 ): ScriptRunner {
   const state = options.states.addConnection();
   trackState(client, state);

@@ -69,7 +69,7 @@ const REFUSALS = new Set([
 const NEVER_SENT = ["enableOfflineQueue", "offline queue", "Failed to refresh slots cache"];
 
 /** The prefix that the driver adds to cluster errors, because redirections are turned off. */
-const NOT_FOLLOWED = "Too many Cluster redirections. Last error: ";
+const REDIRECTION_PREFIX = "Too many Cluster redirections. Last error: ";
 
 /** Returns the code (the first word) of a Redis error reply, or undefined for any other error. */
 export function replyCode(error: unknown): string | undefined {
@@ -77,8 +77,8 @@ export function replyCode(error: unknown): string | undefined {
     return undefined;
   }
   const { message } = error;
-  if (message.startsWith(NOT_FOLLOWED)) {
-    const reply = /^ReplyError: (.*)/s.exec(message.slice(NOT_FOLLOWED.length));
+  if (message.startsWith(REDIRECTION_PREFIX)) {
+    const reply = /^ReplyError: (.*)/s.exec(message.slice(REDIRECTION_PREFIX.length));
     return reply === null ? undefined : codeOf(reply[1] ?? "");
   }
   return error.name === "ReplyError" ? codeOf(message) : undefined;
@@ -104,7 +104,7 @@ export function isForbidden(error: unknown): boolean {
 /** Returns an error's message without the prefixes that the driver adds. */
 export function driverMessage(error: unknown): string {
   return error instanceof Error
-    ? error.message.replace(NOT_FOLLOWED, "").replace(/^(?:Reply)?Error: /, "")
+    ? error.message.replace(REDIRECTION_PREFIX, "").replace(/^(?:Reply)?Error: /, "")
     : "";
 }
 
@@ -130,11 +130,11 @@ export function isRefusal(code: string | undefined): boolean {
 }
 
 /** The codes that indicate that a partition's primary or data may have changed. */
-const CHANGES = new Set(["CLOSED", "DEPOSED", "MOVED", "NOTPRIMARY", "READONLY"]);
+const PRIMARY_CHANGE_CODES = new Set(["CLOSED", "DEPOSED", "MOVED", "NOTPRIMARY", "READONLY"]);
 
 /** True if the code indicates that the partition's primary or data may have changed. */
 export function isChangeOfPrimary(code: string | undefined): boolean {
-  return code !== undefined && CHANGES.has(code);
+  return code !== undefined && PRIMARY_CHANGE_CODES.has(code);
 }
 
 /**
@@ -171,17 +171,17 @@ export function toStoreError(attempt: string, error: unknown): Error {
     );
   }
   return NEVER_SENT.some((part) => message.includes(part))
-    ? notReady(attempt)
+    ? notConnectedError(attempt)
     : new StoreUnavailableError(`Cannot ${attempt}: the connection to Redis broke`, "unknown");
 }
 
 /** Creates the error for a call that was not sent because there is no connection. */
-export function notReady(attempt: string): StoreUnavailableError {
+export function notConnectedError(attempt: string): StoreUnavailableError {
   return new StoreUnavailableError(`Cannot ${attempt}: there is no connection to Redis`, "no");
 }
 
 /** Creates the error for a call that was not sent because an earlier reply is overdue. */
-export function silent(attempt: string): StoreUnavailableError {
+export function replyOverdueError(attempt: string): StoreUnavailableError {
   return new StoreUnavailableError(
     `Cannot ${attempt}: Redis has not replied to an earlier request within ` +
       "store_wait_max; this request was not sent",

@@ -61,7 +61,7 @@ const NO_PARTITION = "-";
 interface ReplicaRequirement {
   readonly replicas: number;
   /** The longest time for which a replaced primary's replies are still trusted, in ms. */
-  readonly replacedForMs: number;
+  readonly stalePrimaryWindowMs: number;
 }
 
 /**
@@ -73,7 +73,9 @@ export function readRequirement(
 ): ReplicaRequirement | undefined {
   const replicas = Number(config.get("min-replicas-to-write") ?? 0);
   const lagMs = 1_000 * Number(config.get("min-replicas-max-lag") ?? 0);
-  return replicas > 0 && lagMs > 0 ? { replicas, replacedForMs: lagMs + RENEWAL_MS } : undefined;
+  return replicas > 0 && lagMs > 0
+    ? { replicas, stalePrimaryWindowMs: lagMs + RENEWAL_MS }
+    : undefined;
 }
 
 /** Returns the requirement of a declaration, or undefined if it permits no Redis replicas. */
@@ -82,7 +84,9 @@ export function declaredRequirement({
   permitted,
 }: ReplicaDeclaration): ReplicaRequirement | undefined {
   const { required, maxLagMs } = declared;
-  return permitted > 0 ? { replicas: required, replacedForMs: maxLagMs + RENEWAL_MS } : undefined;
+  return permitted > 0
+    ? { replicas: required, stalePrimaryWindowMs: maxLagMs + RENEWAL_MS }
+    : undefined;
 }
 
 function stricter(
@@ -92,7 +96,7 @@ function stricter(
   if (one === undefined || other === undefined) return one ?? other;
   return {
     replicas: Math.max(one.replicas, other.replicas),
-    replacedForMs: Math.min(one.replacedForMs, other.replacedForMs),
+    stalePrimaryWindowMs: Math.min(one.stalePrimaryWindowMs, other.stalePrimaryWindowMs),
   };
 }
 
@@ -117,15 +121,15 @@ export class ReplicaProofs {
   }
 
   /** True if the partition has a valid proof, so a reply that arrives now can be trusted. */
-  hold(partition: number): boolean {
+  isProven(partition: number): boolean {
     if (this.#options.declaration?.declared.isDurable === true) return true;
     const proof = this.#proofs.get(this.#options.client.isCluster ? partition : 0);
     return proof !== undefined && systemClock.monotonicMs() <= proof.untilMs;
   }
 
   /**
-   * Renews the proof now. Rejects with `UnverifiedPrimaryError` if that fails, because the primary may have
-   * been replaced.
+   * Renews the proof now. Rejects with `UnverifiedPrimaryError` if that fails, because the primary
+   * may have been replaced.
    */
   async renew({ partition, attempt }: { partition: number; attempt: string }): Promise<void> {
     const { client, timeoutMs } = this.#options;
@@ -135,7 +139,7 @@ export class ReplicaProofs {
     await waitWithDeadline(systemClock.monotonicMs() + timeoutMs, proof.renew(timeoutMs)).catch(
       ignore,
     );
-    if (!this.hold(partition)) {
+    if (!this.isProven(partition)) {
       throw new UnverifiedPrimaryError(
         attempt,
         proof.requirement === undefined ? "TIMEOUT" : "NOREPLICAS",
@@ -151,7 +155,7 @@ export class ReplicaProofs {
 }
 
 /** The primary's replication offset as one probe read it, with the probe's send time. */
-interface Mark {
+interface OffsetSample {
   readonly sentAtMs: number;
   readonly replicationId: string | undefined;
   readonly offset: number;
@@ -171,7 +175,7 @@ class ReplicaProof {
   readonly #partition: number;
   /** The number of Redis replicas that the latest probe required. */
   #required = 1;
-  #marks: readonly Mark[] = [];
+  #samples: readonly OffsetSample[] = [];
   #renewing: Promise<void> | undefined;
   #timer: Timer | undefined;
   #hasStopped = false;
@@ -255,25 +259,25 @@ class ReplicaProof {
       this.untilMs = Infinity;
       return;
     }
-    const { replacedForMs } = this.requirement;
+    const { stalePrimaryWindowMs } = this.requirement;
     const replicas = Math.max(this.requirement.replicas, this.#declaration?.requiredFor(info) ?? 0);
     this.#required = replicas;
     const replicationId = /^master_replid:(\w+)/m.exec(info)?.[1];
     const offsets = [...info.matchAll(/state=online,offset=(\d+)/g)]
       .map(([, offset]) => Number(offset))
       .sort((one, other) => other - one)[replicas - 1];
-    const proven = this.#marks
-      .filter((mark) => mark.replicationId === replicationId && mark.offset < (offsets ?? 0))
+    const proven = this.#samples
+      .filter((sample) => sample.replicationId === replicationId && sample.offset < (offsets ?? 0))
       .at(-1);
     // A single node whose temporary replica is not attached has nothing to prove.
     const provenAtMs = replicas === 0 ? sentAtMs : proven?.sentAtMs;
     if (this.untilMs === Infinity) this.untilMs = -Infinity;
     if (provenAtMs !== undefined) {
-      this.untilMs = provenAtMs + replacedForMs * (1 - CLOCK_RATE_ERROR);
+      this.untilMs = provenAtMs + stalePrimaryWindowMs * (1 - CLOCK_RATE_ERROR);
     }
     const offset = Number(/^master_repl_offset:(\d+)/m.exec(info)?.[1] ?? Infinity);
-    this.#marks = [
-      ...this.#marks.filter((mark) => sentAtMs - mark.sentAtMs < replacedForMs),
+    this.#samples = [
+      ...this.#samples.filter((sample) => sentAtMs - sample.sentAtMs < stalePrimaryWindowMs),
       { sentAtMs, replicationId, offset },
     ];
   }

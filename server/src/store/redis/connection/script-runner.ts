@@ -16,15 +16,15 @@ import {
 import type { ConnectionState } from "./availability-log.js";
 import { ClusterMoves } from "./cluster-moves.js";
 import { failureReason } from "./failure-reason.js";
-import { Outstanding } from "./pending-calls.js";
+import { PendingCalls } from "./pending-calls.js";
 import {
   HistoryChangedError,
   isChangeOfPrimary,
   isRefusal,
   isRetried,
-  notReady,
+  notConnectedError,
   replyCode,
-  silent,
+  replyOverdueError,
   toStoreError,
   withNothingApplied,
 } from "./redis-error.js";
@@ -60,7 +60,7 @@ const OPEN_ATTEMPTS_MAX = 3;
 const RECONNECT_INTERVAL_MS = 2_000;
 
 /** The scripts that open a partition, and therefore must not wait for it to be open. */
-const OPENING: ReadonlySet<ScriptName> = new Set([
+const OPENING_SCRIPTS: ReadonlySet<ScriptName> = new Set([
   "pull_revocations",
   "reassert_events",
   "reassert_imports",
@@ -70,7 +70,7 @@ const OPENING: ReadonlySet<ScriptName> = new Set([
 /** Returns a fallback reply for a Redis error code, or undefined if there is no fallback. */
 type Fallback = (code: string) => Promise<Reply> | undefined;
 
-export interface LinkOptions {
+export interface ScriptRunnerOptions {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
   readonly logRetention: number;
@@ -93,7 +93,7 @@ export interface LinkOptions {
   readonly onDenied: () => void;
 }
 
-export interface LinkCall extends ScriptCall {
+export interface PartitionCall extends ScriptCall {
   readonly partition: number;
   /** The action for error messages, such as "validate a token". */
   readonly attempt: string;
@@ -117,34 +117,34 @@ export class ScriptRunner {
   readonly state: PartitionState;
   readonly #client: ScriptClient;
   /**
-   * For each partition, the value of `state.closings` when a pull last opened it on this
+   * For each partition, the value of `state.closeCount` when a pull last opened it on this
    * connection.
    */
   readonly #openedAfter: (number | undefined)[] = [];
   readonly #opening = new Map<number, Promise<void>>();
   #openPartition: ((partition: number) => Promise<void>) | undefined;
-  #hold: ((partition: number) => Promise<void> | undefined) | undefined;
-  readonly #meter: LinkOptions["meter"];
-  readonly #state: ConnectionState;
-  readonly #moves: ClusterMoves;
-  readonly #outstanding: Outstanding;
+  #gate: ((partition: number) => Promise<void> | undefined) | undefined;
+  readonly #meter: ScriptRunnerOptions["meter"];
+  readonly #connectionState: ConnectionState;
+  readonly #clusterMoves: ClusterMoves;
+  readonly #outstanding: PendingCalls;
   readonly #proofs: ReplicaProofs;
-  readonly #onDenied: LinkOptions["onDenied"];
-  readonly #isOpenElsewhere: LinkOptions["isOpenElsewhere"];
-  #leftAtMs = -Infinity;
+  readonly #onDenied: ScriptRunnerOptions["onDenied"];
+  readonly #isOpenElsewhere: ScriptRunnerOptions["isOpenElsewhere"];
+  #reconnectedAtMs = -Infinity;
   #corked: { uncork(): void } | undefined;
   #disconnects = 0;
 
-  constructor(options: LinkOptions) {
+  constructor(options: ScriptRunnerOptions) {
     const { client, keys, logRetention, pubSub, waitMaxMs } = options;
     this.keys = keys;
     this.#client = client;
     this.#meter = options.meter;
-    this.#state = options.state;
+    this.#connectionState = options.state;
     this.#onDenied = options.onDenied;
     this.#isOpenElsewhere = options.isOpenElsewhere;
-    this.#moves = new ClusterMoves({ client, clock: systemClock });
-    this.#outstanding = new Outstanding({ clock: systemClock, waitMaxMs });
+    this.#clusterMoves = new ClusterMoves({ client, clock: systemClock });
+    this.#outstanding = new PendingCalls({ clock: systemClock, waitMaxMs });
     this.#proofs = new ReplicaProofs({
       client,
       keys,
@@ -164,7 +164,7 @@ export class ScriptRunner {
   }
 
   /** The calls that have been sent and have no reply yet. */
-  get outstanding(): Pick<Outstanding, "weight" | "takeMinLatencyMs"> {
+  get outstanding(): Pick<PendingCalls, "weight" | "takeMinLatencyMs"> {
     return this.#outstanding;
   }
 
@@ -178,13 +178,13 @@ export class ScriptRunner {
   }
 
   /** Sets the function that opens a partition by pulling its log. */
-  openWith(openPartition: (partition: number) => Promise<void>): void {
+  setOpener(openPartition: (partition: number) => Promise<void>): void {
     this.#openPartition = openPartition;
   }
 
   /** Sets the function that can delay a call. It returns undefined if the call may run now. */
-  holdWith(hold: (partition: number) => Promise<void> | undefined): void {
-    this.#hold = hold;
+  setGate(gate: (partition: number) => Promise<void> | undefined): void {
+    this.#gate = gate;
   }
 
   /** Returns the command fields that make a script write an audit entry. */
@@ -205,7 +205,7 @@ export class ScriptRunner {
   /** True if calls in the partition can run without a pull first. */
   isOpen(partition: number): boolean {
     const opened = this.#openedAfter[partition];
-    return opened !== undefined && opened === this.state.closings(partition);
+    return opened !== undefined && opened === this.state.closeCount(partition);
   }
 
   /**
@@ -213,19 +213,19 @@ export class ScriptRunner {
    * immediately.
    */
   isServing(partition: number): boolean {
-    return this.isConnected && this.isOpen(partition) && !this.#isSilent(partition);
+    return this.isConnected && this.isOpen(partition) && !this.#hasOverdueReply(partition);
   }
 
   /**
    * Runs a script, after opening its partition if necessary. Rejects with a store error. If Redis
    * replies with an error, `onRefusal` may supply a fallback reply.
    */
-  async run(name: ScriptName, call: LinkCall, onRefusal?: Fallback): Promise<Reply> {
+  async run(name: ScriptName, call: PartitionCall, onRefusal?: Fallback): Promise<Reply> {
     if (activeTraces().length > 0) {
       return await traceScript(name, call, () => this.run(name, call, onRefusal));
     }
-    const held = this.#hold?.(call.partition);
-    if (held !== undefined) await held;
+    const gateWait = this.#gate?.(call.partition);
+    if (gateWait !== undefined) await gateWait;
     for (let attempt = 1; ; attempt += 1) {
       // Loop, because the partition may have been closed again before this call resumes.
       while (!this.isOpen(call.partition)) await this.ready(call.partition);
@@ -240,36 +240,36 @@ export class ScriptRunner {
   /**
    * Runs a script without waiting for its partition to be open, as the scripts that open it must.
    */
-  async send(name: ScriptName, call: LinkCall, onRefusal?: Fallback): Promise<Reply> {
+  async send(name: ScriptName, call: PartitionCall, onRefusal?: Fallback): Promise<Reply> {
     if (this.#client.status !== "ready") {
-      this.#state.failed(name, call.partition, "CLOSED");
-      throw notReady(call.attempt);
+      this.#connectionState.recordFailure(name, call.partition, "CLOSED");
+      throw notConnectedError(call.attempt);
     }
-    if (this.#isSilent(call.partition)) {
-      this.#state.failed(name, call.partition, "TIMEOUT");
-      throw silent(call.attempt);
+    if (this.#hasOverdueReply(call.partition)) {
+      this.#connectionState.recordFailure(name, call.partition, "TIMEOUT");
+      throw replyOverdueError(call.attempt);
     }
     const startedAtMs = this.#meter?.clock.monotonicMs() ?? 0;
     try {
       this.#cork();
       const envelope = await this.#callUntilServed(name, call);
-      const reply = this.state.open(call.partition, envelope);
-      if (!this.#proofs.hold(call.partition)) await this.#proofs.renew(call);
+      const reply = this.state.unwrapReply(call.partition, envelope);
+      if (!this.#proofs.isProven(call.partition)) await this.#proofs.renew(call);
       this.#measure(name, "ok", startedAtMs);
-      this.#state.recordSuccess(name, call.partition);
+      this.#connectionState.recordSuccess(name, call.partition);
       // A caller learns of an event only once the journal has it (F-23).
-      if (hasEvents(envelope) && !OPENING.has(name)) await this.state.saved?.();
+      if (hasEvents(envelope) && !OPENING_SCRIPTS.has(name)) await this.state.journalFlushed?.();
       return reply;
     } catch (error) {
       const code = replyCode(error);
       const reason = failureReason(error);
-      this.#state.failed(name, call.partition, reason);
+      this.#connectionState.recordFailure(name, call.partition, reason);
       if (reason === "NOPERM") this.#onDenied();
       this.#measure(name, isRefusal(code) ? "refused" : "unknown", startedAtMs);
       if (isChangeOfPrimary(code)) {
         this.#close(call.partition);
       }
-      if (code === "DEPOSED" && this.#isOpenElsewhere(call.partition)) this.#leave();
+      if (code === "DEPOSED" && this.#isOpenElsewhere(call.partition)) this.#reconnect();
       const fallback = code === undefined ? undefined : onRefusal?.(code);
       if (fallback !== undefined) return await fallback;
       throw toStoreError(call.attempt, error);
@@ -277,15 +277,15 @@ export class ScriptRunner {
   }
 
   /** Calls a script, and retries it while its cluster slot is moving. */
-  async #callUntilServed(name: ScriptName, call: LinkCall): Promise<Reply> {
-    const endsAtMs = this.#moves.endsAtMs();
+  async #callUntilServed(name: ScriptName, call: PartitionCall): Promise<Reply> {
+    const endsAtMs = this.#clusterMoves.endsAtMs();
     for (;;) {
       // Rebuild the arguments for each attempt, because other replies may have advanced the time or
       // revision.
-      const args = [...call.args, ...this.state.arguments(call.partition)];
+      const args = [...call.args, ...this.state.scriptArguments(call.partition)];
       const reply = callScript(this.#client, name, { keys: call.keys, args });
       try {
-        return await this.#outstanding.watch(
+        return await this.#outstanding.track(
           { queue: this.#queueOf(call.partition), weight: call.weight ?? 1 },
           reply,
         );
@@ -294,17 +294,17 @@ export class ScriptRunner {
         // The reply may still arrive after a timeout. Record its revision and events, although the
         // caller has given up.
         if (code === undefined) this.#recordLateReply(call.partition, reply).catch(() => undefined);
-        if (!isRetried(call, code) || !(await this.#moves.next(code, endsAtMs))) throw error;
+        if (!isRetried(call, code) || !(await this.#clusterMoves.next(code, endsAtMs))) throw error;
         if (code === "MOVED") this.#close(call.partition);
         // The log on the slot's new node must be verified first, even if another call detected the
         // move.
-        if (!OPENING.has(name)) await this.ready(call.partition);
+        if (!OPENING_SCRIPTS.has(name)) await this.ready(call.partition);
       }
     }
   }
 
   async #recordLateReply(partition: number, reply: Promise<Reply>): Promise<void> {
-    this.state.open(partition, await reply);
+    this.state.unwrapReply(partition, await reply);
   }
 
   /** Waits until the partition is open. Concurrent callers share one pull. */
@@ -333,10 +333,10 @@ export class ScriptRunner {
   async #openNow(partition: number): Promise<void> {
     for (let attempt = 0; attempt < OPEN_ATTEMPTS_MAX; attempt += 1) {
       const disconnects = this.#disconnects;
-      const closings = this.state.closings(partition);
+      const closeCount = this.state.closeCount(partition);
       await this.#openPartition?.(partition);
-      if (disconnects === this.#disconnects && closings === this.state.closings(partition)) {
-        this.#openedAfter[partition] = closings;
+      if (disconnects === this.#disconnects && closeCount === this.state.closeCount(partition)) {
+        this.#openedAfter[partition] = closeCount;
         return;
       }
     }
@@ -364,10 +364,10 @@ export class ScriptRunner {
    * the other connection shows that the address now leads to its successor. A cluster client
    * refreshes its slot map instead.
    */
-  #leave(): void {
+  #reconnect(): void {
     const nowMs = systemClock.monotonicMs();
-    if (this.#client.isCluster || nowMs - this.#leftAtMs < RECONNECT_INTERVAL_MS) return;
-    this.#leftAtMs = nowMs;
+    if (this.#client.isCluster || nowMs - this.#reconnectedAtMs < RECONNECT_INTERVAL_MS) return;
+    this.#reconnectedAtMs = nowMs;
     this.#client.disconnect(true);
   }
 
@@ -379,8 +379,8 @@ export class ScriptRunner {
     return this.#client.isCluster ? partition : 0;
   }
 
-  #isSilent(partition: number): boolean {
-    return this.#outstanding.isSilent(this.#queueOf(partition));
+  #hasOverdueReply(partition: number): boolean {
+    return this.#outstanding.hasOverdueReply(this.#queueOf(partition));
   }
 
   /**

@@ -3,7 +3,7 @@ import { Redis } from "ioredis";
 import { systemClock } from "../../../base/clock.js";
 import { connectorTo } from "./connector.js";
 import { failureReason, isTlsFailure } from "./failure-reason.js";
-import type { NamedPrimary } from "./primary-choice.js";
+import type { ReportedPrimary } from "./primary-choice.js";
 import type { Address } from "./redis-url.js";
 import { CONNECT_TIMEOUT_MS, type OpenSocket } from "./socket.js";
 
@@ -38,7 +38,7 @@ export interface SentinelOptions {
 export class SentinelConnection {
   readonly address: Address;
   /** The primary in the latest reply. Undefined before the first reply, and after a failure. */
-  named: NamedPrimary | undefined;
+  reportedPrimary: ReportedPrimary | undefined;
   /** The reason code if the latest poll failed. */
   failure: string | undefined;
   readonly #options: SentinelOptions;
@@ -70,15 +70,15 @@ export class SentinelConnection {
     });
   }
 
-  /** Updates `named` and `failure`, unless a poll is in progress or has just failed. */
+  /** Updates `reportedPrimary` and `failure`, unless a poll is in progress or has just failed. */
   async poll(): Promise<void> {
     if (systemClock.monotonicMs() < this.#dueAtMs) return;
     this.#dueAtMs = Infinity;
     try {
-      this.named = await this.#request(() => this.#readPrimary());
-      this.failure = this.named === undefined ? "NO_PRIMARY" : undefined;
+      this.reportedPrimary = await this.#request(() => this.#readPrimary());
+      this.failure = this.reportedPrimary === undefined ? "NO_PRIMARY" : undefined;
     } catch (error) {
-      this.named = undefined;
+      this.reportedPrimary = undefined;
       this.failure = reasonOf(this.#socketError ?? error);
     }
     this.#dueAtMs = this.failure === undefined ? -Infinity : systemClock.monotonicMs() + RETRY_MS;
@@ -97,15 +97,15 @@ export class SentinelConnection {
   /** Disconnects, and discards the latest reply. */
   close(): void {
     this.#client.disconnect();
-    this.named = undefined;
+    this.reportedPrimary = undefined;
   }
 
   /**
    * Reads the address and, if permitted, its epoch. SENTINEL MASTER alone is not enough, because it
-   * pairs the new epoch with the old address until a failover has ended. The epoch is read first, so
-   * that it is never newer than the address.
+   * pairs the new epoch with the old address until a failover has ended. The epoch is read first,
+   * so that it is never newer than the address.
    */
-  async #readPrimary(): Promise<NamedPrimary | undefined> {
+  async #readPrimary(): Promise<ReportedPrimary | undefined> {
     const [fields, reply] = await Promise.all([
       this.#mayReadEpoch ? this.#call("master").catch(() => undefined) : undefined,
       this.#call("get-master-addr-by-name"),

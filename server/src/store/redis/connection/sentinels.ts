@@ -1,7 +1,7 @@
 import { systemClock, waitWithDeadline } from "../../../base/clock.js";
 import type { Attempt } from "./connector.js";
 import { passwordsOf, type RedisCredentials } from "./login.js";
-import { type Choice, choosePrimary, isSameNode, type NamedPrimary } from "./primary-choice.js";
+import { type Choice, choosePrimary, isSameNode, type ReportedPrimary } from "./primary-choice.js";
 import type { Address, RedisTarget } from "./redis-url.js";
 import { SentinelConnection, SentinelError, type SentinelOptions } from "./sentinel-connection.js";
 import { socketOpener } from "./socket.js";
@@ -64,8 +64,11 @@ export class Sentinels {
   /** The Sentinels that are not in the URL. They are polled only if the others elect no primary. */
   #peers: readonly Address[] = [];
   #watch: Watch | undefined;
-  #primary: NamedPrimary | undefined;
-  /** Since when the Sentinels have preferred another node, and the primary has not been seen to work. */
+  #primary: ReportedPrimary | undefined;
+  /**
+   * Since when the Sentinels have preferred another node, and the primary has not been seen to
+   * work.
+   */
   #unconfirmedAtMs: number | undefined;
   /** How many primaries have been adopted after a wait since the last election. */
   #guesses = 0;
@@ -125,29 +128,32 @@ export class Sentinels {
       const polled: readonly SentinelConnection[] = isElected ? listed : [...listed, ...peers];
       const polls = Promise.all(polled.map((sentinel) => sentinel.poll()));
       await waitWithDeadline(systemClock.monotonicMs() + POLL_MS, polls.then(ignore));
-      const votes = polled.flatMap(({ named }, index) =>
-        named === undefined ? [] : { ...named, isListed: index < listed.length },
+      const votes = polled.flatMap(({ reportedPrimary }, index) =>
+        reportedPrimary === undefined
+          ? []
+          : { ...reportedPrimary, isListed: index < listed.length },
       );
       const choice = choosePrimary(votes, listed.length, this.#primary);
       isElected = choice?.isElected === true;
       // Without an election, every Sentinel gets the time to reply or to fail.
       const isPending = [...listed, ...peers].some(
-        (each) => (each.named ?? each.failure) === undefined,
+        (each) => (each.reportedPrimary ?? each.failure) === undefined,
       );
       if (!isElected && isPending) continue;
 
       const hasMoved = await this.#applyChoice(choice, signal);
       watch.outcome = choice === undefined ? failureOf(listed) : this.#primary?.address;
       for (const [attempt, resolve] of watch.attempts) {
-        if (hasMoved) attempt.leave(new SentinelError("FAILOVER"));
+        if (hasMoved) attempt.reconnect(new SentinelError("FAILOVER"));
         if (watch.outcome !== undefined) resolve(watch.outcome);
       }
-      const informed = polled.find(
-        ({ named }) => named !== undefined && isSameNode(named, this.#primary),
+      const agreeingSentinel = polled.find(
+        ({ reportedPrimary }) =>
+          reportedPrimary !== undefined && isSameNode(reportedPrimary, this.#primary),
       );
-      if (informed !== undefined && (hasMoved || !hasDiscovered)) {
+      if (agreeingSentinel !== undefined && (hasMoved || !hasDiscovered)) {
         hasDiscovered = true;
-        this.#discover(informed).catch(ignore);
+        this.#discover(agreeingSentinel).catch(ignore);
       }
     }
   }
@@ -206,7 +212,9 @@ export class Sentinels {
   }
 }
 
-/** Returns the error of a failed lookup. It prefers a Sentinel that replied to an unreachable one. */
+/**
+ * Returns the error of a failed lookup. It prefers a Sentinel that replied to an unreachable one.
+ */
 function failureOf(listed: readonly SentinelConnection[]): SentinelError {
   const reason = listed.find(({ failure }) => failure !== "NO_SENTINEL")?.failure;
   return new SentinelError(reason ?? "NO_SENTINEL");

@@ -49,8 +49,8 @@ function codeOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
   const nested: unknown = Reflect.get(error, "lastNodeError");
   const code: unknown = Reflect.get(error, "code");
-  const answered = /^[A-Z]{4,}/.exec(error.message)?.[0];
-  return answered ?? (typeof code === "string" ? `(${code})` : codeOf(nested));
+  const redisCode = /^[A-Z]{4,}/.exec(error.message)?.[0];
+  return redisCode ?? (typeof code === "string" ? `(${code})` : codeOf(nested));
 }
 
 function reasonOf(code = ""): string {

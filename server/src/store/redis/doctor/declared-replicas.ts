@@ -8,7 +8,7 @@ import { replicasNeeded, wasPromoted } from "./stale-primary.js";
 interface Verdict {
   readonly finding: Finding;
   /** How long a replaced primary may keep responding, in ms. Infinity means unbounded. */
-  readonly replacedForMs: number;
+  readonly stalePrimaryWindowMs: number;
 }
 
 const NO_BOUND = "so revocations report no time limit";
@@ -26,27 +26,31 @@ export function checkDeclaration(
 ): Verdict {
   const { declared, seen, isExceeded } = declaration;
   const { total, required, maxLagMs, temporary = 0 } = declared;
-  if (declared.isDurable === true) return { finding: checkDurability(state), replacedForMs: 0 };
+  if (declared.isDurable === true)
+    return { finding: checkDurability(state), stalePrimaryWindowMs: 0 };
   const setting = `COATCHECK_REDIS_REPLICAS is ${total}${temporary > 0 ? ` plus ${temporary} temporary` : ""}`;
   if (isExceeded) {
     const detail =
       `${setting}, but a primary was seen with ${seen}, ${NO_BOUND}. Correct the variable or ` +
       "remove the extra Redis replicas, and then restart the authority";
-    return { finding: refuse("replicas", detail), replacedForMs: Infinity };
+    return { finding: refuse("replicas", detail), stalePrimaryWindowMs: Infinity };
   }
   const requirement = declaredRequirement(declaration);
   if (requirement === undefined) {
     if (!wasPromoted(state)) {
-      return { finding: ok("replicas", `${setting}, and none is connected`), replacedForMs: 0 };
+      return {
+        finding: ok("replicas", `${setting}, and none is connected`),
+        stalePrimaryWindowMs: 0,
+      };
     }
     const detail =
       `${setting}, but this node took over another primary's data (master_replid2 is set), ` +
       `${NO_BOUND} until repl-backlog-ttl has passed. Check that the old primary has stopped`;
-    return { finding: warn("replicas", detail), replacedForMs: Infinity };
+    return { finding: warn("replicas", detail), stalePrimaryWindowMs: Infinity };
   }
   // Only Sentinels on the Redis hosts rule out that the old primary keeps all other replicas.
   const needed = Math.min(total, replicasNeeded(total, !hasSentinels));
-  const replacedForMs = required >= needed ? requirement.replacedForMs : Infinity;
+  const stalePrimaryWindowMs = required >= needed ? requirement.stalePrimaryWindowMs : Infinity;
   const online = `Redis replicas online: ${state.lagsMs.length}, required: ${required}`;
   const silent = state.lagsMs.filter((lagMs) => lagMs > maxLagMs).length;
   if (state.lagsMs.length - silent < required) {
@@ -54,21 +58,21 @@ export function checkDeclaration(
     const detail =
       `${setting}, but too few follow this primary (${online}${lagging}), so the authority ` +
       "does not use it. Check the Redis replicas";
-    return { finding: tooFewReplicas(detail), replacedForMs };
+    return { finding: tooFewReplicas(detail), stalePrimaryWindowMs };
   }
   const finding =
     required >= needed
       ? ok(
           "replicas",
           `${setting} (${online}), so the authority stops using a replaced primary within ` +
-            `${replacedForMs} ms`,
+            `${stalePrimaryWindowMs} ms`,
         )
       : warn(
           "replicas",
           `${setting}, and a replaced primary can keep the ${required} that the authority ` +
             `requires, ${NO_BOUND}. Set COATCHECK_REDIS_MIN_REPLICAS to ${needed}`,
         );
-  return { finding, replacedForMs };
+  return { finding, stalePrimaryWindowMs };
 }
 
 /** The durable services block CONFIG, so a node that permits it is probably an ordinary Redis. */

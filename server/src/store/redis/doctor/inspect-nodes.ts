@@ -10,7 +10,7 @@ import { checkEviction, checkListpack, checkMemory } from "./memory.js";
 import { type NodeState, readNodeState } from "./node-state.js";
 import { checkPersistence } from "./persistence.js";
 import { findReplicaShortage, checkReplicas, checkRole } from "./replication.js";
-import { replacedWindowMs } from "./stale-primary.js";
+import { stalePrimaryWindowOf } from "./stale-primary.js";
 import { checkVersion } from "./version.js";
 
 /** The result of inspecting all primaries of a Redis deployment. */
@@ -21,9 +21,9 @@ interface Inspection {
    */
   readonly findings: readonly Finding[];
   /**
-   * The longest time that a replaced primary may keep responding, in ms. See replaced-window.ts.
+   * The longest time that a replaced primary may keep responding, in ms. See stale-primary.ts.
    */
-  readonly replacedForMs: number;
+  readonly stalePrimaryWindowMs: number;
   /** The highest number of Redis replicas that any primary has or was seen to have. */
   readonly replicas: number;
 }
@@ -48,7 +48,7 @@ export async function inspectNodes(
 ): Promise<Inspection> {
   const nodes = primariesOf(client);
   const findings: Finding[] = [];
-  let replacedForMs = 0;
+  let stalePrimaryWindowMs = 0;
   let replicasMax = replicas;
   for (const node of nodes) {
     const { host = "", port = "" } = node.options;
@@ -57,16 +57,19 @@ export async function inspectNodes(
     declaration?.record(state.replicas);
     const verdict =
       declaration === undefined
-        ? { finding: checkReplicas(state), replacedForMs: replacedWindowMs(state, replicasMax) }
+        ? {
+            finding: checkReplicas(state),
+            stalePrimaryWindowMs: stalePrimaryWindowOf(state, replicasMax),
+          }
         : checkDeclaration(state, declaration, target.kind === "sentinel");
     const isDurable = declaration?.declared.isDurable === true;
     const found = checkNode(state, verdict.finding, isDurable).map((one) =>
       override(one, skippedChecks),
     );
     findings.push(...(nodes.length === 1 ? found : found.map(at(`${host}:${port}`))));
-    replacedForMs = Math.max(replacedForMs, verdict.replacedForMs);
+    stalePrimaryWindowMs = Math.max(stalePrimaryWindowMs, verdict.stalePrimaryWindowMs);
   }
-  return { findings, replacedForMs, replicas: replicasMax };
+  return { findings, stalePrimaryWindowMs, replicas: replicasMax };
 }
 
 function checkNode(state: NodeState, replicas: Finding, isDurable: boolean): readonly Finding[] {

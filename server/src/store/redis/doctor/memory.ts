@@ -85,7 +85,7 @@ export async function inspectTimesToLive(
 ): Promise<Finding> {
   const persistent: string[] = [];
   let scanned = 0;
-  let isAll = true;
+  let isComplete = true;
   try {
     for (const node of primariesOf(client)) {
       let cursor = "0";
@@ -95,13 +95,13 @@ export async function inspectTimesToLive(
         const keys = found.filter(
           (key) => key.startsWith(namespace) && EXPIRING.test(key.slice(namespace.length)),
         );
-        const times = await Promise.all(keys.map(async (key) => await client.pttl(key)));
-        persistent.push(...keys.filter((_, index) => times[index] === -1));
+        const ttls = await Promise.all(keys.map(async (key) => await client.pttl(key)));
+        persistent.push(...keys.filter((_, index) => ttls[index] === -1));
         scanned += keys.length;
         cursor = next;
         pages += 1;
       } while (cursor !== "0" && pages < TTL_PAGES_MAX);
-      isAll &&= cursor === "0";
+      isComplete &&= cursor === "0";
     }
   } catch (error) {
     if (!isForbidden(error)) throw error;
@@ -111,7 +111,7 @@ export async function inspectTimesToLive(
         "Grant the Redis user +scan +pttl in its ACL",
     );
   }
-  const keys = `${isAll ? "" : "the first "}${scanned} keys that should expire`;
+  const keys = `${isComplete ? "" : "the first "}${scanned} keys that should expire`;
   const [first] = persistent;
   return first === undefined
     ? ok("ttl", `checked ${keys}, and each has a TTL`)

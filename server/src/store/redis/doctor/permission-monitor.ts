@@ -4,20 +4,20 @@ import { StateReporter } from "../../../base/state-reporter.js";
 import { type Denial, findDenials, type PermissionQuery } from "./permissions.js";
 
 /** The deployment to check, and where to log the result. */
-interface RightsOptions extends PermissionQuery {
+interface PermissionMonitorOptions extends PermissionQuery {
   readonly clock: Clock;
   readonly log: Log;
 }
 
 /** Tracks the permissions and script features that are missing in Redis, and logs each change. */
-export class Rights {
-  readonly #options: RightsOptions;
+export class PermissionMonitor {
+  readonly #options: PermissionMonitorOptions;
   readonly #report: StateReporter;
   #denial: Denial | undefined;
   #isChecking = false;
   #isDue = false;
 
-  constructor(options: RightsOptions) {
+  constructor(options: PermissionMonitorOptions) {
     this.#options = options;
     this.#report = new StateReporter(options.clock, ({ problem, isFirst }) => {
       if (problem !== undefined) {

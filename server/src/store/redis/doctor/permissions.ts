@@ -8,7 +8,7 @@ import {
   SCRIPT_NAMES,
   type ScriptClient,
 } from "../scripts/script-loader.js";
-import { inScripts, SCRIPT_FLAGS, trialsOf } from "./script-support.js";
+import { inScripts, SCRIPT_FLAGS, featureProbes } from "./script-support.js";
 
 /*
  * Finds the permissions that the Redis user lacks. Redis does not say which command it denied
@@ -46,13 +46,12 @@ export interface Denials {
   readonly features: Denial | "unknown" | undefined;
 }
 
-/** The permissions and features that are missing on one node. */
-interface Missing {
-  readonly needs: readonly Need[];
+interface MissingOnNode {
+  readonly needs: readonly RequiredPermission[];
   readonly features: readonly string[];
 }
 
-interface Need {
+interface RequiredPermission {
   readonly name: string;
   /** The ACL rule that grants it. */
   readonly rule: string;
@@ -79,7 +78,7 @@ const KEYS = "the keys of the Coatcheck namespace";
 /** Checks every primary. Rejects if it cannot tell. */
 export async function findDenials(query: PermissionQuery): Promise<Denials> {
   const { client, user = "default" } = query;
-  let missing: readonly Missing[];
+  let missing: readonly MissingOnNode[];
   try {
     const nodes = primariesOf(client);
     if (nodes.length === 0)
@@ -103,7 +102,7 @@ export async function findDenials(query: PermissionQuery): Promise<Denials> {
     return { permissions: undefined, features: { names: SCRIPT_FLAGS, isBlocking: true, message } };
   }
   return {
-    permissions: describeNeeds(
+    permissions: describePermissions(
       missing.flatMap(({ needs }) => needs),
       query,
     ),
@@ -117,7 +116,10 @@ async function isSentinel(client: ScriptClient): Promise<boolean> {
   return Array.isArray(reply) && reply[reply.indexOf("mode") + 1] === "sentinel";
 }
 
-function describeNeeds(missing: readonly Need[], query: PermissionQuery): Denial | undefined {
+function describePermissions(
+  missing: readonly RequiredPermission[],
+  query: PermissionQuery,
+): Denial | undefined {
   if (missing.length === 0) return undefined;
   const isBlocking = missing.some(({ words: [name = ""] }) => isRequired(name, query));
   const names = [...new Set(missing.map(({ name }) => name))].join(", ");
@@ -142,10 +144,10 @@ function isRequired(name: string, { noAudit = false }: PermissionQuery): boolean
   return !OPTIONAL.has(name) && !(noAudit && AUDIT_ONLY.has(name));
 }
 
-async function missingOn(node: Redis, query: PermissionQuery): Promise<Missing> {
-  const needs = needsOf(query.keys);
-  const trials = trialsOf(query.keys);
-  const args = [needs, trials].map((list) => JSON.stringify(list.map(({ words }) => words)));
+async function missingOn(node: Redis, query: PermissionQuery): Promise<MissingOnNode> {
+  const needs = requiredPermissions(query.keys);
+  const probes = featureProbes(query.keys);
+  const args = [needs, probes].map((list) => JSON.stringify(list.map(({ words }) => words)));
   let reply: unknown;
   try {
     reply = await node.eval(loadScript("check_rights"), 0, ...args);
@@ -155,18 +157,18 @@ async function missingOn(node: Redis, query: PermissionQuery): Promise<Missing> 
     return { needs: [], features: [SCRIPT_FLAGS] };
   }
   const [denied = [], unknown = [], results = []] = reply as readonly (readonly string[])[];
-  function needsAt(positions: readonly string[]): readonly Need[] {
-    return needs.filter((_need, index) => positions.includes(String(index + 1)));
+  function permissionsAt(positions: readonly string[]): readonly RequiredPermission[] {
+    return needs.filter((_permission, index) => positions.includes(String(index + 1)));
   }
-  const absent = needsAt(unknown)
+  const absent = permissionsAt(unknown)
     .map(({ words: [name = ""] }) => name)
     .filter((name) => !DIRECT.has(name) && isRequired(name, query));
-  const failed = trials.flatMap(({ missing }, index) => {
+  const failed = probes.flatMap(({ missing }, index) => {
     const result = results[index] ?? "";
     return result === "" ? [] : missing(result.slice(1), result.startsWith("-"));
   });
   return {
-    needs: await narrowDown(node, query.keys, needsAt(denied)),
+    needs: await narrowDown(node, query.keys, permissionsAt(denied)),
     features: [...absent.map(inScripts), ...failed],
   };
 }
@@ -175,8 +177,8 @@ async function missingOn(node: Redis, query: PermissionQuery): Promise<Missing> 
 async function narrowDown(
   node: Redis,
   keys: KeySpace,
-  denied: readonly Need[],
-): Promise<readonly Need[]> {
+  denied: readonly RequiredPermission[],
+): Promise<readonly RequiredPermission[]> {
   // Without the keys or the channel, every command on them is denied too.
   const missing = denied.some(({ name }) => name === KEYS)
     ? denied.filter(({ name, words }) => name === KEYS || !words.includes(keys.head(0)))
@@ -184,8 +186,8 @@ async function narrowDown(
   const channel = keys.notificationChannel;
   const onChannel = missing.filter(({ words }) => words.includes(channel));
   if (onChannel.length < 2 || !(await isChannelDenied(node, channel))) return missing;
-  return missing.map((need) =>
-    onChannel.includes(need) ? { ...need, rule: `&${channel}` } : need,
+  return missing.map((permission) =>
+    onChannel.includes(permission) ? { ...permission, rule: `&${channel}` } : permission,
   );
 }
 
@@ -207,12 +209,12 @@ async function isChannelDenied(node: Redis, channel: string): Promise<boolean> {
  * Lists the permissions that the store uses: the commands in its scripts, and those for loading
  * scripts, WAIT and Pub/Sub.
  */
-function needsOf(keys: KeySpace): readonly Need[] {
+function requiredPermissions(keys: KeySpace): readonly RequiredPermission[] {
   const sources = SCRIPT_NAMES.map(loadScript).join("\n");
-  const called = [...sources.matchAll(/redis\.p?call\(\s*'([A-Z]+)'/g)].flatMap(
+  const calledCommands = [...sources.matchAll(/redis\.p?call\(\s*'([A-Z]+)'/g)].flatMap(
     ([, name]) => name ?? [],
   );
-  const onKeys = [...new Set(called)].filter((name) => !KEYLESS.has(name)).sort();
+  const onKeys = [...new Set(calledCommands)].filter((name) => !KEYLESS.has(name)).sort();
   const head = keys.head(0);
   const channel = keys.notificationChannel;
   return [
@@ -228,6 +230,6 @@ function needsOf(keys: KeySpace): readonly Need[] {
   ];
 }
 
-function command(name: string, ...args: readonly string[]): Need {
+function command(name: string, ...args: readonly string[]): RequiredPermission {
   return { name, rule: `+${name.toLowerCase()}`, words: [name, ...args] };
 }

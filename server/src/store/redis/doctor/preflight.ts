@@ -19,7 +19,7 @@ const RECHECK_MS = 60_000;
 const RECHECK_TEMPORARY_MS = 2_000;
 
 /** The checks for temporary states, in which Redis itself rejects the writes that could be lost. */
-const PASSING: ReadonlySet<string> = new Set(["role", "disk"]);
+const TRANSIENT_CHECKS: ReadonlySet<string> = new Set(["role", "disk"]);
 
 /**
  * The failures that are only logged and counted. Without persistence, a restart loses the sessions
@@ -56,7 +56,7 @@ export class Preflight {
   readonly #options: PreflightOptions;
   readonly #report: StateReporter;
   #findings: readonly Finding[] = [];
-  #replacedForMs = Infinity;
+  #stalePrimaryWindowMs = Infinity;
   /** The highest number of Redis replicas that any primary was seen to have. */
   #replicas = 0;
   #checking: Promise<void> | undefined;
@@ -88,7 +88,9 @@ export class Preflight {
    * been checked.
    */
   get failures(): readonly Finding[] {
-    return this.#findings.filter(({ check, level }) => level === "refuse" && !PASSING.has(check));
+    return this.#findings.filter(
+      ({ check, level }) => level === "refuse" && !TRANSIENT_CHECKS.has(check),
+    );
   }
 
   /** The failures that prevent a start. */
@@ -99,8 +101,8 @@ export class Preflight {
   /**
    * How long a replaced primary may keep responding, in ms. Infinity means unbounded or unknown.
    */
-  get replacedForMs(): number {
-    return this.#options.declaration?.isExceeded === true ? Infinity : this.#replacedForMs;
+  get stalePrimaryWindowMs(): number {
+    return this.#options.declaration?.isExceeded === true ? Infinity : this.#stalePrimaryWindowMs;
   }
 
   /**
@@ -123,12 +125,12 @@ export class Preflight {
     // Set this before the check, so that an `expire` call during the check is not overwritten.
     this.#dueAtMs = clock.monotonicMs() + RECHECK_MS;
     try {
-      const { findings, replacedForMs, replicas } = await inspectNodes(
+      const { findings, stalePrimaryWindowMs, replicas } = await inspectNodes(
         this.#options,
         this.#replicas,
       );
       this.#findings = findings;
-      this.#replacedForMs = replacedForMs;
+      this.#stalePrimaryWindowMs = stalePrimaryWindowMs;
       this.#replicas = replicas;
       if (findings.some(({ isTemporary }) => isTemporary === true)) {
         this.#dueAtMs = Math.min(this.#dueAtMs, clock.monotonicMs() + RECHECK_TEMPORARY_MS);
@@ -137,7 +139,7 @@ export class Preflight {
     } catch (error) {
       const reason = failureReason(error);
       if (reason !== "NOPERM") this.expire();
-      // `LinkState` already logs a closed connection.
+      // `AvailabilityLog` already logs a closed connection.
       if (reason === "CLOSED") return;
       this.#report.record(
         `Cannot check whether Redis is safe for storing sessions (${reason}): ${explainReason(reason)}`,
@@ -162,6 +164,6 @@ function describe(findings: readonly Finding[], failures: readonly Finding[]): s
   if (sentences.length === 0) {
     return undefined;
   }
-  const opening = failures.length === 0 ? "Redis may not be safe" : "Redis is not safe";
-  return `${opening} for storing sessions: ${sentences.join("; ")}`;
+  const prefix = failures.length === 0 ? "Redis may not be safe" : "Redis is not safe";
+  return `${prefix} for storing sessions: ${sentences.join("; ")}`;
 }

@@ -31,14 +31,14 @@ export function checkRole({ info }: NodeState): Finding {
  * if the setting cannot be read.
  */
 export function findReplicaShortage({ info, config, replicas }: NodeState): Finding | undefined {
-  const following = info.get("min_slaves_good_slaves");
-  if (following === undefined || info.get("role") !== "master") return undefined;
+  const goodReplicas = info.get("min_slaves_good_slaves");
+  if (goodReplicas === undefined || info.get("role") !== "master") return undefined;
   const required = readRequirement(config)?.replicas;
-  if (Number(following) >= (required ?? 1)) return undefined;
+  if (Number(goodReplicas) >= (required ?? 1)) return undefined;
   return tooFewReplicas(
     `min-replicas-to-write is ${required ?? "at least 1"}, but too few Redis replicas follow ` +
       `this primary (connected: ${replicas}, online and within min-replicas-max-lag: ` +
-      `${following}), so calls fail with NOREPLICAS. Check the Redis replicas`,
+      `${goodReplicas}), so calls fail with NOREPLICAS. Check the Redis replicas`,
   );
 }
 

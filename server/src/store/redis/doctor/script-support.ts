@@ -7,7 +7,7 @@ import type { KeySpace } from "../scripts/keys.js";
  */
 
 /** A command to run in a script. */
-interface Trial {
+interface FeatureProbe {
   readonly words: readonly string[];
   /** Names the features that the command's reply, or else its error, shows to be missing. */
   readonly missing: (text: string, isError: boolean) => readonly string[];
@@ -22,10 +22,10 @@ export function inScripts(command: string): string {
 }
 
 /** Lists the commands to run. None of them changes data. */
-export function trialsOf(keys: KeySpace): readonly Trial[] {
+export function featureProbes(keys: KeySpace): readonly FeatureProbe[] {
   return [
-    infoTrial("replication", ["role", "master_replid"]),
-    infoTrial("memory", ["used_memory", "maxmemory"]),
+    infoProbe("replication", ["role", "master_replid"]),
+    infoProbe("memory", ["used_memory", "maxmemory"]),
     { words: ["TIME"], missing: (_text, isError) => (isError ? [inScripts("TIME")] : []) },
     {
       words: ["EXISTS", keys.head(0)],
@@ -35,7 +35,7 @@ export function trialsOf(keys: KeySpace): readonly Trial[] {
   ];
 }
 
-function infoTrial(section: string, fields: readonly string[]): Trial {
+function infoProbe(section: string, fields: readonly string[]): FeatureProbe {
   return {
     words: ["INFO", section],
     missing: (text, isError) =>

@@ -7,13 +7,13 @@ import type { NodeState } from "./node-state.js";
  * cannot be read.
  *
  * If `min-replicas-to-write` is high enough, the bound comes from the proofs in
- * link/replica-proofs.ts. Otherwise only a cluster has a bound: a primary that cannot reach the
- * majority of primaries stops serving, timed by its own clock.
+ * connection/replica-proofs.ts. Otherwise only a cluster has a bound: a primary that cannot reach
+ * the majority of primaries stops serving, timed by its own clock.
  *
  * `replicas` is the highest number of replicas ever seen, because a missing one may have been
  * promoted.
  */
-export function replacedWindowMs(state: NodeState, replicas: number): number {
+export function stalePrimaryWindowOf(state: NodeState, replicas: number): number {
   const { info, config } = state;
   // By default, Redis keeps its replication backlog for an hour after the last replica disconnects.
   const hadReplicas = replicas > 0 || info.get("repl_backlog_active") !== "0";
@@ -27,7 +27,7 @@ export function replacedWindowMs(state: NodeState, replicas: number): number {
   }
   const isCluster = info.get("cluster_enabled") === "1";
   if (requirement !== undefined && requirement.replicas >= replicasNeeded(replicas, isCluster)) {
-    return requirement.replacedForMs;
+    return requirement.stalePrimaryWindowMs;
   }
   // A cluster node is flagged as failing one node timeout after a ping, and that ping may be sent
   // up to half a timeout after the last contact.
@@ -46,6 +46,6 @@ export function wasPromoted({ info }: NodeState): boolean {
  * primary keeps only the replicas on the remaining hosts. If others decide, such as the other
  * primaries of a cluster or a provider, it may keep every replica except the promoted one.
  */
-export function replicasNeeded(replicas: number, isDecidedElsewhere: boolean): number {
-  return Math.max(1, isDecidedElsewhere ? replicas : Math.ceil((replicas + 1) / 2) - 1);
+export function replicasNeeded(replicas: number, hasExternalQuorum: boolean): number {
+  return Math.max(1, hasExternalQuorum ? replicas : Math.ceil((replicas + 1) / 2) - 1);
 }

@@ -9,9 +9,9 @@ import {
   type Segment,
 } from "../journal/journal-directory.js";
 import { importLane, type JournalEvent } from "../journal/segment.js";
-import { reassertSome, STEP } from "./replay-events.js";
+import { reassertBatch, REPLAY_BATCH } from "./replay-events.js";
 import { reassertImports } from "./replay-imports.js";
-import { findLost, type ReplayTarget, track } from "./track-journal.js";
+import { findLost, type ReplayTarget, trackJournal } from "./track-journal.js";
 
 /** The time until a replay is repeated if part of a journal could not be read, in ms. */
 const RETRY_MS = 60_000;
@@ -24,7 +24,7 @@ interface ReplayOptions {
   readonly onReplayed: (partition: number, replayed: number) => void;
 }
 
-interface Target extends ReplayTarget {
+interface RunningReplay extends ReplayTarget {
   /** The number of replayed events that had an effect, or undefined while none was lost. */
   replayed?: number;
 }
@@ -35,7 +35,7 @@ interface Pass {
   readonly name?: string;
   /** Returns the number under which a journal has the partition's lines for this pass. */
   readonly lane: (partition: number) => number;
-  readonly replay: (target: Target, lost: readonly JournalEvent[]) => Promise<void>;
+  readonly replay: (target: RunningReplay, lost: readonly JournalEvent[]) => Promise<void>;
 }
 
 /** Events are read twice, because an older release may have done the first pass and no other. */
@@ -45,8 +45,7 @@ const PASSES: readonly Pass[] = [
   { name: "imports", lane: importLane, replay: replayForImports },
 ];
 
-/** A journal that has been scanned. */
-interface Source {
+interface ScannedJournal {
   readonly directory: JournalDirectory;
   readonly scan: JournalScan;
   readonly isLost: (revision: Revision) => boolean;
@@ -84,22 +83,22 @@ export class JournalReplay {
   }
 
   /** Replays a partition, or waits for the replay that the other connection has begun. */
-  async apply(link: ScriptRunner, { partition, generation }: Revision): Promise<void> {
+  async apply(runner: ScriptRunner, { partition, generation }: Revision): Promise<void> {
     const running =
       this.#running.get(partition) ??
-      this.#applyAll({ link, partition, generation }).finally(() => {
+      this.#applyAll({ runner, partition, generation }).finally(() => {
         this.#running.delete(partition);
       });
     this.#running.set(partition, running);
     await running;
   }
 
-  async #applyAll(target: Target): Promise<void> {
+  async #applyAll(target: RunningReplay): Promise<void> {
     const { directories, clock, log, onReplayed } = this.#options;
     const { partition, generation } = target;
     const failures: string[] = [];
     try {
-      const sources: Source[] = [];
+      const sources: ScannedJournal[] = [];
       for (const directory of directories) {
         const scan = await directory.scan().catch(codeOf);
         failures.push(...(typeof scan === "string" ? [scan] : scan.unreadable));
@@ -124,21 +123,25 @@ export class JournalReplay {
 }
 
 async function openSource(
-  target: Target,
+  target: RunningReplay,
   directory: JournalDirectory,
   scan: JournalScan,
-): Promise<Source> {
-  const { link, partition } = target;
+): Promise<ScannedJournal> {
+  const { runner, partition } = target;
   const incident = scan.state.incidents[partition];
-  if (incident !== undefined) link.state.incidents.record(partition, incident);
+  if (incident !== undefined) runner.state.incidents.record(partition, incident);
   const lanes = [partition, importLane(partition)];
   const revisions = scan.segments.flatMap(({ latest }) => latest);
-  const own = revisions.filter((revision) => lanes.includes(revision.partition));
-  return { directory, scan, isLost: await findLost(target, own) };
+  const partitionRevisions = revisions.filter((revision) => lanes.includes(revision.partition));
+  return { directory, scan, isLost: await findLost(target, partitionRevisions) };
 }
 
 /** Runs a pass over one journal. Returns the failures to read it, and rejects if Redis fails. */
-async function applyPass(target: Target, pass: Pass, source: Source): Promise<readonly string[]> {
+async function applyPass(
+  target: RunningReplay,
+  pass: Pass,
+  source: ScannedJournal,
+): Promise<readonly string[]> {
   const { directory, scan, isLost } = source;
   const lane = pass.lane(target.partition);
   function hasLost({ latest }: Segment): boolean {
@@ -147,7 +150,7 @@ async function applyPass(target: Target, pass: Pass, source: Source): Promise<re
   const failures: string[] = [];
   for (const segment of scan.segments.filter(hasLost)) {
     const progress = { segment: segment.name, ...(pass.name !== undefined && { pass: pass.name }) };
-    const applied = (await track(target, progress)).number(0);
+    const applied = (await trackJournal(target, progress)).number(0);
     if (applied >= segment.lines) continue;
     const events = await directory.events(segment, lane, applied).catch(codeOf);
     if (typeof events === "string") {
@@ -156,24 +159,31 @@ async function applyPass(target: Target, pass: Pass, source: Source): Promise<re
     }
     const lost = events.filter(({ revision }) => isLost(revision));
     await pass.replay(target, lost);
-    await track(target, { ...progress, lines: segment.lines });
+    await trackJournal(target, { ...progress, lines: segment.lines });
   }
   return failures;
 }
 
-async function replayEvents(target: Target, events: readonly JournalEvent[]): Promise<void> {
-  const lost = events.map(({ revision, effect }) => ({ first: revision, place: revision, effect }));
-  for (let first = 0; first < lost.length; first += STEP) {
-    const result = await reassertSome(
-      target.link,
+async function replayEvents(target: RunningReplay, events: readonly JournalEvent[]): Promise<void> {
+  const lost = events.map(({ revision, effect }) => ({
+    first: revision,
+    effectRevision: revision,
+    effect,
+  }));
+  for (let first = 0; first < lost.length; first += REPLAY_BATCH) {
+    const result = await reassertBatch(
+      target.runner,
       target.partition,
-      lost.slice(first, first + STEP),
+      lost.slice(first, first + REPLAY_BATCH),
     );
     target.replayed = (target.replayed ?? 0) + result.replayed;
   }
 }
 
-async function replayForImports(target: Target, lost: readonly JournalEvent[]): Promise<void> {
+async function replayForImports(
+  target: RunningReplay,
+  lost: readonly JournalEvent[],
+): Promise<void> {
   const effects = lost.map(({ effect }) => effect);
   const ended = await reassertImports(target, effects);
   if (ended > 0) target.replayed = (target.replayed ?? 0) + ended;

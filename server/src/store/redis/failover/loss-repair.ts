@@ -12,10 +12,10 @@ import { JournalReplay } from "./journal-replay.js";
 import { LossReport } from "./loss-report.js";
 import { effectOf, reassertEvents } from "./replay-events.js";
 import { reassertRememberedImports } from "./replay-imports.js";
-import { IncidentMemory } from "./state/latest-incidents.js";
+import { LatestIncidents } from "./state/latest-incidents.js";
 import { PartitionState } from "./state/partition-state.js";
 import { RecentEvents } from "./state/recent-events.js";
-import { ImportMemory } from "./state/recent-imports.js";
+import { RecentImports } from "./state/recent-imports.js";
 
 /** The default of `rememberForMs`. Five minutes is meant to outlast a failover. */
 const REMEMBER_FOR_MS = 300_000;
@@ -99,7 +99,7 @@ export class LossRepair {
         journal?.append({ revision: event.revision, atMs: event.atMs, effect: effectOf(event) });
       },
     });
-    const imports = new ImportMemory({
+    const imports = new RecentImports({
       clock,
       retentionMs,
       onNew: ({ revision, effect }) => {
@@ -107,13 +107,13 @@ export class LossRepair {
         journal?.append({ revision: lane, atMs: Math.ceil(this.state.now()), effect });
       },
     });
-    const incidents = new IncidentMemory((partition, incident) => {
+    const incidents = new LatestIncidents((partition, incident) => {
       journal?.updateState({ incidents: { [partition]: incident } });
     });
     this.state = new PartitionState(clock, events, {
       imports,
       incidents,
-      saved: journal?.flushed.bind(journal),
+      journalFlushed: journal?.flushed.bind(journal),
     });
     this.#report = new LossReport(clock, log);
     const directories = directory === undefined ? otherJournals : [directory, ...otherJournals];
@@ -130,16 +130,16 @@ export class LossRepair {
 
   /**
    * Reports any evidence of a loss in the result of a pull, and updates the journal's state.
-   * `isOwn` is false if the pull started at a client's position.
+   * `isOwnPosition` is false if the pull started at a client's position.
    */
-  recordPull(findings: PullFindings, isOwn: boolean): void {
+  recordPull(findings: PullFindings, isOwnPosition: boolean): void {
     const { result, found, restart, lifetimeMs, deploymentId } = findings;
     const { partition } = result.head;
     const isForked = result.verdict === "history-forked";
-    if (isForked && !isOwn) this.#report.recordClaim(result.head);
+    if (isForked && !isOwnPosition) this.#report.recordClaim(result.head);
     if (found !== "" && found !== "begun") {
       this.#report.record(partition, found);
-    } else if ((isForked && isOwn) || hasLostTime(restart)) {
+    } else if ((isForked && isOwnPosition) || hasLostTime(restart)) {
       this.#report.record(partition, "lost");
     } else if (restart !== undefined && restart.pulledMs === undefined) {
       // A journal that is complete from the time of the data shows whether a revocation is missing.
@@ -159,34 +159,34 @@ export class LossRepair {
 
   /** True if the log with this head is known to contain the effect of every copied event. */
   isRepaired(head: Revision): boolean {
-    return this.state.events.isHeldBy(head) && this.#replay?.isApplied(head) !== false;
+    return this.state.events.areAllIn(head) && this.#replay?.isApplied(head) !== false;
   }
 
   /**
    * Replays the events that the log with this head may lack. Events in memory go first, because
    * only they can name a subject to watchers.
    */
-  async repair(link: ScriptRunner, head: Revision): Promise<void> {
-    if (this.state.events.isHeldBy(head)) {
-      await this.#replay?.apply(link, head);
+  async repair(runner: ScriptRunner, head: Revision): Promise<void> {
+    if (this.state.events.areAllIn(head)) {
+      await this.#replay?.apply(runner, head);
       return;
     }
     const { state } = this;
     const { partition } = head;
-    const { generation } = state.history(partition);
-    const strays = state.events.strays(partition);
+    const { generation } = state.lastSeen(partition);
+    const staleArrivals = state.events.staleArrivals(partition);
     // Imports go first, because replaying the events marks the generation as repaired.
-    const ended = await reassertRememberedImports({ link, partition, generation });
-    this.#report.recordReplay({ lost: 0, replayed: ended });
+    const endedCount = await reassertRememberedImports({ runner, partition, generation });
+    this.#report.recordReplay({ lost: 0, replayed: endedCount });
     // If more may have been lost meanwhile, the caller pulls and repairs again.
-    if (generation !== state.history(partition).generation) return;
-    if (strays !== state.events.strays(partition)) return;
-    this.#report.recordReplay(await reassertEvents(link, partition));
+    if (generation !== state.lastSeen(partition).generation) return;
+    if (staleArrivals !== state.events.staleArrivals(partition)) return;
+    this.#report.recordReplay(await reassertEvents(runner, partition));
   }
 
-  condition(): Pick<StoreHealth, "eventsLost" | "eventsReplayed" | "rollbackEvidence" | "journal"> {
-    const { lost, replayed } = this.#report.reassertion;
-    const { bytes = 0, isIncomplete = false } = this.#journal?.condition() ?? {};
+  health(): Pick<StoreHealth, "eventsLost" | "eventsReplayed" | "rollbackEvidence" | "journal"> {
+    const { lost, replayed } = this.#report.totals;
+    const { bytes = 0, isIncomplete = false } = this.#journal?.health() ?? {};
     const hasSkipped = this.#replay?.hasSkipped === true;
     const untilMs = hasSkipped ? Infinity : (this.#journal?.lossUntilMs ?? 0);
     const lossUntilMs = Math.min(untilMs, this.#clock.wallMs());

@@ -16,7 +16,7 @@ const ADVICE =
   "Revocations that no instance can replay are lost; see docs/operations/backup.md#when-redis-went-back";
 
 /** Log messages for the changes that an instance can detect in Redis's revocation log. */
-const MEANINGS: Readonly<Record<Finding, string>> = {
+const LOG_MESSAGES: Readonly<Record<Finding, string>> = {
   lost:
     "Redis lacks writes that this authority instance has seen, as after a failover or a " +
     `restore from a backup. ${ADVICE}`,
@@ -44,11 +44,11 @@ const MEANINGS: Readonly<Record<Finding, string>> = {
 };
 
 function isFinding(found: string): found is Finding {
-  return Object.hasOwn(MEANINGS, found);
+  return Object.hasOwn(LOG_MESSAGES, found);
 }
 
 /** The number of events that Redis had lost, and how many of them had to be written again. */
-export interface Reassertion {
+export interface ReplayCounts {
   readonly lost: number;
   readonly replayed: number;
 }
@@ -67,8 +67,8 @@ export class LossReport {
   readonly #claimedIn = new Map<number, number>();
   #dataUntilMs = 0;
   /** The totals since startup. `#logged` is the part that has already been logged. */
-  #total: Reassertion = { lost: 0, replayed: 0 };
-  #logged: Reassertion = this.#total;
+  #total: ReplayCounts = { lost: 0, replayed: 0 };
+  #logged: ReplayCounts = this.#total;
 
   constructor(clock: Clock, log: Log) {
     this.#log = log;
@@ -101,7 +101,7 @@ export class LossReport {
   }
 
   /** Records the result of replaying events from memory. */
-  recordReplay({ lost, replayed }: Reassertion): void {
+  recordReplay({ lost, replayed }: ReplayCounts): void {
     if (lost + replayed === 0) return;
     this.#total = { lost: this.#total.lost + lost, replayed: this.#total.replayed + replayed };
     if (lost > 0) this.#foundAtMs.set("lost", this.#clock.monotonicMs());
@@ -124,7 +124,7 @@ export class LossReport {
   }
 
   /** The numbers of events lost and replayed since startup. */
-  get reassertion(): Reassertion {
+  get totals(): ReplayCounts {
     return this.#total;
   }
 
@@ -136,7 +136,7 @@ export class LossReport {
         ...(found === "restarted" && { dataUntil: new Date(this.#dataUntilMs).toISOString() }),
       };
       const level = found === "unfollowed" ? "info" : "warn";
-      this.#log[level](fields, MEANINGS[found]);
+      this.#log[level](fields, LOG_MESSAGES[found]);
     }
     this.#partitions.clear();
     const lost = this.#total.lost - this.#logged.lost;

@@ -5,7 +5,7 @@ import { encodeCause, encodeScope } from "../connection/mutation.js";
 import type { ScriptRunner } from "../connection/script-runner.js";
 import { decodeEvents } from "../scripts/decode-event.js";
 import { encodeRevision, ReplyList } from "../scripts/reply.js";
-import type { Reassertion } from "./loss-report.js";
+import type { ReplayCounts } from "./loss-report.js";
 import type { RememberedEvent } from "./state/recent-events.js";
 
 /** The number of events that one script call reads. */
@@ -15,23 +15,23 @@ const PRELOAD_BATCH = 200;
  * Loads a partition's recent events into memory, so that a newly started instance can also replay
  * them after a failover.
  */
-export async function preloadEvents(link: ScriptRunner, partition: number): Promise<void> {
+export async function preloadEvents(runner: ScriptRunner, partition: number): Promise<void> {
   let before = "+";
   for (;;) {
-    const { generation } = link.state.history(partition);
-    const reply = await link.run("recall_events", {
+    const { generation } = runner.state.lastSeen(partition);
+    const reply = await runner.run("recall_events", {
       partition,
       attempt: "read recent revocation events",
       weight: PRELOAD_BATCH,
-      keys: [link.keys.head(partition)],
+      keys: [runner.keys.head(partition)],
       args: [before, PRELOAD_BATCH],
     });
     const events = decodeEvents(partition, new ReplyList(reply));
-    const nowMs = link.state.now();
+    const nowMs = runner.state.now();
     const areRemembered = events.every((event) =>
-      link.state.events.remember(event, Math.max(1, nowMs - event.atMs)),
+      runner.state.events.remember(event, Math.max(1, nowMs - event.atMs)),
     );
-    if (events.length > 0) link.state.recordSource(partition, generation);
+    if (events.length > 0) runner.state.recordSource(partition, generation);
     const last = events.at(-1);
     if (last === undefined || events.length < PRELOAD_BATCH || !areRemembered) return;
     before = encodeRevision(last.revision);
@@ -42,20 +42,22 @@ export async function preloadEvents(link: ScriptRunner, partition: number): Prom
  * The number of events per script call. It is small because each event may end up to 25 sessions,
  * and Redis is blocked meanwhile.
  */
-export const STEP = 10;
+export const REPLAY_BATCH = 10;
 
 /** The method and caller that the audit trail shows for replayed events. */
-export const ORIGIN = { method: "reassertion", caller: "coatcheck" };
+export const REPLAY_ORIGIN = { method: "reassertion", caller: "coatcheck" };
 
 /** An event to replay. A log that contains either revision has the event's effect. */
-interface Replay {
+interface EventToReplay {
   readonly first: Revision;
-  readonly place: Revision;
+  readonly effectRevision: Revision;
   readonly effect: object;
 }
 
-/** The parts of `ScriptRunner` that a replay needs. */
-type Link = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArguments" | "send">;
+type ReplayRunner = Pick<
+  ScriptRunner,
+  "auditArgument" | "keys" | "state" | "logArguments" | "send"
+>;
 
 /**
  * Replays the events that this instance remembers and that the partition's log has lost. It runs
@@ -65,31 +67,34 @@ type Link = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArgument
  * is therefore searched from newest to oldest, until an event is found that is present. Generations
  * are searched separately, because some events may already have been replayed into a later one.
  */
-export async function reassertEvents(link: Link, partition: number): Promise<Reassertion> {
-  const { state } = link;
-  const strays = state.events.strays(partition);
-  const opened = state.history(partition).generation;
+export async function reassertEvents(
+  runner: ReplayRunner,
+  partition: number,
+): Promise<ReplayCounts> {
+  const { state } = runner;
+  const staleArrivals = state.events.staleArrivals(partition);
+  const startGeneration = state.lastSeen(partition).generation;
   const events = state.events.latestFirst(partition);
-  const moved: RememberedEvent[] = [];
+  const searchedEvents: RememberedEvent[] = [];
   let lost = 0;
   let replayed = 0;
   for (let first = 0; first < events.length;) {
     const end = endOfGeneration(events, first);
-    const part = events.slice(first, Math.min(first + STEP, end));
-    const result = await reassertSome(link, partition, part.map(toReplay));
-    moved.push(...part.slice(0, result.searched));
+    const batch = events.slice(first, Math.min(first + REPLAY_BATCH, end));
+    const result = await reassertBatch(runner, partition, batch.map(toReplay));
+    searchedEvents.push(...batch.slice(0, result.searched));
     lost += result.lost;
     replayed += result.replayed;
-    first = result.searched < part.length ? end : first + part.length;
+    first = result.searched < batch.length ? end : first + batch.length;
   }
-  const { generation, sequence } = state.history(partition);
+  const { generation, sequence } = state.lastSeen(partition);
   // The other connection has found a newer generation, which may lack the events that were just
   // replayed.
-  if (generation !== opened) return { lost: 0, replayed };
-  const place = { partition, generation, sequence };
+  if (generation !== startGeneration) return { lost: 0, replayed };
+  const effectRevision = { partition, generation, sequence };
   // Both connections may detect the same loss, so count it only once.
-  const isCounted = state.events.isHeldBy(place);
-  state.events.hold(place, moved, strays);
+  const isCounted = state.events.areAllIn(effectRevision);
+  state.events.recordReplay(effectRevision, searchedEvents, staleArrivals);
   return { lost: isCounted ? 0 : lost, replayed };
 }
 
@@ -97,33 +102,35 @@ export async function reassertEvents(link: Link, partition: number): Promise<Rea
  * Returns the index after the last event that has the same generation as the event at `position`.
  */
 function endOfGeneration(events: readonly RememberedEvent[], position: number): number {
-  const generation = events[position]?.place.generation;
+  const generation = events[position]?.effectRevision.generation;
   const end = events.findIndex(
-    ({ place }, index) => index > position && place.generation !== generation,
+    ({ effectRevision }, index) => index > position && effectRevision.generation !== generation,
   );
   return end < 0 ? events.length : end;
 }
 
-/** Replays the events that the log lacks, up to the first one whose `place` it contains. */
-export async function reassertSome(
-  link: Link,
+/**
+ * Replays the events that the log lacks, up to the first one whose `effectRevision` it contains.
+ */
+export async function reassertBatch(
+  runner: ReplayRunner,
   partition: number,
-  events: readonly Replay[],
-): Promise<Reassertion & { readonly searched: number }> {
+  events: readonly EventToReplay[],
+): Promise<ReplayCounts & { readonly searched: number }> {
   const reply = new ReplyList(
-    await link.send("reassert_events", {
+    await runner.send("reassert_events", {
       partition,
       attempt: "replay revocations that Redis lost",
       weight: events.length,
-      keys: [link.keys.head(partition)],
+      keys: [runner.keys.head(partition)],
       args: [
-        ...link.logArguments,
+        ...runner.logArguments,
         JSON.stringify({
           partition,
-          ...link.auditArgument(ORIGIN),
-          events: events.map(({ first, place, effect }) => ({
+          ...runner.auditArgument(REPLAY_ORIGIN),
+          events: events.map(({ first, effectRevision, effect }) => ({
             first: encodeRevision(first),
-            place: encodeRevision(place),
+            place: encodeRevision(effectRevision),
             ...effect,
           })),
         }),
@@ -133,9 +140,13 @@ export async function reassertSome(
   return { searched: reply.number(1), lost: reply.number(2), replayed: reply.number(3) };
 }
 
-function toReplay({ event, place }: RememberedEvent): Replay {
+function toReplay({ event, effectRevision }: RememberedEvent): EventToReplay {
   const subject = event.target.kind === "subject" ? event.target.subject : undefined;
-  return { first: event.revision, place, effect: { ...effectOf(event), subject_id: subject } };
+  return {
+    first: event.revision,
+    effectRevision,
+    effect: { ...effectOf(event), subject_id: subject },
+  };
 }
 
 /**

@@ -1,6 +1,6 @@
 import { randomBase62 } from "../../../base/random.js";
 import { toBytes } from "../scripts/reply.js";
-import { effectOf, ORIGIN } from "./replay-events.js";
+import { effectOf, REPLAY_ORIGIN } from "./replay-events.js";
 import { findLost, type ReplayTarget } from "./track-journal.js";
 
 /*
@@ -10,16 +10,16 @@ import { findLost, type ReplayTarget } from "./track-journal.js";
  */
 
 /** The number of records per script call. */
-const STEP = 50;
+const REPLAY_BATCH = 50;
 
 /**
  * Replays the lost revocations and mappings that this instance remembers. Returns the number of
  * sessions that would otherwise have come back.
  */
 export async function reassertRememberedImports(target: ReplayTarget): Promise<number> {
-  const { link, partition } = target;
-  const events = link.state.events.latestFirst(partition).map(({ event }) => event);
-  const mappings = link.state.imports.of(partition);
+  const { runner, partition } = target;
+  const events = runner.state.events.latestFirst(partition).map(({ event }) => event);
+  const mappings = runner.state.imports.of(partition);
   const revisions = [...events, ...mappings].map(({ revision }) => revision);
   if (revisions.every(({ generation }) => generation === target.generation)) return 0;
   const isLost = await findLost(target, revisions);
@@ -34,21 +34,26 @@ export async function reassertRememberedImports(target: ReplayTarget): Promise<n
  * revocations first: the script then voids the mappings at once, which older releases respect too.
  */
 export async function reassertImports(
-  { link, partition }: ReplayTarget,
+  { runner, partition }: ReplayTarget,
   effects: readonly object[],
 ): Promise<number> {
-  let ended = 0;
-  for (let first = 0; first < effects.length; first += STEP) {
-    const records = effects.slice(first, first + STEP);
-    const command = { partition, event: randomBase62(22), records, ...link.auditArgument(ORIGIN) };
-    const reply = await link.send("reassert_imports", {
+  let endedCount = 0;
+  for (let first = 0; first < effects.length; first += REPLAY_BATCH) {
+    const records = effects.slice(first, first + REPLAY_BATCH);
+    const command = {
+      partition,
+      event: randomBase62(22),
+      records,
+      ...runner.auditArgument(REPLAY_ORIGIN),
+    };
+    const reply = await runner.send("reassert_imports", {
       partition,
       attempt: "replay import mappings that Redis lost",
       weight: records.length,
-      keys: [link.keys.head(partition)],
-      args: [...link.logArguments, JSON.stringify(command)],
+      keys: [runner.keys.head(partition)],
+      args: [...runner.logArguments, JSON.stringify(command)],
     });
-    ended += Number(toBytes(reply).toString());
+    endedCount += Number(toBytes(reply).toString());
   }
-  return ended;
+  return endedCount;
 }

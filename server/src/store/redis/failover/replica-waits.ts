@@ -52,7 +52,7 @@ interface Round {
    */
   readonly needed: number;
   /** True if there is no Redis replica that could be promoted. */
-  readonly isAlone: boolean;
+  readonly hasNoReplicas: boolean;
 }
 
 /** Waits for revisions to reach the Redis replicas. */
@@ -98,17 +98,17 @@ export class ReplicaWaits {
       }
       const first = new Set([wait]);
       this.#waits.set(node, first);
-      this.#serve(client, node, first).catch(ignore);
+      this.#runRounds(client, node, first).catch(ignore);
     });
   }
 
   /** Runs rounds until no wait is pending for the node. */
-  async #serve(client: ScriptClient, node: number, waits: Set<Wait>): Promise<void> {
+  async #runRounds(client: ScriptClient, node: number, waits: Set<Wait>): Promise<void> {
     while (waits.size > 0) {
       const pending = [...waits];
       const partitions = [...new Set(pending.map(({ revision }) => revision.partition))];
       const expected = this.#expected.get(node) ?? 1;
-      const round = await this.#takeRound(client, partitions, expected).catch(() => undefined);
+      const round = await this.#runRound(client, partitions, expected).catch(() => undefined);
       if (round !== undefined) this.#expected.set(node, round.needed);
       for (const wait of pending) {
         const result = resultOf(wait, round);
@@ -122,7 +122,7 @@ export class ReplicaWaits {
     this.#waits.delete(node);
   }
 
-  async #takeRound(
+  async #runRound(
     client: ScriptClient,
     partitions: readonly number[],
     expected: number,
@@ -147,7 +147,7 @@ export class ReplicaWaits {
       heads: new Map(heads),
       acknowledged: Number(replies[partitions.length + 1]),
       needed: Math.max(1, countOnline(info), declaration?.declared.required ?? 0),
-      isAlone: isAlone(info, declaration),
+      hasNoReplicas: hasNoReplicas(info, declaration),
     };
   }
 
@@ -164,7 +164,7 @@ export class ReplicaWaits {
  * replica left, so the backlog is the only trace of a replica that is cut off. A backup with
  * `redis-cli --rdb` leaves the same trace, which only a declaration can tell apart.
  */
-function isAlone(info: string, declaration: ReplicaDeclaration | undefined): boolean {
+function hasNoReplicas(info: string, declaration: ReplicaDeclaration | undefined): boolean {
   if (declaration === undefined) return info.includes("repl_backlog_active:0");
   return declaration.declared.total === 0 && countReplicas(info) === 0 && !declaration.isExceeded;
 }
@@ -177,7 +177,7 @@ function resultOf({ revision, untilMs }: Wait, round: Round | undefined): Replic
     if (head.generation !== revision.generation || compareRevisions(head, revision) < 0) {
       return "pending";
     }
-    if (round.isAlone) return "alone";
+    if (round.hasNoReplicas) return "alone";
     if (round.acknowledged >= round.needed) return "replicated";
   }
   return systemClock.monotonicMs() >= untilMs ? "pending" : undefined;

@@ -67,7 +67,7 @@ export class Journal {
   /** The latest loss that no marker records yet. */
   #loss: { readonly cause: string; readonly atMs: number } | undefined;
   /** The latest segment that has received the receipts for earlier ones. */
-  #receiptsIn: string | undefined;
+  #receiptsSegment: string | undefined;
   #isOverdue = false;
   #maintaining: Promise<void> | undefined;
   #isDue = false;
@@ -89,7 +89,7 @@ export class Journal {
       firstLine: () => stateLine(this.#state),
       onSegment: this.#maintain,
       onLoss: (cause) => {
-        this.#lose(cause);
+        this.#recordLoss(cause);
       },
       onOverdue: (isOverdue) => {
         this.#reportOverdue(isOverdue);
@@ -148,7 +148,7 @@ export class Journal {
     await this.#writer.saved();
   }
 
-  condition(): Omit<JournalHealth, "lossUntilMs"> {
+  health(): Omit<JournalHealth, "lossUntilMs"> {
     return { bytes: this.#bytes, isIncomplete: this.#problem() !== undefined };
   }
 
@@ -174,7 +174,7 @@ export class Journal {
     );
   }
 
-  #lose(cause: string): void {
+  #recordLoss(cause: string): void {
     const { clock, storeNowMs } = this.#options;
     // Use the later clock, so that a slow one does not make the loss look older than a backup.
     this.#loss = { cause, atMs: Math.max(clock.wallMs(), storeNowMs()) };
@@ -221,7 +221,7 @@ export class Journal {
     const active = this.#writer.activeName;
     if (!(await directory.has(active ?? "."))) {
       this.#writer.finishSegment();
-      this.#lose("its files were deleted");
+      this.#recordLoss("its files were deleted");
     }
     let scan = await directory.scan();
     const loss = this.#loss;
@@ -232,8 +232,8 @@ export class Journal {
     const markers = new Map([...scan.markers].filter(([name]) => name !== this.#overdueMarker));
     this.#defects = defectsOf({ ...scan, markers }, this.#options.clock.wallMs());
     if (this.#loss === loss) this.#loss = undefined;
-    if (active !== undefined && active !== this.#receiptsIn) {
-      this.#receiptsIn = active;
+    if (active !== undefined && active !== this.#receiptsSegment) {
+      this.#receiptsSegment = active;
       this.#appendReceipts(scan, active);
     }
   }

@@ -48,8 +48,8 @@ function decodeEvent(partition: number, entry: ReplyList): RevocationEvent {
 }
 
 function decodeTarget(fields: ReadonlyMap<string, string>): EventTarget {
-  const on = fields.get("on");
-  switch (on) {
+  const targetKind = fields.get("on");
+  switch (targetKind) {
     case "session":
       return { kind: "session", sessionId: fields.get("session") ?? "" };
     case "subject": {
@@ -73,7 +73,7 @@ function decodeTarget(fields: ReadonlyMap<string, string>): EventTarget {
     case undefined:
     default:
       throw new TypeError(
-        `An event in the revocation log has the unknown target type ${JSON.stringify(on)}`,
+        `An event in the revocation log has the unknown target type ${JSON.stringify(targetKind)}`,
       );
   }
 }

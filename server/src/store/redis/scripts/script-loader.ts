@@ -123,14 +123,14 @@ function deferFunctions(body: string): string {
  * every run. A local function can only be referenced by later code, so one backward pass is enough.
  */
 function dropUnusedFunctions(source: string): string {
-  const named = new Set<string>();
+  const referencedNames = new Set<string>();
   const included: string[] = [];
   for (const [index, piece] of [...source.split(FUNCTION).entries()].reverse()) {
     const words = piece.replaceAll(COMMENT_LINE, "").match(/\w+/g) ?? [];
     // The split puts the functions at the odd indexes. A function's name is its third word, after
     // `local function`.
-    if (index % 2 === 1 && !named.has(words[2] ?? "")) continue;
-    for (const word of words) named.add(word);
+    if (index % 2 === 1 && !referencedNames.has(words[2] ?? "")) continue;
+    for (const word of words) referencedNames.add(word);
     included.unshift(piece);
   }
   return included.join("");

@@ -11,7 +11,7 @@ beforeEach(() => {
   ports = 0;
 });
 
-/** A connection from an address. One machine has only one that every system gives it. */
+/** Fakes a connection, because 127.0.0.1 is the only source address that every system has. */
 function open(remoteAddress: string): Socket {
   const socket = new Socket();
   ports += 1;
@@ -24,8 +24,8 @@ function open(remoteAddress: string): Socket {
   return socket;
 }
 
-describe("a full replica", () => {
-  it("closes those of the address that opens many, and not who is about to call", () => {
+describe("an instance at its connection limit", () => {
+  it("closes the connections of a flooding address, and keeps the others", () => {
     const genuine = open("192.0.2.1");
     const flood = Array.from({ length: 20 }, () => open("198.51.100.7"));
     const another = open("192.0.2.2");
@@ -36,7 +36,7 @@ describe("a full replica", () => {
     expect(connections.closed.connections_max).toBe(18);
   });
 
-  it("closes the oldest where no address has more than another", () => {
+  it("closes the oldest connections if all addresses have equally many", () => {
     const opened = Array.from({ length: 6 }, (_, index) => open(`192.0.2.${index}`));
 
     expect(opened.findIndex(({ destroyed }) => !destroyed)).toBe(2);

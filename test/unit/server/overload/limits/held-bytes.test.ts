@@ -11,84 +11,84 @@ const LIMITS = {
 };
 
 let clock: ManualClock;
-let held: HeldBytes;
+let heldBytes: HeldBytes;
 let dropped: string[];
 
 beforeEach(() => {
   clock = new ManualClock();
-  held = new HeldBytes(LIMITS, clock);
+  heldBytes = new HeldBytes(LIMITS, clock);
   dropped = [];
 });
 
-/** One call's bytes: `name` is told when they are dropped. */
+/** Reserves one call's bytes, and adds `name` to `dropped` if they are dropped. */
 function hold(name: string, bytes: number, { connection = {}, caller = "a" } = {}) {
-  const heldFor = { connection, caller };
-  const holding = held.hold(heldFor, bytes, () => dropped.push(name));
+  const owner = { connection, caller };
+  const reservation = heldBytes.hold(owner, bytes, () => dropped.push(name));
   return {
     grow: (more: number) => {
-      held.grow(holding, more);
+      heldBytes.grow(reservation, more);
     },
-    taken: (less: number) => {
-      held.markSent(holding, less);
+    markSent: (less: number) => {
+      heldBytes.markSent(reservation, less);
     },
-    keep: () => {
-      held.markComplete(holding, 0);
+    markComplete: () => {
+      heldBytes.markComplete(reservation, 0);
     },
     release: () => {
-      held.release(holding, heldFor);
+      heldBytes.release(reservation, owner);
     },
   };
 }
 
-describe("the bytes on their way", () => {
+describe("held bytes", () => {
   it.each([
     { of: "one connection", limit: "held_bytes_per_connection_max", bytes: 60 },
     { of: "one caller", limit: "held_bytes_per_caller_max", bytes: 80 },
-    { of: "the replica", limit: "held_bytes_max", bytes: 90 },
-  ])("of $of are within the bound: who waited longest goes", ({ of, limit, bytes }) => {
+    { of: "the instance", limit: "held_bytes_max", bytes: 90 },
+  ])("of $of are limited by dropping the oldest call", ({ of, limit, bytes }) => {
     const shared = {};
     let count = 0;
     while (dropped.length === 0) {
       hold(`call ${count}`, bytes, {
         connection: of === "one connection" ? shared : {},
-        caller: of === "the replica" ? `caller ${count}` : "a",
+        caller: of === "the instance" ? `caller ${count}` : "a",
       });
       count += 1;
       clock.advance(1);
     }
 
     expect(dropped).toEqual(["call 0"]);
-    expect(held.dropped).toMatchObject({ [limit]: 1 });
-    expect(held.bytes).toBe((count - 1) * bytes);
+    expect(heldBytes.dropped).toMatchObject({ [limit]: 1 });
+    expect(heldBytes.bytes).toBe((count - 1) * bytes);
   });
 
-  it("of others are left alone by a caller that is above its bound", () => {
+  it("of other callers are kept if one caller exceeds its limit", () => {
     hold("another's", 90, { caller: "b" });
     for (let call = 0; call < 10; call += 1) hold(`flood ${call}`, 50);
 
     expect(dropped).not.toContain("another's");
     expect(dropped).toHaveLength(6);
-    expect(held.bytes).toBe(90 + 200);
+    expect(heldBytes.bytes).toBe(90 + 200);
   });
 
-  it("of a reader go last, however long its reply is under way", () => {
+  it("of a reply that is being read are dropped last, however old it is", () => {
     const reading = hold("reading", 90);
     const waiting = hold("waiting", 90);
     clock.advance(4000);
-    reading.taken(10);
+    reading.markSent(10);
     hold("one more", 90);
 
     expect(dropped).toEqual(["waiting"]);
     waiting.release();
-    expect(held.bytes).toBe(80 + 90);
+    expect(heldBytes.bytes).toBe(80 + 90);
   });
 
-  it("are dropped where nothing is taken for as long as it may wait, and not before", () => {
+  it("are dropped after transfer_wait_max without progress, and not before", () => {
     hold("silent", 10);
     const reading = hold("reading", 10);
     for (let step = 0; step < 3; step += 1) {
       clock.advance(3000);
-      reading.taken(1);
+      reading.markSent(1);
     }
     expect(dropped).toEqual(["silent"]);
 
@@ -96,26 +96,26 @@ describe("the bytes on their way", () => {
     expect(dropped).toEqual(["silent"]);
     clock.advance(1);
     expect(dropped).toEqual(["silent", "reading"]);
-    expect(held.dropped.transfer_wait_max).toBe(2);
-    expect(held.bytes).toBe(0);
+    expect(heldBytes.dropped.transfer_wait_max).toBe(2);
+    expect(heldBytes.bytes).toBe(0);
   });
 
-  it("of requests that are worked on count, and what is still to come goes", () => {
+  it("of complete requests count, but only incomplete requests are dropped", () => {
     const caller = { connection: {} };
-    const whole = [hold("whole", 50, caller), hold("whole too", 40, caller)];
-    for (const each of whole) each.keep();
+    const completeRequests = [hold("whole", 50, caller), hold("whole too", 40, caller)];
+    for (const each of completeRequests) each.markComplete();
     clock.advance(60_000);
     hold("next", 20, caller);
 
     expect(dropped).toEqual(["next"]);
-    expect(held.bytes).toBe(90);
-    for (const each of whole) each.release();
+    expect(heldBytes.bytes).toBe(90);
+    for (const each of completeRequests) each.release();
     hold("another", 90, caller);
     expect(dropped).toEqual(["next"]);
-    expect(held.bytes).toBe(90);
+    expect(heldBytes.bytes).toBe(90);
   });
 
-  it("are judged from their beginning where they grow: a trickle is no progress", () => {
+  it("of a trickling request time out from its first byte", () => {
     const trickle = hold("trickle", 1);
     for (let step = 0; step < 5; step += 1) {
       clock.advance(1000);
@@ -125,21 +125,21 @@ describe("the bytes on their way", () => {
     expect(dropped).toEqual(["trickle"]);
   });
 
-  it("that were dropped or released count no more, whatever is told of them", () => {
+  it("that were dropped or released ignore later updates", () => {
     const call = hold("call", 150);
     expect(dropped).toEqual(["call"]);
     call.grow(50);
-    call.taken(50);
+    call.markSent(50);
     call.release();
     call.release();
 
-    expect(held.bytes).toBe(0);
+    expect(heldBytes.bytes).toBe(0);
     expect(dropped).toEqual(["call"]);
   });
 
-  it("leave no timer behind once it was stopped", () => {
+  it("leave no timer behind after stop()", () => {
     hold("call", 1);
-    held.stop();
+    heldBytes.stop();
 
     expect(clock.timerCount).toBe(0);
   });

@@ -11,7 +11,7 @@ import { heapBytes } from "../../../../kit/process/heap-bytes.js";
 // The window is long enough that it never ends during a test.
 const WINDOW_MS = 3_600_000;
 
-function make(limits: Partial<RateLimitSettings> = {}): RateLimits {
+function createRateLimits(limits: Partial<RateLimitSettings> = {}): RateLimits {
   return new RateLimits({
     createsPerCallerMax: 0,
     createsPerTenantMax: 0,
@@ -54,7 +54,7 @@ describe("session creations", () => {
   ] as const)(
     "are admitted up to %s, with a separate count for each key",
     async (limit, same, other) => {
-      const rates = make({ [limit]: 3 });
+      const rates = createRateLimits({ [limit]: 3 });
 
       expect(await countAdmitted(5, () => rates.admitCreate(attempt))).toBe(3);
 
@@ -64,27 +64,27 @@ describe("session creations", () => {
   );
 
   it("are rejected with RATE_LIMITED, naming the limit and the time until the window ends", async () => {
-    const rates = make({ createsPerSubjectMax: 1 });
+    const rates = createRateLimits({ createsPerSubjectMax: 1 });
     await rates.admitCreate(attempt);
 
-    const told = await refusal(rates.admitCreate(attempt));
+    const rejection = await refusal(rates.admitCreate(attempt));
 
-    expect(told).toMatchObject({
+    expect(rejection).toMatchObject({
       reason: "RATE_LIMITED",
       message:
         "Too many new sessions for this subject: creates_per_subject_max allows 1 per 3600 s; retry later",
       details: { metadata: { limit: "creates_per_subject_max", bound: "1" } },
     });
-    expect(told?.details.retryAfterMs).toBeGreaterThan(0);
-    expect(told?.details.retryAfterMs).toBeLessThanOrEqual(WINDOW_MS);
-    expect(told?.message).not.toContain("alice");
+    expect(rejection?.details.retryAfterMs).toBeGreaterThan(0);
+    expect(rejection?.details.retryAfterMs).toBeLessThanOrEqual(WINDOW_MS);
+    expect(rejection?.message).not.toContain("alice");
     expect([...rates.refusals].filter(([, count]) => count > 0)).toEqual([
       ["creates_per_subject_max", 1],
     ]);
   });
 
   it("that one tenant's limit rejects do not use up the caller's limit for other tenants, S-39", async () => {
-    const rates = make({ createsPerTenantMax: 3, createsPerCallerMax: 6 });
+    const rates = createRateLimits({ createsPerTenantMax: 3, createsPerCallerMax: 6 });
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(3);
 
@@ -93,7 +93,11 @@ describe("session creations", () => {
   });
 
   it("that one subject's limit rejects do not use up the tenant's or the caller's limit, S-39", async () => {
-    const rates = make({ createsPerSubjectMax: 2, createsPerTenantMax: 4, createsPerCallerMax: 5 });
+    const rates = createRateLimits({
+      createsPerSubjectMax: 2,
+      createsPerTenantMax: 4,
+      createsPerCallerMax: 5,
+    });
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(2);
 
@@ -103,7 +107,7 @@ describe("session creations", () => {
   });
 
   it("for anonymous sessions count towards the caller's limit, but not the per-subject limit", async () => {
-    const rates = make({ createsPerSubjectMax: 1, createsPerCallerMax: 4 });
+    const rates = createRateLimits({ createsPerSubjectMax: 1, createsPerCallerMax: 4 });
 
     const anonymous = { ...attempt, subject: "" };
 
@@ -111,7 +115,7 @@ describe("session creations", () => {
   });
 
   it("are unlimited if the limits are 0", async () => {
-    const rates = make();
+    const rates = createRateLimits();
 
     expect(await countAdmitted(1000, () => rates.admitCreate(attempt))).toBe(1000);
   });
@@ -124,7 +128,7 @@ describe("failed session lookups (misses)", () => {
   ] as const)(
     "are admitted up to %s, with a separate count for each key",
     async (limit, same, other) => {
-      const rates = make({ [limit]: 3 });
+      const rates = createRateLimits({ [limit]: 3 });
 
       expect(await countAdmitted(5, () => rates.countMiss(miss))).toBe(3);
 
@@ -136,7 +140,7 @@ describe("failed session lookups (misses)", () => {
 
 describe("failed lookups of one session id", () => {
   it("do not use up the caller's limit once the per-session limit rejects them, S-39", async () => {
-    const rates = make({ missesPerSessionMax: 2, missesPerCallerMax: 3 });
+    const rates = createRateLimits({ missesPerSessionMax: 2, missesPerCallerMax: 3 });
 
     expect(await countAdmitted(1000, () => rates.countMiss(miss))).toBe(2);
 
@@ -147,7 +151,7 @@ describe("failed lookups of one session id", () => {
 describe("a flood of new tenants, subjects, session ids and addresses", () => {
   it("does not grow the rate limiter beyond its fixed number of slots, S-39", async () => {
     const endless = 1_000_000;
-    const rates = make({
+    const rates = createRateLimits({
       createsPerCallerMax: endless,
       createsPerTenantMax: endless,
       createsPerSubjectMax: endless,
@@ -227,7 +231,7 @@ describe("open watch streams", () => {
     async function serve(): Promise<void> {
       await new Promise<void>((resolve) => ends.push(resolve));
     }
-    const held = [
+    const openStreams = [
       streams.hold(from("a"), serve),
       streams.hold(from("a"), serve),
       streams.hold(from("b"), serve),
@@ -239,11 +243,11 @@ describe("open watch streams", () => {
       details: { metadata: { limit: "streams_per_peer_max", bound: "2" } },
     });
     ends[0]?.();
-    await held[0];
+    await openStreams[0];
     const again = streams.hold(from("a"), serve);
 
     for (const end of ends) end();
-    await Promise.all([...held, again]);
+    await Promise.all([...openStreams, again]);
   });
 
   it("release their slot if they fail", async () => {

@@ -18,17 +18,17 @@ import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const MIB = 1024 * 1024;
 const CALL_BYTES = 16 * 1024;
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
 let clock: ManualClock;
-let held: HeldBytes;
+let heldBytes: HeldBytes;
 let server: Http2Server;
 let client: ClientHttp2Session;
 let streams: ServerHttp2Stream[];
 
 beforeEach(async () => {
   clock = new ManualClock();
-  held = new HeldBytes(
+  heldBytes = new HeldBytes(
     {
       transferWaitMaxMs: 5000,
       heldBytesPerConnectionMax: 16 * MIB,
@@ -42,7 +42,7 @@ beforeEach(async () => {
   server.on("stream", (stream) => {
     stream.on("error", () => undefined);
     const transfer = new Transfer(
-      { heldBytes: held, clock },
+      { heldBytes, clock },
       { connection: client, caller: "a" },
       stream,
     );
@@ -61,25 +61,25 @@ afterEach(() => {
 });
 
 /** Begins a request, and returns both ends of it. */
-async function begin(): Promise<{ ours: ServerHttp2Stream; theirs: ClientHttp2Stream }> {
-  const theirs = client.request({ ":method": "POST" });
-  theirs.on("error", () => undefined);
-  const ours = await eventually(() => streams.shift());
-  return { ours, theirs };
+async function begin(): Promise<{ serverSide: ServerHttp2Stream; clientSide: ClientHttp2Stream }> {
+  const clientSide = client.request({ ":method": "POST" });
+  clientSide.on("error", () => undefined);
+  const serverSide = await eventually(() => streams.shift());
+  return { serverSide, clientSide };
 }
 
-/** Asks, and is answered with that many bytes, which nobody reads yet. */
-async function ask(bytes: number) {
-  const { ours, theirs } = await begin();
-  theirs.end();
-  await eventually(() => held.bytes === 0);
+/** Sends a request and writes a reply of `bytes`, which the client does not read yet. */
+async function requestReply(bytes: number) {
+  const { serverSide, clientSide } = await begin();
+  clientSide.end();
+  await eventually(() => heldBytes.bytes === 0);
   let failure: unknown = "not written yet";
-  ours.respond({ ":status": 200 });
-  ours.write(Buffer.alloc(bytes, 7), (error) => {
+  serverSide.respond({ ":status": 200 });
+  serverSide.write(Buffer.alloc(bytes, 7), (error) => {
     failure = error;
-    ours.end();
+    serverSide.end();
   });
-  return { ours, theirs, written: () => failure };
+  return { serverSide, clientSide, written: () => failure };
 }
 
 async function closed(stream: ClientHttp2Stream): Promise<number | undefined> {
@@ -88,138 +88,138 @@ async function closed(stream: ClientHttp2Stream): Promise<number | undefined> {
 }
 
 describe("a request", () => {
-  it("counts from its head to the end of its call, its bytes included", async () => {
-    const { ours, theirs } = await begin();
-    expect(held.bytes).toBe(CALL_BYTES);
+  it("counts as held bytes from its headers to the end of its call", async () => {
+    const { serverSide, clientSide } = await begin();
+    expect(heldBytes.bytes).toBe(CALL_BYTES);
 
-    theirs.write(Buffer.alloc(1000));
-    await eventually(() => held.bytes === CALL_BYTES + 1000);
-    theirs.end();
-    await eventually(() => held.bytes === 1000);
+    clientSide.write(Buffer.alloc(1000));
+    await eventually(() => heldBytes.bytes === CALL_BYTES + 1000);
+    clientSide.end();
+    await eventually(() => heldBytes.bytes === 1000);
     clock.advance(60_000);
-    expect(theirs.closed).toBe(false);
+    expect(clientSide.closed).toBe(false);
 
-    ours.respond({ ":status": 200 }, { endStream: true });
-    theirs.resume();
-    await eventually(() => held.bytes === 0);
+    serverSide.respond({ ":status": 200 }, { endStream: true });
+    clientSide.resume();
+    await eventually(() => heldBytes.bytes === 0);
   });
 
-  it("that is cancelled while it is worked on counts until that is over", async () => {
-    const { ours, theirs } = await begin();
-    theirs.end(Buffer.alloc(1000));
-    await eventually(() => held.bytes === 1000);
-    transferOf(ours)?.retainRequest();
-    theirs.close(constants.NGHTTP2_CANCEL);
-    await eventually(() => ours.closed);
-    expect(held.bytes).toBe(1000);
+  it("that is cancelled during its handler counts until the handler ends", async () => {
+    const { serverSide, clientSide } = await begin();
+    clientSide.end(Buffer.alloc(1000));
+    await eventually(() => heldBytes.bytes === 1000);
+    transferOf(serverSide)?.retainRequest();
+    clientSide.close(constants.NGHTTP2_CANCEL);
+    await eventually(() => serverSide.closed);
+    expect(heldBytes.bytes).toBe(1000);
 
-    transferOf(ours)?.releaseRequest();
-    expect(held.bytes).toBe(0);
+    transferOf(serverSide)?.releaseRequest();
+    expect(heldBytes.bytes).toBe(0);
   });
 
-  it("that never ends is reset when its time is over", async () => {
-    const { theirs } = await begin();
+  it("that never ends is reset after the timeout", async () => {
+    const { clientSide } = await begin();
     clock.advance(4999);
-    expect(theirs.closed).toBe(false);
+    expect(clientSide.closed).toBe(false);
     clock.advance(1);
 
-    expect(await closed(theirs)).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-    expect(held.bytes).toBe(0);
+    expect(await closed(clientSide)).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    expect(heldBytes.bytes).toBe(0);
   });
 
-  it("that is cancelled counts no more", async () => {
-    const { theirs } = await begin();
-    theirs.close(constants.NGHTTP2_CANCEL);
+  it("that is cancelled is released", async () => {
+    const { clientSide } = await begin();
+    clientSide.close(constants.NGHTTP2_CANCEL);
 
-    await eventually(() => held.bytes === 0);
+    await eventually(() => heldBytes.bytes === 0);
   });
 
-  it("that is cancelled while nobody reads it counts no more", async () => {
-    const { ours, theirs } = await begin();
-    ours.pause();
-    theirs.write(Buffer.alloc(1000));
-    theirs.close(constants.NGHTTP2_CANCEL);
+  it("that is cancelled while its stream is paused is released", async () => {
+    const { serverSide, clientSide } = await begin();
+    serverSide.pause();
+    clientSide.write(Buffer.alloc(1000));
+    clientSide.close(constants.NGHTTP2_CANCEL);
 
-    await eventually(() => held.bytes === 0);
+    await eventually(() => heldBytes.bytes === 0);
   });
 });
 
 describe("a reply", () => {
-  it("counts until it has gone, and arrives as it was", async () => {
-    const { theirs, written } = await ask(MIB);
-    // HTTP/2 lets a piece go before the reader makes room: 64 kB, less one byte.
-    await eventually(() => held.bytes === MIB);
+  it("counts until it is sent, and arrives unchanged", async () => {
+    const { clientSide, written } = await requestReply(MIB);
+    // HTTP/2's initial window is one byte short of a 64 KiB chunk.
+    await eventually(() => heldBytes.bytes === MIB);
 
     let received = 0;
     let isWrong = false;
-    theirs.on("data", (bytes: Buffer) => {
+    clientSide.on("data", (bytes: Buffer) => {
       received += bytes.length;
       isWrong ||= bytes.some((byte) => byte !== 7);
     });
-    expect(await closed(theirs)).toBe(constants.NGHTTP2_NO_ERROR);
+    expect(await closed(clientSide)).toBe(constants.NGHTTP2_NO_ERROR);
 
     expect({ received, isWrong }).toEqual({ received: MIB, isWrong: false });
     expect(written() ?? undefined).toBeUndefined();
-    expect(held.bytes).toBe(0);
+    expect(heldBytes.bytes).toBe(0);
   });
 
-  it("that nobody takes is reset when its time is over, and its bytes are let go", async () => {
-    const { theirs, written } = await ask(MIB);
+  it("that is not read is reset after the timeout, and its bytes are released", async () => {
+    const { clientSide, written } = await requestReply(MIB);
     clock.advance(4999);
-    expect(theirs.closed).toBe(false);
-    expect(held.bytes).toBe(MIB);
+    expect(clientSide.closed).toBe(false);
+    expect(heldBytes.bytes).toBe(MIB);
     clock.advance(1);
 
-    expect(await closed(theirs)).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-    expect(held.bytes).toBe(0);
+    expect(await closed(clientSide)).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    expect(heldBytes.bytes).toBe(0);
     await eventually(() => written() !== "not written yet");
   });
 
-  it("is never reset while its reader takes a piece in each wait, however long it takes", async () => {
-    const { theirs } = await ask(MIB);
+  it("is never reset while the client reads a chunk within each timeout", async () => {
+    const { clientSide } = await requestReply(MIB);
     let waitedMs = 0;
     let stepBytes = 0;
-    theirs.on("data", (bytes: Buffer) => {
+    clientSide.on("data", (bytes: Buffer) => {
       stepBytes += bytes.length;
-      if (stepBytes >= PIECE_BYTES) theirs.pause();
+      if (stepBytes >= CHUNK_BYTES) clientSide.pause();
     });
-    theirs.pause();
-    while (held.bytes > 0) {
-      const before = held.bytes;
+    clientSide.pause();
+    while (heldBytes.bytes > 0) {
+      const before = heldBytes.bytes;
       stepBytes = 0;
-      theirs.resume();
-      await eventually(() => held.bytes < before);
+      clientSide.resume();
+      await eventually(() => heldBytes.bytes < before);
       clock.advance(4000);
       waitedMs += 4000;
     }
-    theirs.removeAllListeners("data");
-    theirs.resume();
+    clientSide.removeAllListeners("data");
+    clientSide.resume();
 
-    expect(await closed(theirs)).toBe(constants.NGHTTP2_NO_ERROR);
+    expect(await closed(clientSide)).toBe(constants.NGHTTP2_NO_ERROR);
     expect(waitedMs).toBeGreaterThan(20_000);
   });
 
-  it("above the bound of its connection pushes out the one that has waited longest", async () => {
-    const first = await ask(10 * MIB);
+  it("above its connection's limit evicts the reply that has waited longest", async () => {
+    const first = await requestReply(10 * MIB);
     clock.advance(1);
-    const { ours, theirs } = await begin();
-    theirs.end();
-    await eventually(() => held.bytes === 10 * MIB);
-    ours.respond({ ":status": 200 });
-    ours.write(Buffer.alloc(7 * MIB));
+    const { serverSide, clientSide } = await begin();
+    clientSide.end();
+    await eventually(() => heldBytes.bytes === 10 * MIB);
+    serverSide.respond({ ":status": 200 });
+    serverSide.write(Buffer.alloc(7 * MIB));
 
-    expect(await closed(first.theirs)).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-    expect(held.bytes).toBe(7 * MIB);
-    expect(theirs.closed).toBe(false);
+    expect(await closed(first.clientSide)).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    expect(heldBytes.bytes).toBe(7 * MIB);
+    expect(clientSide.closed).toBe(false);
   });
 
-  it("that ends with a status in the middle sends nothing after that, and breaks nothing", async () => {
-    const { ours, theirs, written } = await ask(MIB);
-    ours.end();
-    theirs.resume();
+  it("that is ended midway sends nothing more, and closes cleanly", async () => {
+    const { serverSide, clientSide, written } = await requestReply(MIB);
+    serverSide.end();
+    clientSide.resume();
 
-    expect(await closed(theirs)).toBe(constants.NGHTTP2_NO_ERROR);
+    expect(await closed(clientSide)).toBe(constants.NGHTTP2_NO_ERROR);
     await eventually(() => written() !== "not written yet");
-    expect(held.bytes).toBe(0);
+    expect(heldBytes.bytes).toBe(0);
   });
 });

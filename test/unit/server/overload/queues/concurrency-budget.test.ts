@@ -7,7 +7,7 @@ const LIMITS = { callsInFlightMax: 4000, callsPerCallerMax: 0, queueDelayTargetM
 
 /** Adds consumers of one caller that each have `outstanding` calls in progress. */
 function use(budget: ConcurrencyBudget, callerKey: string, outstanding: readonly number[]): void {
-  for (const each of outstanding) budget.use({ callerKey, outstanding: each });
+  for (const each of outstanding) budget.markActive({ callerKey, outstanding: each });
 }
 
 function times(count: number, value: number): number[] {
@@ -19,10 +19,10 @@ describe("fairShare", () => {
     fc.assert(
       fc.property(fc.array(fc.nat(500), { minLength: 1 }), fc.nat(2000), (demands, total) => {
         const share = fairShare(total, demands);
-        const wanted = demands.reduce((sum, demand) => sum + demand, 0);
-        const given = demands.reduce((sum, demand) => sum + Math.min(demand, share), 0);
+        const totalDemand = demands.reduce((sum, demand) => sum + demand, 0);
+        const allocated = demands.reduce((sum, demand) => sum + Math.min(demand, share), 0);
 
-        expect(given).toBeCloseTo(Math.min(total, wanted));
+        expect(allocated).toBeCloseTo(Math.min(total, totalDemand));
       }),
     );
   });
@@ -91,7 +91,7 @@ describe("the concurrency budget", () => {
     use(budget, "stalled", [900]);
     const busy = { callerKey: "shop", outstanding: 900 };
     const slots = Array.from({ length: 11 }, () => {
-      budget.use(busy);
+      budget.markActive(busy);
       budget.adapt(0);
       return budget.slotsOf("shop");
     });
@@ -102,7 +102,7 @@ describe("the concurrency budget", () => {
   it.each([0, 2])("raises slots gradually after a flood, with a delay ratio of %d", (ratio) => {
     const budget = new ConcurrencyBudget(LIMITS);
     const flood = times(2000, 1).map((outstanding) => ({ callerKey: "shop", outstanding }));
-    for (const consumer of flood) budget.use(consumer);
+    for (const consumer of flood) budget.markActive(consumer);
     budget.divide();
     for (const consumer of flood) consumer.outstanding = 0;
     const slots = Array.from({ length: 6 }, () => {

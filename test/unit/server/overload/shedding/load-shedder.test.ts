@@ -22,7 +22,7 @@ const PATHS = {
 } as const;
 const CLASSES: readonly SheddingClass[] = ["list", "create", "touch", "validate", "sync", "revoke"];
 
-function make(
+function createShedder(
   limits: Partial<SheddingLimits> = {},
   { delayMs = 0, storeWaitMs = 0 }: { delayMs?: number; storeWaitMs?: number } = {},
 ): LoadShedder {
@@ -43,31 +43,31 @@ function make(
  * returns undefined.
  */
 function refusal(
-  overload: LoadShedder,
+  shedder: LoadShedder,
   kind: SheddingClass,
   caller = "probe",
 ): RpcError | undefined {
   try {
-    overload.enter(PATHS[kind], caller, 1);
+    shedder.enter(PATHS[kind], caller, 1);
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
     return error;
   }
-  overload.leave(caller, 1);
+  shedder.leave(caller, 1);
   return undefined;
 }
 
-function admitted(overload: LoadShedder): readonly SheddingClass[] {
-  return CLASSES.filter((kind) => refusal(overload, kind) === undefined);
+function admitted(shedder: LoadShedder): readonly SheddingClass[] {
+  return CLASSES.filter((kind) => refusal(shedder, kind) === undefined);
 }
 
 /** Adds `calls` calls in flight. They are revocations, because those are shed last. */
-function hold(overload: LoadShedder, calls: number, caller = "holder"): void {
-  for (let call = 0; call < calls; call += 1) overload.enter(PATHS.revoke, caller, 1);
+function hold(shedder: LoadShedder, calls: number, caller = "holder"): void {
+  for (let call = 0; call < calls; call += 1) shedder.enter(PATHS.revoke, caller, 1);
 }
 
-function release(overload: LoadShedder, calls: number, caller = "holder"): void {
-  for (let call = 0; call < calls; call += 1) overload.leave(caller, 1);
+function release(shedder: LoadShedder, calls: number, caller = "holder"): void {
+  for (let call = 0; call < calls; call += 1) shedder.leave(caller, 1);
 }
 
 describe("the load-shedding order", () => {
@@ -110,38 +110,38 @@ describe("an authority instance with too many calls in flight", () => {
     [99, ["revoke"]],
     [100, []],
   ])("admits, with %i of 100 calls in flight, only %j", (calls, expected) => {
-    const overload = make();
+    const shedder = createShedder();
 
-    hold(overload, calls);
+    hold(shedder, calls);
 
-    expect(admitted(overload)).toEqual(expected);
+    expect(admitted(shedder)).toEqual(expected);
   });
 
   it("rejects with OVERLOADED, the class that was shed and a retry delay", () => {
-    const overload = make();
-    hold(overload, 100);
+    const shedder = createShedder();
+    hold(shedder, 100);
 
-    const told = refusal(overload, "validate");
+    const rejection = refusal(shedder, "validate");
 
-    expect(told).toMatchObject({
+    expect(rejection).toMatchObject({
       reason: "OVERLOADED",
       details: { metadata: { shed: "validate" } },
     });
-    expect(told?.details.retryAfterMs).toBeGreaterThanOrEqual(250);
-    expect(told?.details.retryAfterMs).toBeLessThan(750);
-    expect(overload.counters.shed.get(PATHS.validate.slice(1))).toBe(1);
-    expect(overload.counters.shed.get(PATHS.revoke.slice(1))).toBe(0);
+    expect(rejection?.details.retryAfterMs).toBeGreaterThanOrEqual(250);
+    expect(rejection?.details.retryAfterMs).toBeLessThan(750);
+    expect(shedder.counters.shed.get(PATHS.validate.slice(1))).toBe(1);
+    expect(shedder.counters.shed.get(PATHS.revoke.slice(1))).toBe(0);
   });
 
   it("readmits classes in reverse order, each only well below the load at which it was shed", () => {
-    const overload = make();
-    hold(overload, 95);
+    const shedder = createShedder();
+    hold(shedder, 95);
     const steps: [number, readonly SheddingClass[]][] = [];
 
     for (let calls = 95; calls >= 0; calls -= 1) {
-      const now = admitted(overload);
+      const now = admitted(shedder);
       if (now.length !== steps.at(-1)?.[1].length) steps.push([calls, now]);
-      if (calls > 0) release(overload, 1);
+      if (calls > 0) release(shedder, 1);
     }
 
     expect(steps).toEqual([
@@ -155,50 +155,50 @@ describe("an authority instance with too many calls in flight", () => {
   });
 
   it("admits a revocation as soon as the number of calls is below the limit", () => {
-    const overload = make();
-    hold(overload, 100);
+    const shedder = createShedder();
+    hold(shedder, 100);
 
-    release(overload, 1);
+    release(shedder, 1);
 
-    expect(refusal(overload, "revoke")).toBeUndefined();
+    expect(refusal(shedder, "revoke")).toBeUndefined();
   });
 
   it("stops shedding once all calls have finished, even if some were rejected meanwhile", () => {
-    const overload = make({ callsPerCallerMax: 34 });
-    hold(overload, 100);
-    for (const kind of CLASSES) refusal(overload, kind);
+    const shedder = createShedder({ callsPerCallerMax: 34 });
+    hold(shedder, 100);
+    for (const kind of CLASSES) refusal(shedder, kind);
 
-    release(overload, 100);
+    release(shedder, 100);
 
-    expect(overload.shedding).toEqual([]);
-    expect(admitted(overload)).toEqual(CLASSES);
+    expect(shedder.shedding).toEqual([]);
+    expect(admitted(shedder)).toEqual(CLASSES);
   });
 });
 
 describe("calls in flight", () => {
   it("are counted from admission until they finish, and rejected calls are not counted", () => {
-    const overload = make({ callsInFlightMax: 4 });
-    hold(overload, 4);
+    const shedder = createShedder({ callsInFlightMax: 4 });
+    hold(shedder, 4);
 
-    expect(refusal(overload, "revoke")).toBeDefined();
-    expect(overload.inFlight).toBe(4);
-    release(overload, 3);
-    expect(overload.inFlight).toBe(1);
+    expect(refusal(shedder, "revoke")).toBeDefined();
+    expect(shedder.inFlight).toBe(4);
+    release(shedder, 3);
+    expect(shedder.inFlight).toBe(1);
   });
 
   it("delay idle() until the last one has finished, and idle() resolves at once if there are none", async () => {
-    const overload = make();
-    const told: string[] = [];
-    hold(overload, 2);
-    const idle = overload.idle().then(() => told.push("idle"));
+    const shedder = createShedder();
+    const events: string[] = [];
+    hold(shedder, 2);
+    const idle = shedder.idle().then(() => events.push("idle"));
 
-    release(overload, 1);
+    release(shedder, 1);
     await new Promise((resolve) => setImmediate(resolve));
-    expect(told).toEqual([]);
-    release(overload, 1);
+    expect(events).toEqual([]);
+    release(shedder, 1);
     await idle;
-    await overload.idle();
-    expect(told).toEqual(["idle"]);
+    await shedder.idle();
+    expect(events).toEqual(["idle"]);
   });
 });
 
@@ -211,35 +211,37 @@ describe("an authority instance whose event loop is delayed", () => {
     [850, ["sync", "revoke"]],
     [60_000, ["sync", "revoke"]],
   ])("admits, at a delay of %i ms and a limit of 1000 ms, only %j", (delayMs, expected) => {
-    expect(admitted(make({}, { delayMs }))).toEqual(expected);
+    expect(admitted(createShedder({}, { delayMs }))).toEqual(expected);
   });
 
   it("sheds nothing if the limit is 0", () => {
-    expect(admitted(make({ eventLoopDelayMaxMs: 0 }, { delayMs: 60_000 }))).toEqual(CLASSES);
+    expect(admitted(createShedder({ eventLoopDelayMaxMs: 0 }, { delayMs: 60_000 }))).toEqual(
+      CLASSES,
+    );
   });
 });
 
 describe("a caller with too many calls in flight", () => {
   it("is rejected at its own limit without affecting other callers", () => {
-    const overload = make({ callsPerCallerMax: 3 });
-    hold(overload, 2, "greedy");
-    expect(refusal(overload, "validate", "greedy")).toBeUndefined();
-    hold(overload, 1, "greedy");
+    const shedder = createShedder({ callsPerCallerMax: 3 });
+    hold(shedder, 2, "greedy");
+    expect(refusal(shedder, "validate", "greedy")).toBeUndefined();
+    hold(shedder, 1, "greedy");
 
-    const told = refusal(overload, "validate", "greedy");
+    const rejection = refusal(shedder, "validate", "greedy");
 
-    expect(told).toMatchObject({
+    expect(rejection).toMatchObject({
       reason: "RATE_LIMITED",
       message: expect.stringContaining("their total weight has reached 3,") as string,
       details: { metadata: { limit: "calls_per_caller_max", bound: "3" } },
     });
-    expect(told?.details.retryAfterMs).toBeGreaterThan(0);
-    expect(refusal(overload, "validate", "modest")).toBeUndefined();
-    expect(overload.counters.callerBusy).toBe(1);
+    expect(rejection?.details.retryAfterMs).toBeGreaterThan(0);
+    expect(refusal(shedder, "validate", "modest")).toBeUndefined();
+    expect(shedder.counters.callerBusy).toBe(1);
   });
 
   it("may still send Syncs up to twice its limit, and revocations up to three times its limit", () => {
-    const overload = make({ callsPerCallerMax: 3 });
+    const shedder = createShedder({ callsPerCallerMax: 3 });
     for (const [calls, expected] of [
       [2, CLASSES],
       [3, ["sync", "revoke"]],
@@ -248,11 +250,11 @@ describe("a caller with too many calls in flight", () => {
       [8, ["revoke"]],
       [9, []],
     ] as const) {
-      hold(overload, calls, "greedy");
-      expect(CLASSES.filter((kind) => refusal(overload, kind, "greedy") === undefined)).toEqual(
+      hold(shedder, calls, "greedy");
+      expect(CLASSES.filter((kind) => refusal(shedder, kind, "greedy") === undefined)).toEqual(
         expected,
       );
-      release(overload, calls, "greedy");
+      release(shedder, calls, "greedy");
     }
   });
 
@@ -262,63 +264,63 @@ describe("a caller with too many calls in flight", () => {
       { hasCallers: true },
     );
     for (const kind of CLASSES) {
-      const overload = make({ callsInFlightMax, callsPerCallerMax, eventLoopDelayMaxMs });
+      const shedder = createShedder({ callsInFlightMax, callsPerCallerMax, eventLoopDelayMaxMs });
       for (let call = 0; call < 10 * callsPerCallerMax; call += 1) {
         try {
-          overload.enter(PATHS[kind], "greedy", 1);
+          shedder.enter(PATHS[kind], "greedy", 1);
         } catch (error) {
           if (!(error instanceof RpcError)) throw error;
         }
       }
-      expect(refusal(overload, "validate", "modest"), kind).toBeUndefined();
-      expect(refusal(overload, "revoke", "modest"), kind).toBeUndefined();
+      expect(refusal(shedder, "validate", "modest"), kind).toBeUndefined();
+      expect(refusal(shedder, "revoke", "modest"), kind).toBeUndefined();
     }
   });
 
   it("is admitted again when one of its calls finishes", () => {
-    const overload = make({ callsPerCallerMax: 3 });
-    hold(overload, 3, "greedy");
+    const shedder = createShedder({ callsPerCallerMax: 3 });
+    hold(shedder, 3, "greedy");
 
-    release(overload, 1, "greedy");
+    release(shedder, 1, "greedy");
 
-    expect(refusal(overload, "list", "greedy")).toBeUndefined();
+    expect(refusal(shedder, "list", "greedy")).toBeUndefined();
   });
 });
 
 describe("calls of different weight", () => {
   it("count towards the limits by their weight until they finish", () => {
-    const overload = make({ callsPerCallerMax: 30 });
+    const shedder = createShedder({ callsPerCallerMax: 30 });
 
-    overload.enter(PATHS.validate, "greedy", 30);
-    expect(refusal(overload, "validate", "greedy")?.reason).toBe("RATE_LIMITED");
-    overload.enter(PATHS.validate, "other", 30);
-    expect(admitted(overload)).toEqual(["touch", "validate", "sync", "revoke"]);
-    overload.leave("greedy", 30);
-    overload.leave("other", 30);
+    shedder.enter(PATHS.validate, "greedy", 30);
+    expect(refusal(shedder, "validate", "greedy")?.reason).toBe("RATE_LIMITED");
+    shedder.enter(PATHS.validate, "other", 30);
+    expect(admitted(shedder)).toEqual(["touch", "validate", "sync", "revoke"]);
+    shedder.leave("greedy", 30);
+    shedder.leave("other", 30);
 
-    expect(admitted(overload)).toEqual(CLASSES);
-    expect(refusal(overload, "validate", "greedy")).toBeUndefined();
-    expect(overload.loadRatios.get("weight")).toBe(0);
+    expect(admitted(shedder)).toEqual(CLASSES);
+    expect(refusal(shedder, "validate", "greedy")).toBeUndefined();
+    expect(shedder.loadRatios.get("weight")).toBe(0);
   });
 
   it("are admitted regardless of weight if no other call is in flight", () => {
-    const overload = make({ callsPerCallerMax: 10 });
+    const shedder = createShedder({ callsPerCallerMax: 10 });
 
-    overload.enter(PATHS.validate, "greedy", 256);
+    shedder.enter(PATHS.validate, "greedy", 256);
 
-    expect(overload.inFlight).toBe(1);
+    expect(shedder.inFlight).toBe(1);
   });
 
   it("never cause a Sync or a revocation of any caller to be rejected", () => {
-    const overload = make({ callsPerCallerMax: 10 });
-    overload.enter(PATHS.validate, "greedy", 9);
-    overload.enter(PATHS.validate, "greedy", 256);
+    const shedder = createShedder({ callsPerCallerMax: 10 });
+    shedder.enter(PATHS.validate, "greedy", 9);
+    shedder.enter(PATHS.validate, "greedy", 256);
 
     for (const caller of ["greedy", "modest"]) {
-      expect(refusal(overload, "sync", caller)).toBeUndefined();
-      expect(refusal(overload, "revoke", caller)).toBeUndefined();
+      expect(refusal(shedder, "sync", caller)).toBeUndefined();
+      expect(refusal(shedder, "revoke", caller)).toBeUndefined();
     }
-    expect(refusal(overload, "validate", "modest")?.reason).toBe("OVERLOADED");
+    expect(refusal(shedder, "validate", "modest")?.reason).toBe("OVERLOADED");
   });
 });
 
@@ -331,7 +333,7 @@ describe("an authority instance whose store is slow", () => {
   ])(
     "admits, at a store latency of %i ms and a limit of 1000 ms, only %j",
     (storeWaitMs, expected) => {
-      expect(admitted(make({}, { storeWaitMs }))).toEqual(expected);
+      expect(admitted(createShedder({}, { storeWaitMs }))).toEqual(expected);
     },
   );
 });

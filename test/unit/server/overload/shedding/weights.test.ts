@@ -53,7 +53,7 @@ describe("the weight of a call (S-39)", () => {
     expect(callWeight(path, request)).toBe(weight);
   });
 
-  it("is at least its share of bytes, whatever it asks for", () => {
+  it("has a minimum that grows with the request's size", () => {
     const { requestDeserialize } = catchDecodeErrors(SessionServiceService)["createSession"] ?? {};
     function create(bytes: number): unknown {
       const padding = { subject: "x".repeat(bytes) };

@@ -32,9 +32,9 @@ class FakeLog {
   /** Starts a pull and returns the function that completes it. */
   pull(partition: number): (incident: IncidentMode | undefined) => Promise<void> {
     const pulled = this.#log.pull(partition, undefined, 1);
-    const answer = this.#pending.at(-1);
+    const respond = this.#pending.at(-1);
     return async (incident) => {
-      answer?.(incident);
+      respond?.(incident);
       await pulled;
     };
   }
@@ -68,7 +68,7 @@ describe("IncidentTracker", () => {
 
   it("reports the effective mode and its remaining time while it lasts", async () => {
     const { tracker, clock } = log;
-    const quiet = tracker.mode;
+    const before = tracker.mode;
     await log.deliver(0, { ...MODE, maxStalenessMs: 2_000, leftMs: 30_000 });
     await log.deliver(1, { ...MODE, stopCreating: true });
     clock.advance(10_000);
@@ -77,7 +77,7 @@ describe("IncidentTracker", () => {
     const stopped = tracker.mode;
     clock.advance(60_000);
 
-    expect([quiet, tracker.mode]).toEqual([undefined, undefined]);
+    expect([before, tracker.mode]).toEqual([undefined, undefined]);
     expect(during).toEqual({ ...MODE, stopCreating: true, leftMs: 50_000 });
     expect(stopped).toEqual({ ...MODE, maxStalenessMs: 0, stopCaching: true });
   });

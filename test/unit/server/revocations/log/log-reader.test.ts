@@ -42,13 +42,17 @@ describe("LogReader", () => {
     log.appendMany(0, 100);
     log.held.add(0);
     const reader = readerOf(log);
-    function ask(caller: string, first: number, count: number) {
+    function requestPages(caller: string, first: number, count: number) {
       return Array.from({ length: count }, (_, index) => reader.read(at(first + index), caller));
     }
 
-    const flood = ask("a", 0, 16);
+    const flood = requestPages("a", 0, 16);
     await expect(reader.read(at(50), "a")).rejects.toThrow(StoreUnavailableError);
-    const others = [...ask("b", 20, 8), ...ask("c", 30, 4), ...ask("d", 40, 2)];
+    const others = [
+      ...requestPages("b", 20, 8),
+      ...requestPages("c", 30, 4),
+      ...requestPages("d", 40, 2),
+    ];
     await expect(reader.read(at(50), "b")).rejects.toThrow(StoreUnavailableError);
 
     log.releaseHeld();

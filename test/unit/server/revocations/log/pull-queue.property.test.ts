@@ -1,6 +1,6 @@
 import {
   servingPull,
-  isSilent,
+  isStalled,
   nextQueue,
   NO_PULLS,
   type PullQueueEvent,
@@ -62,8 +62,8 @@ class PullQueueModel {
   readonly callers: Caller[] = [];
   #nowMs = 0;
   /** The pulls without a store response, including abandoned ones. */
-  #unanswered: number[] = [];
-  readonly #givenUp = new Set<number>();
+  #pending: number[] = [];
+  readonly #abandoned = new Set<number>();
   #started = 0;
   #isInFlight = false;
   #isUpdateWanted = false;
@@ -73,46 +73,46 @@ class PullQueueModel {
     switch (command.kind) {
       case "request":
         this.#isUpdateWanted = true;
-        this.#move({ kind: "request" });
+        this.#transition({ kind: "request" });
         return;
       case "call":
         this.#call();
         return;
       case "pass":
-        this.#pass(command.ms);
+        this.#advance(command.ms);
         return;
       case "timer-early":
-        this.#move({ kind: "spaced" });
+        this.#transition({ kind: "spaced" });
         return;
       case "answer":
       case "fail": {
-        const pull = this.#unanswered[command.which % Math.max(1, this.#unanswered.length)];
+        const pull = this.#pending[command.which % Math.max(1, this.#pending.length)];
         if (pull === undefined) return;
-        this.#unanswered = this.#unanswered.filter((each) => each !== pull);
-        if (command.kind === "answer") this.#answer(pull, command.hasMore);
+        this.#pending = this.#pending.filter((each) => each !== pull);
+        if (command.kind === "answer") this.#respond(pull, command.hasMore);
         else this.#fail(pull);
         return;
       }
       case "give-up": {
         const pull = pullInFlight(this.queue);
         if (pull === undefined) return;
-        expect(isSilent(this.queue, 0, this.#nowMs)).toBe(true);
-        this.#givenUp.add(pull);
+        expect(isStalled(this.queue, 0, this.#nowMs)).toBe(true);
+        this.#abandoned.add(pull);
         this.#fail(pull);
         return;
       }
       case "stop":
         this.#isInFlight = false;
-        this.#move({ kind: "stop" });
+        this.#transition({ kind: "stop" });
     }
   }
 
   /** Runs the timer and completes pulls until the queue is idle. */
   settle(): void {
     for (let turn = 0; turn < 6; turn += 1) {
-      this.#pass(SPACING_MS);
+      this.#advance(SPACING_MS);
       const pull = pullInFlight(this.queue);
-      if (pull !== undefined) this.#answer(pull, false);
+      if (pull !== undefined) this.#respond(pull, false);
     }
     expect(this.queue.kind).toBe("idle");
     expect(this.#isUpdateWanted, "an update was requested and no pull started").toBe(false);
@@ -122,26 +122,26 @@ class PullQueueModel {
     const pull = servingPull(this.queue);
     if (pull === undefined) throw new Error("There is no pull to wait for");
     this.callers.push({ pull, startedBefore: this.#started, end: "waiting" });
-    this.#move({ kind: "call" });
+    this.#transition({ kind: "call" });
   }
 
-  #pass(ms: number): void {
+  #advance(ms: number): void {
     const untilMs = this.#nowMs + ms;
     if (this.queue.kind === "spacing" && this.queue.startsAtMs <= untilMs) {
       this.#nowMs = Math.max(this.#nowMs, this.queue.startsAtMs);
-      this.#move({ kind: "spaced" });
+      this.#transition({ kind: "spaced" });
     }
     this.#nowMs = untilMs;
   }
 
-  #answer(pull: number, hasMore: boolean): void {
+  #respond(pull: number, hasMore: boolean): void {
     const counts = pullInFlight(this.queue) === pull;
     expect(counts, "only the answer of the pull in flight counts").toBe(this.#counts(pull));
     if (counts) {
       this.#end(pull, "answered");
       this.#isUpdateWanted ||= hasMore;
     }
-    this.#moveUnless(!counts, { kind: "answered", pull, hasMore });
+    this.#transitionUnless(!counts, { kind: "answered", pull, hasMore });
   }
 
   #fail(pull: number): void {
@@ -150,11 +150,11 @@ class PullQueueModel {
       this.#end(pull, "failed");
       this.#isUpdateWanted = false;
     }
-    this.#moveUnless(!counts, { kind: "failed", pull });
+    this.#transitionUnless(!counts, { kind: "failed", pull });
   }
 
   #counts(pull: number): boolean {
-    return this.#isInFlight && pull === this.#started && !this.#givenUp.has(pull);
+    return this.#isInFlight && pull === this.#started && !this.#abandoned.has(pull);
   }
 
   #end(pull: number, end: "answered" | "failed"): void {
@@ -168,13 +168,13 @@ class PullQueueModel {
     }
   }
 
-  #moveUnless(isLate: boolean, event: PullQueueEvent): void {
+  #transitionUnless(isLate: boolean, event: PullQueueEvent): void {
     const before = this.queue;
-    this.#move(event);
+    this.#transition(event);
     if (isLate) expect(this.queue, "a late answer changes nothing").toBe(before);
   }
 
-  #move(event: PullQueueEvent): void {
+  #transition(event: PullQueueEvent): void {
     const before = pullInFlight(this.queue);
     this.queue = nextQueue(this.queue, event, { nowMs: this.#nowMs, spacingMs: SPACING_MS });
     const pull = pullInFlight(this.queue);
@@ -184,16 +184,16 @@ class PullQueueModel {
   #onStart(pull: number): void {
     expect(this.#isInFlight, "two pulls in flight").toBe(false);
     expect(pull).toBe(this.#started + 1);
-    const isCalled = this.callers.some((caller) => caller.pull === pull);
-    expect(isCalled || this.#isUpdateWanted, "an unrequested pull").toBe(true);
+    const hasCallers = this.callers.some((caller) => caller.pull === pull);
+    expect(hasCallers || this.#isUpdateWanted, "an unrequested pull").toBe(true);
     if (!this.#isUpdateWanted) {
       expect(this.#nowMs - this.#lastCalledAtMs, "spacing").toBeGreaterThanOrEqual(SPACING_MS);
     }
-    if (isCalled) this.#lastCalledAtMs = this.#nowMs;
+    if (hasCallers) this.#lastCalledAtMs = this.#nowMs;
     this.#started = pull;
     this.#isInFlight = true;
     this.#isUpdateWanted = false;
-    this.#unanswered.push(pull);
+    this.#pending.push(pull);
   }
 }
 
@@ -239,7 +239,7 @@ describe("the pull queue", () => {
   it("treats a pull as unresponsive once the timeout has elapsed", () => {
     const queue = nextQueue(NO_PULLS, { kind: "request" }, { nowMs: 100, spacingMs: SPACING_MS });
 
-    expect(isSilent(queue, 50, 149)).toBe(false);
-    expect(isSilent(queue, 50, 150)).toBe(true);
+    expect(isStalled(queue, 50, 149)).toBe(false);
+    expect(isStalled(queue, 50, 150)).toBe(true);
   });
 });

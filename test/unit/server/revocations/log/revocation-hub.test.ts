@@ -75,12 +75,12 @@ describe("RevocationHub", () => {
     const bench = await new WatchBench().start();
     const before = bench.log.pulls.length;
 
-    const answers = Promise.all(
+    const results = Promise.all(
       Array.from({ length: 100 }, async () => await bench.hub.freshHeads(500)),
     );
     await bench.pass(20);
 
-    expect((await answers).every((heads) => heads.size === 16)).toBe(true);
+    expect((await results).every((heads) => heads.size === 16)).toBe(true);
     // The first Sync starts a pull, and all others share the next one.
     expect(bench.log.pulls.length - before).toBe(32);
   });

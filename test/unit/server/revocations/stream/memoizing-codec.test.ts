@@ -27,12 +27,12 @@ describe("streams that write one after another", () => {
 
   it("share no batch with a stream of another tenant", async () => {
     const bench = await new WatchBench().start();
-    const own = await bench.open({ tenants: ["a"] });
+    const tenantStream = await bench.open({ tenants: ["a"] });
     const other = await bench.open({ tenants: ["b"] });
 
     bench.log.append(1, { tenantId: "a" });
     await bench.pass(0);
 
-    expect([own.events().length, other.events().length]).toEqual([1, 0]);
+    expect([tenantStream.events().length, other.events().length]).toEqual([1, 0]);
   });
 });

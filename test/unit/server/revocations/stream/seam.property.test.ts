@@ -111,7 +111,7 @@ async function step(command: Command, bench: WatchBench, streams: Opened[]): Pro
 /**
  * Regression: a log read failed, another watcher's read supplied the events, and the timer spun.
  */
-const SPUN_ONCE: Command[] = [
+const BUSY_LOOP_REGRESSION: Command[] = [
   { kind: "append", partition: 1, count: 33 },
   { kind: "open", back: 33, reading: false },
   { kind: "open", back: 33, reading: false },
@@ -154,7 +154,7 @@ describe("the transition from Opened through the backlog to live events", () => 
           expect(bench.clock.timerCount).toBe(0);
         },
       ),
-      { numRuns: 150, examples: [[SPUN_ONCE]] },
+      { numRuns: 150, examples: [[BUSY_LOOP_REGRESSION]] },
     );
   });
 

@@ -9,12 +9,12 @@ import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 let clock: ManualClock;
 let streaming: Set<string>;
-let instances: SyncClientRegistry;
+let registry: SyncClientRegistry;
 
 beforeEach(() => {
   clock = new ManualClock();
   streaming = new Set();
-  instances = new SyncClientRegistry(clock, (key) => streaming.has(key));
+  registry = new SyncClientRegistry(clock, (key) => streaming.has(key));
 });
 
 function report(instanceId: string, overrides: Partial<SyncReport> = {}, caller = "a"): SyncReport {
@@ -30,60 +30,60 @@ function report(instanceId: string, overrides: Partial<SyncReport> = {}, caller 
 /** Sends Syncs from one caller under `count` instance names. */
 function flood(count: number, caller = "a"): void {
   for (let index = 0; index < count; index += 1) {
-    instances.record(report(`i${index}`, {}, caller));
+    registry.record(report(`i${index}`, {}, caller));
   }
 }
 
 function names(caller = "a"): Set<string> {
-  const own = instances.list().filter(({ identity }) => identity.caller === caller);
-  return new Set(own.map(({ identity }) => identity.instanceId));
+  const callerClients = registry.list().filter(({ identity }) => identity.caller === caller);
+  return new Set(callerClients.map(({ identity }) => identity.instanceId));
 }
 
 describe("recently synced clients", () => {
   it("have one entry per process, with its total of stale accepts and its last Sync", () => {
-    instances.record(report("a", { staleAccepts: 2 }));
+    registry.record(report("a", { staleAccepts: 2 }));
     clock.advance(1_000);
-    instances.record(report("a", { staleAccepts: 3, staleAllowed: true }));
+    registry.record(report("a", { staleAccepts: 3, staleAllowed: true }));
     clock.advance(500);
 
-    expect(instances.list()).toEqual([
+    expect(registry.list()).toEqual([
       { ...report("a", { staleAccepts: 5, staleAllowed: true }), lastSyncAgeMs: 500 },
     ]);
   });
 
   it("have a total of stale accepts that saturates at the largest safe integer", () => {
     for (let count = 0; count < 3; count += 1) {
-      instances.record(report("a", { staleAccepts: Number.MAX_SAFE_INTEGER }));
+      registry.record(report("a", { staleAccepts: Number.MAX_SAFE_INTEGER }));
     }
 
-    expect(instances.list()).toMatchObject([{ staleAccepts: Number.MAX_SAFE_INTEGER }]);
+    expect(registry.list()).toMatchObject([{ staleAccepts: Number.MAX_SAFE_INTEGER }]);
   });
 
   it("expire as new clients sync, even if they are never listed", () => {
-    instances.record(report("gone", { staleAccepts: 2 }));
+    registry.record(report("gone", { staleAccepts: 2 }));
     clock.advance(60_001);
 
-    instances.record(report("new"));
-    instances.record(report("gone"));
+    registry.record(report("new"));
+    registry.record(report("gone"));
 
-    expect(instances.list().map(({ staleAccepts }) => staleAccepts)).toEqual([0, 0]);
+    expect(registry.list().map(({ staleAccepts }) => staleAccepts)).toEqual([0, 0]);
   });
 
   it("expire after a minute without a Sync, and not before", () => {
-    instances.record(report("a"));
+    registry.record(report("a"));
     clock.advance(1);
-    instances.record(report("b"));
+    registry.record(report("b"));
 
     clock.advance(59_999);
-    expect(instances.list()).toHaveLength(2);
+    expect(registry.list()).toHaveLength(2);
     clock.advance(1);
-    expect(instances.list()).toMatchObject([{ identity: { instanceId: "b" } }]);
+    expect(registry.list()).toMatchObject([{ identity: { instanceId: "b" } }]);
   });
 
   it("are limited to 2,500 per caller, evicting the least recently synced", () => {
     flood(2500);
-    instances.record(report("i0"));
-    instances.record(report("one more"));
+    registry.record(report("i0"));
+    registry.record(report("one more"));
 
     const left = names();
     expect(left.size).toBe(2500);
@@ -95,11 +95,11 @@ describe("recently synced clients", () => {
     for (const caller of ["b", "c", "d", "e", "f"]) flood(2500, caller);
 
     expect(names("genuine").size).toBe(3);
-    expect(instances.list()).toHaveLength(10_000);
+    expect(registry.list()).toHaveLength(10_000);
   });
 
   it("with a stream are evicted last", () => {
-    instances.record(report("genuine"));
+    registry.record(report("genuine"));
     streaming.add(clientKey(report("genuine").identity));
     flood(6000);
 
@@ -108,7 +108,7 @@ describe("recently synced clients", () => {
   });
 
   it("are limited even if every one has a stream", () => {
-    instances = new SyncClientRegistry(clock, () => true);
+    registry = new SyncClientRegistry(clock, () => true);
     flood(2600);
 
     expect(names().size).toBe(2500);

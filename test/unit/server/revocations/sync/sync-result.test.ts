@@ -163,13 +163,16 @@ describe("buildSyncResult", () => {
     const bench = await new WatchBench().start();
     bench.log.appendMany(1, 3);
     await bench.pass(0);
-    const kept = bench.log.head(1);
+    const survivingHead = bench.log.head(1);
     bench.log.fork(1, 0);
 
-    const result = await bench.sync([kept]);
+    const result = await bench.sync([survivingHead]);
 
     expect(headOf(result, 1)).toEqual(at(1, 0, FIRST_GENERATION + 1_000_000));
-    expect(rangeOf(result, 1)).toEqual({ fromExclusive: kept, through: headOf(result, 1) });
+    expect(rangeOf(result, 1)).toEqual({
+      fromExclusive: survivingHead,
+      through: headOf(result, 1),
+    });
     expect(result.resets.size).toBe(0);
   });
 

@@ -25,7 +25,7 @@ class FakeAuditTrail {
 
   async list(
     pageToken = "",
-    asked: Partial<ListAuditEventsRequest> = {},
+    overrides: Partial<ListAuditEventsRequest> = {},
   ): Promise<ListAuditEventsResponse> {
     const trail: Pick<AuditTrail, "read"> = {
       read: (query) => {
@@ -36,7 +36,7 @@ class FakeAuditTrail {
         return Promise.resolve(page);
       },
     };
-    const request = ListAuditEventsRequest.create({ tenantId: "acme", pageToken, ...asked });
+    const request = ListAuditEventsRequest.create({ tenantId: "acme", pageToken, ...overrides });
     return await listAuditEvents(trail, request, this);
   }
 }

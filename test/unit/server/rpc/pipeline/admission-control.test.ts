@@ -23,8 +23,8 @@ interface CallInput {
 }
 
 /** Passes a unary call through admission control, and returns the reason for its refusal. */
-function refusal(asked: CallInput): string {
-  const { request = new UndecodableRequest(), key = "", role = "auditor" } = asked;
+function refusal(input: CallInput): string {
+  const { request = new UndecodableRequest(), key = "", role = "auditor" } = input;
   const record = { name: "edge", roles: [role], tenants: undefined, uris: [], dnsNames: [] };
   const directory = new CallerDirectory([
     { ...record, serviceKeyHashes: [hashOfKey(KEY).slice("sha256:".length)] },
@@ -35,12 +35,12 @@ function refusal(asked: CallInput): string {
     eventLoopDelayMaxMs: 0,
     storeWaitMaxMs: 1,
   };
-  const overload = new LoadShedder(limits, { delayMs: () => 0, storeWaitMs: () => 0 });
-  for (let call = 0; call < (asked.inFlight ?? 1); call += 1) overload.enter(path, "other", 1);
+  const shedder = new LoadShedder(limits, { delayMs: () => 0, storeWaitMs: () => 0 });
+  for (let call = 0; call < (input.inFlight ?? 1); call += 1) shedder.enter(path, "other", 1);
   const admission = new AdmissionControl({
     connections: { claim: () => undefined },
     authentication: new Authentication(() => directory),
-    overload,
+    overload: shedder,
   });
   const metadata = new Metadata();
   metadata.set("authorization", `Bearer ${key}`);
@@ -57,18 +57,18 @@ function refusal(asked: CallInput): string {
   }
 }
 
-const READABLE = { request: { tenantId: "acme" } };
-const KNOWN = { ...READABLE, key: KEY };
+const DECODABLE = { request: { tenantId: "acme" } };
+const KNOWN = { ...DECODABLE, key: KEY };
 const ALLOWED: CallInput = { ...KNOWN, role: "issuer" };
 
 describe("admission control", () => {
   it.each([
     ["2 (decoding)", {}, "INVALID_FIELD"],
-    ["3 (authentication)", READABLE, "CALLER_UNKNOWN"],
+    ["3 (authentication)", DECODABLE, "CALLER_UNKNOWN"],
     ["4 (authorization)", KNOWN, "CALLER_NOT_ALLOWED"],
     ["5 (load)", ALLOWED, "shed"],
-  ])("runs check %s before the later checks", (_, asked, reason) => {
-    expect(refusal(asked)).toBe(reason);
+  ])("runs check %s before the later checks", (_, input, reason) => {
+    expect(refusal(input)).toBe(reason);
   });
 
   it("admits a call that passes every check", () => {

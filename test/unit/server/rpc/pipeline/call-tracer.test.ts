@@ -74,9 +74,9 @@ describe("CallTracer", () => {
   });
 
   it("gives each call that shares a script a span, without the text of its error (S-59)", async () => {
-    const sharing = [call(), call()].flatMap((each) => tracer.start(each) ?? []);
+    const batchedSpans = [call(), call()].flatMap((each) => tracer.start(each) ?? []);
 
-    const run = withTraces([...sharing, ...sharing], () =>
+    const run = withTraces([...batchedSpans, ...batchedSpans], () =>
       traceScript("shared", { partition: 0 }, () => Promise.reject(new StoreFullError("alice"))),
     );
 

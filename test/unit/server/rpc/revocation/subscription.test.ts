@@ -121,13 +121,13 @@ describe("parseSubscription", () => {
   });
 
   it("accepts tenant ids, client name, instance id and SDK version at their maximum sizes", () => {
-    const receiver = parse({
+    const subscription = parse({
       tenantIds: Array.from({ length: 64 }, (_, index) => String(index).padEnd(128, "a")),
       clientName: "a".repeat(128),
       instanceId: "a".repeat(128),
       sdkVersion: "a".repeat(64),
     });
 
-    expect(receiver.identity.sdkVersion).toHaveLength(64);
+    expect(subscription.identity.sdkVersion).toHaveLength(64);
   });
 });

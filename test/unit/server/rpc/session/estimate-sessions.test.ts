@@ -6,16 +6,16 @@ import { ManualClock } from "../../../../kit/time/manual-clock.js";
 
 const FILTER = { tenantId: "acme", createdBeforeMs: undefined, dataContains: [] };
 
-/** Runs an estimate on a store whose partitions respond to each step as `answer` specifies. */
+/** Runs an estimate on a store whose partitions respond to each step as `respond` specifies. */
 async function estimate(
-  answer: (partition: number, step: number) => Partial<FindStep>,
+  respond: (partition: number, step: number) => Partial<FindStep>,
   clock = new ManualClock(),
 ): Promise<{ readonly sum: number; readonly sampled: boolean; readonly steps: number }> {
   let steps = 0;
   async function find({ partition, after = "0" }: FindQuery): Promise<FindStep> {
     steps += 1;
-    const nothing = { records: [], read: 0, matched: 0, tenantSessions: 0, next: undefined };
-    return await Promise.resolve({ ...nothing, ...answer(partition, Number(after)) });
+    const emptyStep = { records: [], read: 0, matched: 0, tenantSessions: 0, next: undefined };
+    return await Promise.resolve({ ...emptyStep, ...respond(partition, Number(after)) });
   }
   const { counts, sampled } = await estimateSessions({ store: { find }, clock }, FILTER);
   return { sum: counts.reduce((sum, count) => sum + count, 0), sampled, steps };

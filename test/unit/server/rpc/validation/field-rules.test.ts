@@ -1,6 +1,6 @@
 import { FIND_RULES } from "#server/rpc/validation/admin-rules.js";
 import {
-  brokenRule,
+  findViolation,
   CLOCK_SKEW_MS,
   enforceRules,
   type RuleTable,
@@ -51,14 +51,14 @@ const provider = {
   issuedAt: { seconds: 1n, nanos: 0 },
 };
 
-interface Subject {
+interface RuleCase {
   readonly name: string;
   readonly table: RuleTable<never>;
   readonly valid: object;
 }
 
 /** Each table of field rules, with a message that satisfies all of its rules. */
-const SUBJECTS: readonly Subject[] = [
+const RULE_CASES: readonly RuleCase[] = [
   { name: "CreateSession", table: timed.create, valid: createRequest({ provider }) },
   {
     name: "RotateSession",
@@ -107,7 +107,7 @@ const SUBJECTS: readonly Subject[] = [
   { name: "FindSessions", table: FIND_RULES, valid: FindSessionsRequest.create() },
 ];
 
-describe.each(SUBJECTS)("the rules of $name", ({ table, valid }) => {
+describe.each(RULE_CASES)("the rules of $name", ({ table, valid }) => {
   it("accept a valid message", () => {
     expect(brokenField(table, valid)).toBeUndefined();
   });
@@ -221,7 +221,7 @@ describe("identifiers", () => {
 describe("request ids", () => {
   it("are at most 64 printable ASCII characters", () => {
     function at(requestId: string) {
-      return brokenRule(timed.create, createRequest({ requestId }))?.field;
+      return findViolation(timed.create, createRequest({ requestId }))?.field;
     }
 
     expect(at("~".repeat(64))).toBeUndefined();
@@ -234,7 +234,7 @@ describe("request ids", () => {
 describe("enums", () => {
   it("reject a number that the .proto file does not define (S-43)", () => {
     function at(fields: Partial<RevokeSessionRequest>) {
-      return brokenRule(REVOKE_RULES, { ...revokeRequest(), ...fields })?.field;
+      return findViolation(REVOKE_RULES, { ...revokeRequest(), ...fields })?.field;
     }
 
     expect(at({ reason: 10 as RevocationReason })).toBe("reason");
@@ -245,13 +245,14 @@ describe("enums", () => {
   });
 
   it("require a rotation trigger, because defaulting to PERIODIC would allow session fixation", () => {
-    expect(brokenRule(timed.rotate, rotateRequest({ trigger: 0 }))?.field).toBe("trigger");
+    expect(findViolation(timed.rotate, rotateRequest({ trigger: 0 }))?.field).toBe("trigger");
   });
 });
 
 describe("instants and durations", () => {
   function createdAt(seconds: bigint, nanos = 0) {
-    return brokenRule(timed.create, createRequest({ authenticatedAt: { seconds, nanos } }))?.field;
+    return findViolation(timed.create, createRequest({ authenticatedAt: { seconds, nanos } }))
+      ?.field;
   }
 
   it("accept a future authenticated_at only within the allowed clock skew", () => {
@@ -267,7 +268,8 @@ describe("instants and durations", () => {
 
   it("reject a duration that is negative or above the protobuf maximum", () => {
     function at(seconds: bigint, nanos = 0) {
-      return brokenRule(TOUCH_ITEM_RULES, { ...touchItem(), idleFor: { seconds, nanos } })?.field;
+      return findViolation(TOUCH_ITEM_RULES, { ...touchItem(), idleFor: { seconds, nanos } })
+        ?.field;
     }
 
     expect(at(0n)).toBeUndefined();
@@ -281,25 +283,27 @@ describe("instants and durations", () => {
 describe("secrets and digests", () => {
   it.each([1, 31, 33, 64])("a retry_secret of %d bytes is refused", (size) => {
     const request = createRequest({ retrySecret: Buffer.alloc(size) });
-    expect(brokenRule(timed.create, request)?.field).toBe("retry_secret");
+    expect(findViolation(timed.create, request)?.field).toBe("retry_secret");
   });
 
   it.each([0, 32])("a retry_secret of %d bytes is accepted", (size) => {
     expect(
-      brokenRule(timed.create, createRequest({ retrySecret: Buffer.alloc(size) })),
+      findViolation(timed.create, createRequest({ retrySecret: Buffer.alloc(size) })),
     ).toBeUndefined();
   });
 
   it.each([0, 31, 33])("a token_sha256 of %d bytes is refused", (size) => {
     const item = { ...touchItem(), tokenSha256: Buffer.alloc(size) };
-    expect(brokenRule(TOUCH_ITEM_RULES, item)?.field).toBe("items.token_sha256");
+    expect(findViolation(TOUCH_ITEM_RULES, item)?.field).toBe("items.token_sha256");
   });
 });
 
 describe("revisions", () => {
   function at(minRevision: ValidateSessionRequest["minRevision"]) {
-    return brokenRule(VALIDATE_RULES, ValidateSessionRequest.create({ tenantId: "t", minRevision }))
-      ?.field;
+    return findViolation(
+      VALIDATE_RULES,
+      ValidateSessionRequest.create({ tenantId: "t", minRevision }),
+    )?.field;
   }
 
   it("must have a partition below 16, and a generation and sequence below 2^53", () => {
@@ -314,12 +318,12 @@ describe("revisions", () => {
 
 describe("authentication methods", () => {
   it.each(["", "a b", "x".repeat(33), "é", "a\n"])("refuse %j", (method) => {
-    expect(brokenRule(timed.create, createRequest({ amr: [method] }))?.field).toBe("amr");
+    expect(findViolation(timed.create, createRequest({ amr: [method] }))?.field).toBe("amr");
   });
 
   it("accept RFC 8176 names and URNs", () => {
     expect(
-      brokenRule(timed.create, createRequest({ amr: ["pwd", "urn:x.y-z_1"] })),
+      findViolation(timed.create, createRequest({ amr: ["pwd", "urn:x.y-z_1"] })),
     ).toBeUndefined();
   });
 });
@@ -327,7 +331,7 @@ describe("authentication methods", () => {
 describe("attributes", () => {
   it("have keys of 1 to 128 bytes", () => {
     function at(attributes: Map<string, string>) {
-      return brokenRule(timed.create, createRequest({ attributes }))?.field;
+      return findViolation(timed.create, createRequest({ attributes }))?.field;
     }
 
     expect(at(new Map([["", "v"]]))).toBe("attributes");
@@ -339,7 +343,7 @@ describe("attributes", () => {
     const request = UpdateSessionRequest.create({ sessionId: SESSION_ID, remove: ["a"] });
     request.set.set("a", "1");
 
-    expect(brokenRule(UPDATE_RULES, request)?.field).toBe("remove");
+    expect(findViolation(UPDATE_RULES, request)?.field).toBe("remove");
   });
 });
 
@@ -351,7 +355,7 @@ describe("session ids", () => {
     "0f" + "a".repeat(21),
     `${SESSION_ID}a`,
   ])("refuse %j", (sessionId) => {
-    expect(brokenRule(GET_RULES, GetSessionRequest.create({ sessionId }))?.field).toBe(
+    expect(findViolation(GET_RULES, GetSessionRequest.create({ sessionId }))?.field).toBe(
       "session_id",
     );
   });
@@ -389,7 +393,7 @@ function errorOf(table: RuleTable<never>, message: object): string {
 }
 
 function brokenField(table: RuleTable<never>, message: object): string | undefined {
-  return brokenRule(table as RuleTable<object>, message)?.field;
+  return findViolation(table as RuleTable<object>, message)?.field;
 }
 
 /**

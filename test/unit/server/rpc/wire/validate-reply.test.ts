@@ -62,26 +62,26 @@ const reply = fc
 describe("a spliced reply", () => {
   it("decodes to the same message as the generated encoder's output, for any record", () => {
     fc.assert(
-      fc.property(reply, fc.boolean(), (given, cacheable) => {
-        if (given.record === undefined) throw new Error("no record");
-        const bytes = encodeValidateReply(given, { maxStalenessMs: 3000, cacheable });
+      fc.property(reply, fc.boolean(), (input, cacheable) => {
+        if (input.record === undefined) throw new Error("no record");
+        const bytes = encodeValidateReply(input, { maxStalenessMs: 3000, cacheable });
 
         expect(ValidateSessionResponse.decode(bytes)).toEqual({
           outcome: ValidationOutcome.VALID,
-          session: sessionOf(given.record),
-          asOf: toWireRevision(given.asOf),
-          issued: toWireRevision(given.record.issued),
-          validFor: millisToDuration(validForMs(given.record, given.graceLeftMs)),
-          superseded: given.graceLeftMs !== undefined,
+          session: sessionOf(input.record),
+          asOf: toWireRevision(input.asOf),
+          issued: toWireRevision(input.record.issued),
+          validFor: millisToDuration(validForMs(input.record, input.graceLeftMs)),
+          superseded: input.graceLeftMs !== undefined,
           authenticationAge:
-            given.authenticatedAtMs === undefined
+            input.authenticatedAtMs === undefined
               ? undefined
-              : millisToDuration(Math.max(0, given.record.nowMs - given.authenticatedAtMs)),
+              : millisToDuration(Math.max(0, input.record.nowMs - input.authenticatedAtMs)),
           cacheable,
           maxStaleness: { seconds: 3n, nanos: 0 },
           ended: undefined,
-          bindingWarnings: given.bindingWarnings,
-          tokenFamily: given.tokenFamily && toWireRevision(given.tokenFamily),
+          bindingWarnings: input.bindingWarnings,
+          tokenFamily: input.tokenFamily && toWireRevision(input.tokenFamily),
         });
       }),
       { numRuns: 500 },
@@ -91,11 +91,11 @@ describe("a spliced reply", () => {
   it("is not changed by later replies that share its buffer", () => {
     fc.assert(
       fc.property(reply, reply, (first, second) => {
-        const terms = { maxStalenessMs: 3000, cacheable: true };
-        const bytes = encodeValidateReply(first, terms);
+        const caching = { maxStalenessMs: 3000, cacheable: true };
+        const bytes = encodeValidateReply(first, caching);
         const before = Buffer.from(bytes);
 
-        encodeValidateReply(second, terms);
+        encodeValidateReply(second, caching);
 
         expect(bytes.equals(before)).toBe(true);
       }),
@@ -188,7 +188,7 @@ describe("session data", () => {
 });
 
 function sample(): SessionRecord {
-  const [made] = fc.sample(record, 1);
-  if (made === undefined) throw new Error("no sample");
-  return made;
+  const [generated] = fc.sample(record, 1);
+  if (generated === undefined) throw new Error("no sample");
+  return generated;
 }

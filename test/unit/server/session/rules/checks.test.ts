@@ -18,8 +18,8 @@ describe("a binding", () => {
 
 describe("requirements", () => {
   it("that are absent pass a session without authentication data", () => {
-    const nothing = { aal: 0, amr: [], authenticatedAtMs: undefined };
+    const noAuthentication = { aal: 0, amr: [], authenticatedAtMs: undefined };
 
-    expect(evaluateRequirements(undefined, nothing, 5_000)).toBeUndefined();
+    expect(evaluateRequirements(undefined, noAuthentication, 5_000)).toBeUndefined();
   });
 });

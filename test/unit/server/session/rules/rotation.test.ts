@@ -13,10 +13,10 @@ describe("the tokens of a session", () => {
     [29_999, { kind: "previous", graceLeftMs: 1 }],
     [30_000, { kind: "retired", endedAtMs: 30_000 }],
     [30_001, { kind: "retired", endedAtMs: 30_000 }],
-  ])("keep the previous token valid until its grace period ends, at %i", (nowMs, standing) => {
+  ])("keep the previous token valid until its grace period ends, at %i", (nowMs, status) => {
     const slots = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
 
-    expect(findToken(slots, "t0", nowMs)).toEqual(standing);
+    expect(findToken(slots, "t0", nowMs)).toEqual(status);
     expect(findToken(slots, "t1", nowMs)).toEqual({ kind: "current" });
   });
 
@@ -65,12 +65,12 @@ describe("the tokens of a session", () => {
               ? succeedWithGrace(slots, successor, { nowMs, graceMs: 30_000 })
               : succeedAtOnce(slots, successor, nowMs);
           for (let token = 0; token <= index; token += 1) {
-            const standing = findToken(slots, `t${token}`, nowMs).kind;
-            if (standing === "retired" || standing === "unknown") {
+            const status = findToken(slots, `t${token}`, nowMs).kind;
+            if (status === "retired" || status === "unknown") {
               ended.add(`t${token}`);
             }
-            expect(standing).not.toBe("current");
-            expect(ended.has(`t${token}`) && standing === "previous").toBe(false);
+            expect(status).not.toBe("current");
+            expect(ended.has(`t${token}`) && status === "previous").toBe(false);
           }
           expect(findToken(slots, successor, nowMs)).toEqual({ kind: "current" });
           expect(slots.retired.length).toBeLessThanOrEqual(RETIRED_TOKENS_MAX);

@@ -10,7 +10,7 @@ export interface StoredIncident {
  * it again if a failover or restore has lost it. It is not an event, because earlier releases would
  * read an unknown event as a revocation.
  */
-export class IncidentMemory {
+export class LatestIncidents {
   readonly #latest = new Map<number, StoredIncident>();
   readonly #onChange: ((partition: number, incident: StoredIncident) => void) | undefined;
 

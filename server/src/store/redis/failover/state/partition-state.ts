@@ -3,9 +3,9 @@ import { PARTITION_COUNT } from "../../../../session/partition.js";
 import { TimeFloor } from "../../../time-floor.js";
 import { decodeEvents } from "../../scripts/decode-event.js";
 import { type Reply, ReplyList } from "../../scripts/reply.js";
-import { IncidentMemory } from "./latest-incidents.js";
+import { LatestIncidents } from "./latest-incidents.js";
 import type { RecentEvents } from "./recent-events.js";
-import { ImportMemory } from "./recent-imports.js";
+import { RecentImports } from "./recent-imports.js";
 
 /*
  * Tracks what this authority instance has learned about each partition: its time, the latest
@@ -17,8 +17,8 @@ import { ImportMemory } from "./recent-imports.js";
  *
  * All Redis connections share this state, because after a failover they may lead to different
  * primaries. Replies on one connection are checked against what the other has seen. A partition
- * that is closed (see redis-link.ts) is closed on every connection, and reopens on each one after a
- * successful pull there.
+ * that is closed (see script-runner.ts) is closed on every connection, and reopens on each one
+ * after a successful pull there.
  */
 
 /** A revision without its partition number. */
@@ -44,18 +44,18 @@ interface LastSeenRevision {
    * The host name may have resolved to the wrong server, so the instance may return to the previous
    * one.
    */
-  left: LogPosition | undefined;
+  previousTimeline: LogPosition | undefined;
 }
 
 /**
  * The state of a log as this instance last saw it. The pull script compares it with what Redis has
  * now.
  */
-interface SeenHistory extends LogPosition {
-  readonly rid: string | undefined;
+interface LastSeenLog extends LogPosition {
+  readonly replicationId: string | undefined;
   /** The time since the revision was last seen, in ms. */
-  readonly unseen: number;
-  readonly left: LogPosition | undefined;
+  readonly ageMs: number;
+  readonly previousTimeline: LogPosition | undefined;
   /** The partition's time at the last pull, in ms. */
   readonly pulled: number | undefined;
 }
@@ -64,16 +64,16 @@ interface SeenHistory extends LogPosition {
  * What a pull found out about the log. The header of `pull_revocations.lua` lists the values of
  * `found`.
  */
-interface FoundHistory {
+interface PulledLog {
   readonly replicationId: string;
   /** The generation of the head that the pull returned. */
   readonly generation: number;
   readonly found: string;
 }
 
-type Copies = Pick<PartitionState, "imports" | "incidents" | "saved">;
+type ReplaySources = Pick<PartitionState, "imports" | "incidents" | "journalFlushed">;
 
-interface Known {
+interface PartitionView {
   readonly floor: TimeFloor;
   readonly log: LastSeenRevision;
 }
@@ -83,30 +83,30 @@ export class PartitionState {
   /** The recent events, which are replayed if Redis loses them. */
   readonly events: RecentEvents;
   /** The recent import mappings, which are replayed together with the events. */
-  readonly imports: ImportMemory;
+  readonly imports: RecentImports;
   /** The latest incident modes, which are stored again if Redis loses them. */
-  readonly incidents: IncidentMemory;
+  readonly incidents: LatestIncidents;
   /** Waits until the journal has the events and incident modes. Undefined without a journal. */
-  readonly saved: (() => Promise<void>) | undefined;
+  readonly journalFlushed: (() => Promise<void>) | undefined;
   readonly #clock: Clock;
-  readonly #known: readonly Known[];
-  readonly #closings: number[] = Array.from({ length: PARTITION_COUNT }, () => 0);
+  readonly #partitions: readonly PartitionView[];
+  readonly #closeCounts: number[] = Array.from({ length: PARTITION_COUNT }, () => 0);
 
   constructor(
     clock: Clock,
     events: RecentEvents,
     {
-      imports = new ImportMemory({ clock, retentionMs: 0 }),
-      incidents = new IncidentMemory(),
-      saved,
-    }: Partial<Copies> = {},
+      imports = new RecentImports({ clock, retentionMs: 0 }),
+      incidents = new LatestIncidents(),
+      journalFlushed,
+    }: Partial<ReplaySources> = {},
   ) {
     this.events = events;
     this.imports = imports;
     this.incidents = incidents;
-    this.saved = saved;
+    this.journalFlushed = journalFlushed;
     this.#clock = clock;
-    this.#known = Array.from({ length: PARTITION_COUNT }, () => ({
+    this.#partitions = Array.from({ length: PARTITION_COUNT }, () => ({
       floor: new TimeFloor(),
       log: {
         generation: 0,
@@ -115,7 +115,7 @@ export class PartitionState {
         seenAtMs: 0,
         pulledAtMs: -Infinity,
         pulledNowMs: undefined,
-        left: undefined,
+        previousTimeline: undefined,
       },
     }));
   }
@@ -124,29 +124,31 @@ export class PartitionState {
    * Returns how often a partition has been closed. A pull that started before the latest closing
    * does not reopen it.
    */
-  closings(partition: number): number | undefined {
-    return this.#closings[partition];
+  closeCount(partition: number): number | undefined {
+    return this.#closeCounts[partition];
   }
 
   /** Closes a partition on every connection, because its primary or its data may have changed. */
   close(partition: number): void {
-    this.#closings[partition] = (this.#closings[partition] ?? 0) + 1;
+    this.#closeCounts[partition] = (this.#closeCounts[partition] ?? 0) + 1;
   }
 
   /**
    * Records that the latest revisions came from a node that was not the primary. The next pull then
    * treats them as long past, and starts a new generation instead of refusing the real primary.
    */
-  distrust(): void {
-    for (const { log } of this.#known) log.seenAtMs = -Number.MAX_SAFE_INTEGER / 2;
+  distrustRevisions(): void {
+    for (const { log } of this.#partitions) log.seenAtMs = -Number.MAX_SAFE_INTEGER / 2;
   }
 
   /**
    * Returns the trailing arguments of every script: the lower bound on the time, and the latest
    * known revision.
    */
-  arguments(partition: number): readonly [floorMs: number, generation: number, sequence: number] {
-    const { floor, log } = this.#of(partition);
+  scriptArguments(
+    partition: number,
+  ): readonly [floorMs: number, generation: number, sequence: number] {
+    const { floor, log } = this.#partitionAt(partition);
     const floorMs = Math.max(0, floor.at(this.#clock.monotonicMs()));
     return [floorMs, log.generation, log.sequence];
   }
@@ -155,7 +157,7 @@ export class PartitionState {
    * Records the time, revision and events that wrap every reply, and returns the script's own
    * result. Call it as soon as the reply arrives.
    */
-  open(partition: number, envelope: Reply): Reply {
+  unwrapReply(partition: number, envelope: Reply): Reply {
     if (!isEnvelope(envelope)) {
       throw new TypeError(
         "Unexpected reply from a Redis script: expected a list that starts with the " +
@@ -163,7 +165,7 @@ export class PartitionState {
       );
     }
     const [nowMs, generation, sequence, reply = null, appended] = envelope;
-    const { floor, log } = this.#of(partition);
+    const { floor, log } = this.#partitionAt(partition);
     const monotonicMs = this.#clock.monotonicMs();
     if (typeof nowMs === "number") {
       floor.raise(nowMs, monotonicMs);
@@ -171,7 +173,7 @@ export class PartitionState {
     if (typeof generation === "number" && typeof sequence === "number") {
       // A new generation may have lost events. Close the partition until they have been replayed.
       if (generation > log.generation && log.generation > 0) this.close(partition);
-      see(log, { generation, sequence, atMs: monotonicMs });
+      advanceRevision(log, { generation, sequence, atMs: monotonicMs });
     }
     if (appended !== undefined) {
       const events = decodeEvents(partition, new ReplyList(appended));
@@ -187,8 +189,8 @@ export class PartitionState {
    * closed for a replay.
    */
   recordSource(partition: number, generation: number): void {
-    if (generation < this.#of(partition).log.generation) {
-      this.events.recordStray(partition);
+    if (generation < this.#partitionAt(partition).log.generation) {
+      this.events.recordStaleArrival(partition);
       this.close(partition);
     }
   }
@@ -196,7 +198,9 @@ export class PartitionState {
   /** Returns the earliest time of all partitions, or this machine's time before the first reply. */
   now(): number {
     const monotonicMs = this.#clock.monotonicMs();
-    const floors = this.#known.map(({ floor }) => floor.at(monotonicMs)).filter(Number.isFinite);
+    const floors = this.#partitions
+      .map(({ floor }) => floor.at(monotonicMs))
+      .filter(Number.isFinite);
     return floors.length === 0 ? this.#clock.wallMs() : Math.min(...floors);
   }
 
@@ -206,25 +210,25 @@ export class PartitionState {
    * clients still hold revisions from before the restore.
    */
   generation(partition: number): number {
-    return Math.max(this.#of(partition).log.generation, this.#clock.wallMs() * 1_000);
+    return Math.max(this.#partitionAt(partition).log.generation, this.#clock.wallMs() * 1_000);
   }
 
   /**
    * True if this instance pulled the log within `withinMs`, and so would have noticed a restore.
    */
-  isFollowed(partition: number, withinMs: number): boolean {
-    return this.#clock.monotonicMs() - this.#of(partition).log.pulledAtMs <= withinMs;
+  wasPulledWithin(partition: number, withinMs: number): boolean {
+    return this.#clock.monotonicMs() - this.#partitionAt(partition).log.pulledAtMs <= withinMs;
   }
 
   /** Returns the state of the partition's log as this instance last saw it. */
-  history(partition: number): SeenHistory {
-    const { log } = this.#of(partition);
+  lastSeen(partition: number): LastSeenLog {
+    const { log } = this.#partitionAt(partition);
     return {
       generation: log.generation,
       sequence: log.sequence,
-      rid: log.replicationId,
-      unseen: Math.floor(this.#clock.monotonicMs() - log.seenAtMs),
-      left: log.left,
+      replicationId: log.replicationId,
+      ageMs: Math.floor(this.#clock.monotonicMs() - log.seenAtMs),
+      previousTimeline: log.previousTimeline,
       pulled: log.pulledNowMs,
     };
   }
@@ -236,35 +240,35 @@ export class PartitionState {
    * other connection has reached a new primary in the meantime. Such a result is ignored, because
    * it would record the old primary as the most recently seen one.
    */
-  recordPull(partition: number, pulled: FoundHistory, before: SeenHistory): void {
+  recordPull(partition: number, pulled: PulledLog, before: LastSeenLog): void {
     const { replicationId, found, generation } = pulled;
-    const { floor, log } = this.#of(partition);
+    const { floor, log } = this.#partitionAt(partition);
     if (generation < log.generation) return;
     if (found === "elsewhere") {
-      log.left ??= { generation: before.generation, sequence: before.sequence };
+      log.previousTimeline ??= { generation: before.generation, sequence: before.sequence };
     } else if (found === "begun") {
-      log.left = { generation: 0, sequence: 0 };
+      log.previousTimeline = { generation: 0, sequence: 0 };
     } else if (found === "returned" || log.replicationId !== replicationId) {
-      log.left = undefined;
+      log.previousTimeline = undefined;
     }
     log.replicationId = replicationId;
     log.pulledAtMs = this.#clock.monotonicMs();
     log.pulledNowMs = floor.at(log.pulledAtMs);
   }
 
-  #of(partition: number): Known {
-    const known = this.#known[partition];
-    if (known === undefined) {
+  #partitionAt(partition: number): PartitionView {
+    const view = this.#partitions[partition];
+    if (view === undefined) {
       throw new RangeError(
         `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
       );
     }
-    return known;
+    return view;
   }
 }
 
 /** Records a revision, unless a newer one is already known from a reply that arrived earlier. */
-function see(
+function advanceRevision(
   log: LastSeenRevision,
   { generation, sequence, atMs }: { generation: number; sequence: number; atMs: number },
 ): void {

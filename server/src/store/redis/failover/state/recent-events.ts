@@ -8,7 +8,7 @@ import { compareRevisions, type Revision } from "../../../../session/revision.js
  *
  * Redis acknowledges a write before its replicas have it. After a failover, the new primary may
  * therefore lack revocations that were already confirmed to callers. Any instance that remembers
- * them replays them (failover/reassert-events.ts).
+ * them replays them (failover/replay-events.ts).
  */
 
 /** A remembered event, with the revision that shows whether Redis still has it. */
@@ -18,12 +18,12 @@ export interface RememberedEvent {
    * The event's own revision or, after a replay, the head of the log at that time. A log that
    * contains either revision also has the event's effect.
    */
-  readonly place: Revision;
+  readonly effectRevision: Revision;
   /** The monotonic time at which the event is forgotten. */
   readonly untilMs: number;
 }
 
-interface EventMemoryOptions {
+interface RecentEventsOptions {
   readonly clock: Clock;
   /** The time for which an event is remembered, in ms. */
   readonly retentionMs: number;
@@ -33,17 +33,17 @@ interface EventMemoryOptions {
   readonly onNew?: (event: RevocationEvent) => void;
 }
 
-interface PartitionMemory {
+interface PartitionEvents {
   /** The events by id, in the order in which this instance learned of them. */
   readonly events: Map<string, RememberedEvent>;
   /** The generation that is known to contain all these events, or undefined if none is. */
   generation: number | undefined;
   /** The number of times that events arrived late from an outdated generation. */
-  strays: number;
+  staleArrivals: number;
 }
 
 /** True if the event ended sessions or a token, which would become valid again if it were lost. */
-function hasEnded({ kind, trigger }: RevocationEvent): boolean {
+function revokesAccess({ kind, trigger }: RevocationEvent): boolean {
   return kind === "revoked" || (trigger !== undefined && trigger !== "periodic");
 }
 
@@ -52,13 +52,13 @@ export class RecentEvents {
   readonly #clock: Clock;
   readonly #retentionMs: number;
   readonly #capacity: number;
-  readonly #onNew: EventMemoryOptions["onNew"];
-  readonly #partitions: readonly PartitionMemory[] = Array.from(
+  readonly #onNew: RecentEventsOptions["onNew"];
+  readonly #partitions: readonly PartitionEvents[] = Array.from(
     { length: PARTITION_COUNT },
-    () => ({ events: new Map<string, RememberedEvent>(), generation: undefined, strays: 0 }),
+    () => ({ events: new Map<string, RememberedEvent>(), generation: undefined, staleArrivals: 0 }),
   );
 
-  constructor({ clock, retentionMs, capacity, onNew }: EventMemoryOptions) {
+  constructor({ clock, retentionMs, capacity, onNew }: RecentEventsOptions) {
     this.#clock = clock;
     this.#retentionMs = retentionMs;
     this.#capacity = capacity;
@@ -68,8 +68,8 @@ export class RecentEvents {
   /**
    * True if the revision's generation is known to contain every remembered event of the partition.
    */
-  isHeldBy({ partition, generation }: Revision): boolean {
-    return this.#of(partition).generation === generation;
+  areAllIn({ partition, generation }: Revision): boolean {
+    return this.#partitionAt(partition).generation === generation;
   }
 
   /**
@@ -77,15 +77,15 @@ export class RecentEvents {
    * event (`ageMs` above 0) and the memory is full.
    */
   remember(event: RevocationEvent, ageMs = 0): boolean {
-    if (!hasEnded(event)) return true;
+    if (!revokesAccess(event)) return true;
     const { partition } = event.revision;
-    const { events } = this.#of(partition);
+    const { events } = this.#partitionAt(partition);
     const nowMs = this.#clock.monotonicMs();
     const untilMs = nowMs + this.#retentionMs - ageMs;
     if (untilMs <= nowMs || (ageMs > 0 && events.size >= this.#capacity)) return false;
     // Delete first, so that a repeated event moves to the end of the map's insertion order.
     if (!events.delete(event.eventId)) this.#onNew?.(event);
-    events.set(event.eventId, { event, place: event.revision, untilMs });
+    events.set(event.eventId, { event, effectRevision: event.revision, untilMs });
     for (const [eventId, oldest] of events) {
       if (oldest.untilMs > nowMs && events.size <= this.#capacity) break;
       events.delete(eventId);
@@ -94,50 +94,54 @@ export class RecentEvents {
   }
 
   /** Records that an event arrived from an outdated generation, so the current one may lack it. */
-  recordStray(partition: number): void {
-    const memory = this.#of(partition);
+  recordStaleArrival(partition: number): void {
+    const memory = this.#partitionAt(partition);
     memory.generation = undefined;
-    memory.strays += 1;
+    memory.staleArrivals += 1;
   }
 
-  /** Returns how often `recordStray` has been called for the partition. */
-  strays(partition: number): number {
-    return this.#of(partition).strays;
+  staleArrivals(partition: number): number {
+    return this.#partitionAt(partition).staleArrivals;
   }
 
   /**
-   * Lists a partition's remembered events, newest first by `place` and then by their own revision.
+   * Lists a partition's remembered events, newest first by `effectRevision` and then by their own
+   * revision.
    */
   latestFirst(partition: number): readonly RememberedEvent[] {
     const nowMs = this.#clock.monotonicMs();
-    return [...this.#of(partition).events.values()]
+    return [...this.#partitionAt(partition).events.values()]
       .filter(({ untilMs }) => untilMs > nowMs)
       .sort((one, other) => {
-        const order = compareRevisions(other.place, one.place);
+        const order = compareRevisions(other.effectRevision, one.effectRevision);
         return order === 0 ? compareRevisions(other.event.revision, one.event.revision) : order;
       });
   }
 
   /**
-   * Records a completed replay: from revision `place` on, the log has the effect of the events in
-   * `since`. The generation counts as complete only if no stray event has arrived since the caller
-   * read the count `strays`.
+   * Records a completed replay: from revision `effectRevision` on, the log has the effect of the
+   * events in `replayedEvents`. The generation counts as complete only if no stale event has
+   * arrived since the caller read the count `staleArrivals`.
    */
-  hold(place: Revision, since: readonly RememberedEvent[], strays: number): void {
-    const memory = this.#of(place.partition);
-    if (memory.strays === strays) memory.generation = place.generation;
-    for (const { event, untilMs } of since) {
+  recordReplay(
+    effectRevision: Revision,
+    replayedEvents: readonly RememberedEvent[],
+    staleArrivals: number,
+  ): void {
+    const memory = this.#partitionAt(effectRevision.partition);
+    if (memory.staleArrivals === staleArrivals) memory.generation = effectRevision.generation;
+    for (const { event, untilMs } of replayedEvents) {
       // A replayed event was remembered again when it was appended, so keep its later expiry.
       const existingUntilMs = memory.events.get(event.eventId)?.untilMs ?? untilMs;
       memory.events.set(event.eventId, {
         event,
-        place,
+        effectRevision,
         untilMs: Math.max(untilMs, existingUntilMs),
       });
     }
   }
 
-  #of(partition: number): PartitionMemory {
+  #partitionAt(partition: number): PartitionEvents {
     const memory = this.#partitions[partition];
     if (memory === undefined) {
       throw new RangeError(

@@ -1,7 +1,9 @@
 import type { Clock } from "../../../../base/clock.js";
 import type { Revision } from "../../../../session/revision.js";
 
-/** The maximum number of mappings per partition, which limits the memory that a bulk import takes. */
+/**
+ * The maximum number of mappings per partition, which limits the memory that a bulk import takes.
+ */
 const CAPACITY = 10_000;
 
 /** An import mapping that this instance wrote. */
@@ -15,7 +17,7 @@ export interface WrittenMapping {
   readonly effect: object;
 }
 
-interface ImportMemoryOptions {
+interface RecentImportsOptions {
   readonly clock: Clock;
   /** The time for which a mapping is remembered, in ms. */
   readonly retentionMs: number;
@@ -24,11 +26,11 @@ interface ImportMemoryOptions {
 }
 
 /** The recent import mappings that this authority instance can replay after a failover. */
-export class ImportMemory {
-  readonly #options: ImportMemoryOptions;
+export class RecentImports {
+  readonly #options: RecentImportsOptions;
   readonly #partitions = new Map<number, Set<WrittenMapping & { readonly untilMs: number }>>();
 
-  constructor(options: ImportMemoryOptions) {
+  constructor(options: RecentImportsOptions) {
     this.#options = options;
   }
 

@@ -41,7 +41,7 @@ function revoke(partition: MemoryPartition, sessionId: string): void {
   });
 }
 
-function cut(partition: MemoryPartition, scope: RevocationScope): void {
+function writeCutoff(partition: MemoryPartition, scope: RevocationScope): void {
   revokeScope(partition, {
     partition: PARTITION,
     scope,
@@ -60,7 +60,7 @@ describe("the cutoffs of a partition", () => {
     const { partition } = open();
 
     for (let count = 0; count < 50; count += 1) {
-      cut(partition, subject(`nobody-${count}`));
+      writeCutoff(partition, subject(`nobody-${count}`));
     }
 
     expect(partition.cutoffs.size).toBe(0);
@@ -71,7 +71,7 @@ describe("the cutoffs of a partition", () => {
     const { partition, clock } = open();
     // More sessions than a revocation sweeps inline.
     for (let count = 0; count < 60; count += 1) create(partition);
-    cut(partition, subject("alice"));
+    writeCutoff(partition, subject("alice"));
     expect(partition.cutoffs.size).toBe(1);
     clock.advance(3_600_000);
     reapSessions(partition, 100);
@@ -81,8 +81,8 @@ describe("the cutoffs of a partition", () => {
   it("of a tenant or all tenants are removed after the longest session lifetime, and not before", () => {
     const { partition, clock } = open();
     create(partition);
-    cut(partition, { kind: "all" });
-    cut(partition, {
+    writeCutoff(partition, { kind: "all" });
+    writeCutoff(partition, {
       kind: "tenant",
       tenantId: "acme",
       clientId: "tv",

@@ -1,6 +1,6 @@
 import {
   type ConnectionState,
-  LinkState,
+  AvailabilityLog,
 } from "#server/store/redis/connection/availability-log.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
@@ -12,14 +12,14 @@ const PULL = "pull_revocations";
 describe("the logging of Redis availability", () => {
   let clock: ManualClock;
   let log: CollectedLog;
-  let link: LinkState;
+  let availability: AvailabilityLog;
   let state: ConnectionState;
 
   beforeEach(() => {
     clock = new ManualClock();
     log = new CollectedLog();
-    link = new LinkState(clock, log, 3);
-    state = link.addConnection();
+    availability = new AvailabilityLog(clock, log, 3);
+    state = availability.addConnection();
   });
 
   function readAll(line = state): void {
@@ -51,7 +51,7 @@ describe("the logging of Redis availability", () => {
   it("reports the connection's error instead of its consequences, and the outage's duration", () => {
     recover();
     state.down();
-    state.failed(PULL, 1, "CLOSED");
+    state.recordFailure(PULL, 1, "CLOSED");
     state.connectionFailed("ECONNREFUSED");
     state.down();
     clock.advance(21_000);
@@ -103,7 +103,7 @@ describe("the logging of Redis availability", () => {
     state.down();
     state.up();
     state.connectionFailed("WRONGPASS");
-    state.failed(PULL, 0, "CLOSED");
+    state.recordFailure(PULL, 0, "CLOSED");
     state.down();
 
     expect(logged()).toEqual(["healthy", "WRONGPASS"]);
@@ -111,10 +111,10 @@ describe("the logging of Redis availability", () => {
 
   it("lists each partition's reason once, using the connection's error for a closed node", () => {
     state.up();
-    state.failed(PULL, 0, "READONLY");
-    state.failed(PULL, 1, "READONLY");
+    state.recordFailure(PULL, 0, "READONLY");
+    state.recordFailure(PULL, 1, "READONLY");
     state.connectionFailed("ECONNREFUSED");
-    state.failed(PULL, 2, "CLOSED");
+    state.recordFailure(PULL, 2, "CLOSED");
 
     expect(logged()).toEqual(["READONLY", "ECONNREFUSED, READONLY"]);
   });
@@ -122,16 +122,16 @@ describe("the logging of Redis availability", () => {
   it("prefers an error from Redis itself to another node's earlier connection error", () => {
     state.up();
     state.connectionFailed("ECONNREFUSED");
-    state.failed(PULL, 0, "READONLY");
+    state.recordFailure(PULL, 0, "READONLY");
 
     expect(logged()).toEqual(["READONLY"]);
   });
 
   it("reports a refused script until it runs again, even while pulls succeed", () => {
     recover();
-    state.failed("create_session", 0, "OOM");
+    state.recordFailure("create_session", 0, "OOM");
     state.recordSuccess(PULL, 0);
-    state.failed("create_session", 1, "OOM");
+    state.recordFailure("create_session", 1, "OOM");
     state.recordSuccess("create_session", 1);
 
     expect(logged()).toEqual(["healthy", "OOM", "healthy"]);
@@ -141,7 +141,7 @@ describe("the logging of Redis availability", () => {
     "leaves it to pulls to report a script's failure with %s",
     (reason) => {
       recover();
-      state.failed("create_session", 0, reason);
+      state.recordFailure("create_session", 0, reason);
 
       expect(logged()).toEqual(["healthy"]);
     },
@@ -156,7 +156,7 @@ describe("the logging of Redis availability", () => {
   });
 
   it("combines two connections: healthy only if both are, with one log line per change", () => {
-    const other = link.addConnection();
+    const other = availability.addConnection();
     state.up();
     other.up();
     readAll();
@@ -170,7 +170,7 @@ describe("the logging of Redis availability", () => {
     recover();
     // The same applies if the log repeats a persistent failure.
     clock.advance(60_000);
-    state.failed(PULL, 0, "READONLY");
+    state.recordFailure(PULL, 0, "READONLY");
     expect(logged()).toEqual(["healthy", "ECONNREFUSED", "ECONNREFUSED"]);
     state.recordSuccess(PULL, 0);
     other.up();
@@ -181,7 +181,7 @@ describe("the logging of Redis availability", () => {
 
   it("does not report connections that the store closes itself", () => {
     recover();
-    link.stop();
+    availability.stop();
     state.down();
     state.connectionFailed("ECONNREFUSED");
 

@@ -13,12 +13,12 @@ describe("a script that a moving slot refuses", () => {
     const startedAtMs = clock.monotonicMs();
     const endsAtMs = moves.endsAtMs();
 
-    const trying = (async () => {
+    const retryLoop = (async () => {
       do triedAtMs.push(clock.monotonicMs() - startedAtMs);
       while (await moves.next("TRYAGAIN", endsAtMs));
     })();
     await clock.advanceAsync(10_000);
-    await trying;
+    await retryLoop;
 
     expect(triedAtMs.slice(0, 5)).toEqual([0, 20, 40, 80, 160]);
     expect(triedAtMs.at(-1)).toBeGreaterThan(700);

@@ -1,4 +1,4 @@
-import { Outstanding } from "#server/store/redis/connection/pending-calls.js";
+import { PendingCalls } from "#server/store/redis/connection/pending-calls.js";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../../../kit/time/manual-clock.js";
@@ -21,18 +21,18 @@ class Reply {
 
 describe("a connection's pending calls", () => {
   let clock: ManualClock;
-  let outstanding: Outstanding;
+  let outstanding: PendingCalls;
 
   beforeEach(() => {
     clock = new ManualClock();
-    outstanding = new Outstanding({ clock, waitMaxMs: 300 });
+    outstanding = new PendingCalls({ clock, waitMaxMs: 300 });
   });
 
   it("are counted by weight until each reply has been read", async () => {
     const [first, second] = [new Reply(), new Reply()];
     const calls = [
-      outstanding.watch({ queue: 0, weight: 32 }, first.promise),
-      outstanding.watch({ queue: 0, weight: 5 }, second.promise),
+      outstanding.track({ queue: 0, weight: 32 }, first.promise),
+      outstanding.track({ queue: 0, weight: 5 }, second.promise),
     ];
     expect(outstanding.weight).toBe(37);
 
@@ -47,43 +47,47 @@ describe("a connection's pending calls", () => {
 
   it("stay counted after a timeout, and block the connection until the reply arrives", async () => {
     const reply = new Reply();
-    const call = expect(outstanding.watch(CALL, reply.promise)).rejects.toThrow("timed out");
+    const call = expect(outstanding.track(CALL, reply.promise)).rejects.toThrow("timed out");
 
     await clock.advanceAsync(299);
-    expect(outstanding.isSilent(0)).toBe(false);
+    expect(outstanding.hasOverdueReply(0)).toBe(false);
     await clock.advanceAsync(1);
     await call;
     expect(outstanding.weight).toBe(1);
-    expect(outstanding.isSilent(0)).toBe(true);
+    expect(outstanding.hasOverdueReply(0)).toBe(true);
     reply.arrive("late");
     await reply.promise;
 
     expect(outstanding.weight).toBe(0);
-    expect(outstanding.isSilent(0)).toBe(false);
+    expect(outstanding.hasOverdueReply(0)).toBe(false);
   });
 
   it("do not time out if the reply arrived while this process was stalled", async () => {
     const reply = new Reply();
-    const call = outstanding.watch(CALL, reply.promise);
+    const call = outstanding.track(CALL, reply.promise);
 
     clock.advance(60_000);
     reply.arrive("in time");
 
     expect(await call).toBe("in time");
     await clock.advanceAsync(0);
-    expect(outstanding.isSilent(0)).toBe(false);
+    expect(outstanding.hasOverdueReply(0)).toBe(false);
   });
 
   it("block only the cluster node that timed out", async () => {
-    const call = outstanding.watch({ queue: 3, weight: 1 }, new Reply().promise);
+    const call = outstanding.track({ queue: 3, weight: 1 }, new Reply().promise);
     await Promise.all([expect(call).rejects.toThrow(), clock.advanceAsync(300)]);
 
-    expect([2, 3, 4].map((queue) => outstanding.isSilent(queue))).toEqual([false, true, false]);
+    expect([2, 3, 4].map((queue) => outstanding.hasOverdueReply(queue))).toEqual([
+      false,
+      true,
+      false,
+    ]);
   });
 
   it("report the shortest wait among the calls completed since the last reading", async () => {
     const replies = [new Reply(), new Reply(), new Reply()];
-    const calls = replies.map(({ promise }) => outstanding.watch(CALL, promise));
+    const calls = replies.map(({ promise }) => outstanding.track(CALL, promise));
     clock.advance(80);
     replies[0]?.arrive("");
     await calls[0];

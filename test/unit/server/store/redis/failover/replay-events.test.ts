@@ -13,7 +13,7 @@ describe("replayed events", () => {
   it("do not count as replayed if the other connection saw another generation meanwhile", async () => {
     const clock = new ManualClock();
     const events = new RecentEvents({ clock, retentionMs: 300_000, capacity: 100 });
-    const knowledge = new PartitionState(clock, events);
+    const state = new PartitionState(clock, events);
     events.remember({
       revision: { partition: PARTITION, generation: 1, sequence: 1 },
       eventId: "a-revocation",
@@ -26,16 +26,16 @@ describe("replayed events", () => {
       initiatingEntity: "admin",
       atMs: START_MS,
     });
-    knowledge.open(PARTITION, [START_MS, 2, 0, null]);
+    state.unwrapReply(PARTITION, [START_MS, 2, 0, null]);
 
     await reassertEvents(
       {
-        state: knowledge,
+        state,
         keys: createKeySpace("cc:"),
         logArguments: [],
         auditArgument: () => ({}),
         send: async () => {
-          knowledge.open(PARTITION, [START_MS, 3, 0, null]);
+          state.unwrapReply(PARTITION, [START_MS, 3, 0, null]);
           return await Promise.resolve(
             ["REASSERTED", "1", "1", "1"].map((text) => Buffer.from(text)),
           );
@@ -45,7 +45,7 @@ describe("replayed events", () => {
     );
 
     const [remembered] = events.latestFirst(PARTITION);
-    expect(remembered?.place.generation).toBe(1);
-    expect(events.isHeldBy({ partition: PARTITION, generation: 3, sequence: 0 })).toBe(false);
+    expect(remembered?.effectRevision.generation).toBe(1);
+    expect(events.areAllIn({ partition: PARTITION, generation: 3, sequence: 0 })).toBe(false);
   });
 });

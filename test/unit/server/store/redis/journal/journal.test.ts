@@ -123,7 +123,7 @@ describe("the journal", () => {
     await append(journal, 3);
 
     expect(sequences()).toEqual([1, 3]);
-    expect(journal.condition().isIncomplete).toBe(false);
+    expect(journal.health().isIncomplete).toBe(false);
     expect(log.entries).toEqual([]);
   });
 
@@ -132,7 +132,7 @@ describe("the journal", () => {
     const [file = ""] = files(".journal");
     fs.writeFileSync(file, fs.readFileSync(file, "utf8").replace(" 3 7 1 ", " 3 7 9 "));
 
-    expect((await start()).condition().isIncomplete).toBe(true);
+    expect((await start()).health().isIncomplete).toBe(true);
     expect(log.entries[0]?.fields).toEqual({ cause: `${file.slice(path.length + 1)} is damaged` });
   });
 
@@ -151,19 +151,19 @@ describe("the journal", () => {
     ],
   ])(
     "is incomplete if a file is %s after a shutdown, until it would expire",
-    async (flaw, harm) => {
+    async (defect, damage) => {
       await append(await start(), 1);
       const [file = ""] = files(".journal");
       await journals.pop()?.close();
 
-      harm(file);
+      damage(file);
 
-      expect((await start()).condition().isIncomplete).toBe(true);
+      expect((await start()).health().isIncomplete).toBe(true);
       expect(log.entries[0]?.fields).toEqual({
-        cause: `${file.slice(path.length + 1)} is ${flaw}`,
+        cause: `${file.slice(path.length + 1)} is ${defect}`,
       });
       clock.advance(LIFETIME_MS);
-      expect((await start()).condition().isIncomplete).toBe(false);
+      expect((await start()).health().isIncomplete).toBe(false);
     },
   );
 
@@ -177,7 +177,7 @@ describe("the journal", () => {
 
     for (const file of older) fs.rmSync(file);
 
-    expect((await start()).condition().isIncomplete).toBe(true);
+    expect((await start()).health().isIncomplete).toBe(true);
   });
 
   it("ignores the files of another namespace", async () => {
@@ -200,7 +200,7 @@ describe("the journal", () => {
 
     await eventually(() => sequences().join() === "2");
     expect(later.sinceMs).toBe(sinceMs);
-    expect(later.condition().isIncomplete).toBe(false);
+    expect(later.health().isIncomplete).toBe(false);
   });
 
   it("deletes nothing if only one of the two clocks jumps forward", async () => {
@@ -222,16 +222,16 @@ describe("the journal", () => {
       await append(journal, sequence, SEGMENT_BYTES / 8);
       clock.advance(1);
     }
-    await eventually(() => journal.condition().isIncomplete);
+    await eventually(() => journal.health().isIncomplete);
     await journal.close();
 
     const bytes = files("").reduce((sum, file) => sum + fs.statSync(file).size, 0);
     expect(bytes).toBeLessThanOrEqual(4 * SEGMENT_BYTES);
     expect(sequences().slice(-16)).toEqual(Array.from({ length: 16 }, (_, index) => 65 + index));
-    expect((await start()).condition().isIncomplete).toBe(true);
+    expect((await start()).health().isIncomplete).toBe(true);
     await journals.pop()?.close();
     clock.advance(LIFETIME_MS);
-    expect((await start()).condition().isIncomplete).toBe(false);
+    expect((await start()).health().isIncomplete).toBe(false);
   });
 
   it("flushes the marker and its directory before it deletes an event", async () => {
@@ -267,14 +267,14 @@ describe("the journal", () => {
 
     await append(journal, 1);
 
-    expect(journal.condition().isIncomplete).toBe(true);
+    expect(journal.health().isIncomplete).toBe(true);
     expect(log.entries[0]).toMatchObject({ fields: { cause: "a write failed with ENOTDIR" } });
     fs.rmSync(path);
     fs.renameSync(`${path}.aside`, path);
     await append(journal, 2);
     await journal.close();
     expect(sequences()).toEqual([2]);
-    expect((await start()).condition().isIncomplete).toBe(true);
+    expect((await start()).health().isIncomplete).toBe(true);
   });
 
   it("notices that its directory was deleted, and writes on", async () => {
@@ -285,7 +285,7 @@ describe("the journal", () => {
     await eventually(() => files(".incomplete").length === 1);
     await append(journal, 1);
 
-    expect(journal.condition().isIncomplete).toBe(true);
+    expect(journal.health().isIncomplete).toBe(true);
     expect(sequences()).toEqual([1]);
   });
 
@@ -302,14 +302,14 @@ describe("the journal", () => {
       await append(journal, 2);
 
       expect(sequences()).toEqual([]);
-      expect(journal.condition().isIncomplete).toBe(true);
+      expect(journal.health().isIncomplete).toBe(true);
     } finally {
       const writer = fs.openSync(fifo, "r+");
       for (const file of await Promise.all(blocked)) await file.close();
       fs.closeSync(writer);
     }
 
-    await eventually(() => !journal.condition().isIncomplete && files(".incomplete").length === 0);
+    await eventually(() => !journal.health().isIncomplete && files(".incomplete").length === 0);
     expect(sequences()).toEqual([1, 2]);
   });
 

@@ -14,48 +14,48 @@ function start(): { clock: ManualClock; state: PartitionState } {
 }
 
 function pull(state: PartitionState, replicationId: string, found = ""): void {
-  const before = state.history(PARTITION);
+  const before = state.lastSeen(PARTITION);
   const { generation } = before;
   state.recordPull(PARTITION, { replicationId, found, generation }, before);
 }
 
 describe("an instance's lower bound on the store's time (R6)", () => {
   it("is 0 before the first reply", () => {
-    expect(start().state.arguments(PARTITION)[0]).toBe(0);
+    expect(start().state.scriptArguments(PARTITION)[0]).toBe(0);
   });
 
   it("is the reply's time, counted from its arrival", () => {
     const { clock, state } = start();
     clock.advance(500);
 
-    state.open(PARTITION, [START_MS, 1, 0, null]);
+    state.unwrapReply(PARTITION, [START_MS, 1, 0, null]);
 
-    expect(state.arguments(PARTITION)[0]).toBe(START_MS);
+    expect(state.scriptArguments(PARTITION)[0]).toBe(START_MS);
   });
 
   it("advances 0.1 % slower than the monotonic clock", () => {
     const { clock, state } = start();
-    state.open(PARTITION, [START_MS, 1, 0, null]);
+    state.unwrapReply(PARTITION, [START_MS, 1, 0, null]);
 
     clock.advance(60_000);
 
-    expect(state.arguments(PARTITION)[0]).toBe(START_MS + 59_940);
+    expect(state.scriptArguments(PARTITION)[0]).toBe(START_MS + 59_940);
   });
 
   it("is tracked per partition", () => {
     const { state } = start();
-    state.open(PARTITION, [START_MS, 1, 0, null]);
+    state.unwrapReply(PARTITION, [START_MS, 1, 0, null]);
 
-    expect(state.arguments(PARTITION + 1)[0]).toBe(0);
+    expect(state.scriptArguments(PARTITION + 1)[0]).toBe(0);
   });
 
   it("never decreases", () => {
     const { state } = start();
-    state.open(PARTITION, [START_MS, 1, 0, null]);
+    state.unwrapReply(PARTITION, [START_MS, 1, 0, null]);
 
-    state.open(PARTITION, [START_MS - 3_600_000, 1, 0, null]);
+    state.unwrapReply(PARTITION, [START_MS - 3_600_000, 1, 0, null]);
 
-    expect(state.arguments(PARTITION)[0]).toBe(START_MS);
+    expect(state.scriptArguments(PARTITION)[0]).toBe(START_MS);
   });
 
   it.each([
@@ -65,19 +65,19 @@ describe("an instance's lower bound on the store's time (R6)", () => {
   ])("is never ahead of the true time, with %s", (_name, rate, latencyMs) => {
     const { clock, state } = start();
     let trueMs = START_MS;
-    function pass(ms: number): void {
+    function advance(ms: number): void {
       trueMs += ms;
       clock.advance(ms * rate);
     }
 
     for (let call = 0; call < 10_000; call += 1) {
-      const [floorMs] = state.arguments(PARTITION);
-      pass(latencyMs);
+      const [floorMs] = state.scriptArguments(PARTITION);
+      advance(latencyMs);
       const nowMs = Math.max(Math.floor(trueMs), floorMs);
       expect(nowMs).toBe(Math.floor(trueMs));
-      pass(latencyMs);
-      state.open(PARTITION, [nowMs, 1, 0, null]);
-      pass(10);
+      advance(latencyMs);
+      state.unwrapReply(PARTITION, [nowMs, 1, 0, null]);
+      advance(10);
     }
   });
 });
@@ -86,66 +86,66 @@ describe("an instance's last seen revision", () => {
   it("is the latest one reported, whatever order replies arrive in", () => {
     const { state } = start();
 
-    state.open(PARTITION, [START_MS, 2, 7, null]);
-    state.open(PARTITION, [START_MS, 2, 6, null]);
-    state.open(PARTITION, [START_MS, 1, 9, null]);
+    state.unwrapReply(PARTITION, [START_MS, 2, 7, null]);
+    state.unwrapReply(PARTITION, [START_MS, 2, 6, null]);
+    state.unwrapReply(PARTITION, [START_MS, 1, 9, null]);
 
-    expect(state.arguments(PARTITION).slice(1)).toEqual([2, 7]);
-    state.open(PARTITION, [START_MS, 3, 0, null]);
-    expect(state.arguments(PARTITION).slice(1)).toEqual([3, 0]);
+    expect(state.scriptArguments(PARTITION).slice(1)).toEqual([2, 7]);
+    state.unwrapReply(PARTITION, [START_MS, 3, 0, null]);
+    expect(state.scriptArguments(PARTITION).slice(1)).toEqual([3, 0]);
   });
 
   it("is sent with its replication id and the time since it was seen", () => {
     const { clock, state } = start();
-    expect(state.history(PARTITION).rid).toBeUndefined();
-    state.open(PARTITION, [START_MS, 2, 7, null]);
+    expect(state.lastSeen(PARTITION).replicationId).toBeUndefined();
+    state.unwrapReply(PARTITION, [START_MS, 2, 7, null]);
     pull(state, "abc");
 
     clock.advance(400);
 
-    expect(state.history(PARTITION)).toMatchObject({ rid: "abc", unseen: 400 });
+    expect(state.lastSeen(PARTITION)).toMatchObject({ replicationId: "abc", ageMs: 400 });
   });
 
   it("counts as followed while pulls continue", () => {
     const { clock, state } = start();
-    expect(state.isFollowed(PARTITION, 3_000)).toBe(false);
+    expect(state.wasPulledWithin(PARTITION, 3_000)).toBe(false);
     pull(state, "abc");
 
     clock.advance(3_000);
-    state.open(PARTITION, [START_MS, 2, 7, null]);
+    state.unwrapReply(PARTITION, [START_MS, 2, 7, null]);
 
-    expect(state.isFollowed(PARTITION, 3_000)).toBe(true);
-    expect(state.isFollowed(PARTITION, 2_999)).toBe(false);
+    expect(state.wasPulledWithin(PARTITION, 3_000)).toBe(true);
+    expect(state.wasPulledWithin(PARTITION, 2_999)).toBe(false);
   });
 });
 
 describe("the revision at which an instance left a timeline", () => {
-  function leave(): PartitionState {
+  function switchToUnrelatedRedis(): PartitionState {
     const { state } = start();
-    state.open(PARTITION, [START_MS, 2, 7, null]);
+    state.unwrapReply(PARTITION, [START_MS, 2, 7, null]);
     pull(state, "right");
     pull(state, "wrong", "elsewhere");
     return state;
   }
 
   it("is the last one before the first unrelated Redis, however many follow", () => {
-    const state = leave();
-    state.open(PARTITION, [START_MS, 3, 0, null]);
+    const state = switchToUnrelatedRedis();
+    state.unwrapReply(PARTITION, [START_MS, 3, 0, null]);
     pull(state, "wrong");
     pull(state, "wrong again", "elsewhere");
 
-    expect(state.history(PARTITION).left).toEqual({ generation: 2, sequence: 7 });
+    expect(state.lastSeen(PARTITION).previousTimeline).toEqual({ generation: 2, sequence: 7 });
   });
 
   it.each([
     ["it returns to that timeline", "right", "returned"],
     ["another Redis continues the log", "promoted", ""],
   ])("is cleared if %s", (_name, replicationId, found) => {
-    const state = leave();
+    const state = switchToUnrelatedRedis();
 
     pull(state, replicationId, found);
 
-    expect(state.history(PARTITION).left).toBeUndefined();
+    expect(state.lastSeen(PARTITION).previousTimeline).toBeUndefined();
   });
 });
 
@@ -153,13 +153,13 @@ describe("a reply", () => {
   it("is returned without its envelope", () => {
     const { state } = start();
 
-    expect(state.open(PARTITION, [START_MS, 2, 7, [7]])).toEqual([7]);
-    expect(state.open(PARTITION, [START_MS, 2, 7])).toBeNull();
+    expect(state.unwrapReply(PARTITION, [START_MS, 2, 7, [7]])).toEqual([7]);
+    expect(state.unwrapReply(PARTITION, [START_MS, 2, 7])).toBeNull();
   });
 
   it("without an envelope is an error", () => {
     const { state } = start();
 
-    expect(() => state.open(PARTITION, Buffer.from("valid"))).toThrow(TypeError);
+    expect(() => state.unwrapReply(PARTITION, Buffer.from("valid"))).toThrow(TypeError);
   });
 });

@@ -5,11 +5,11 @@ import { describe, expect, it } from "vitest";
 import { ManualClock } from "../../../../../../kit/time/manual-clock.js";
 
 const PARTITION = 5;
-const KEPT_MS = 300_000;
+const RETENTION_MS = 300_000;
 
 function start(capacity = 100): { clock: ManualClock; events: RecentEvents } {
   const clock = new ManualClock();
-  return { clock, events: new RecentEvents({ clock, retentionMs: KEPT_MS, capacity }) };
+  return { clock, events: new RecentEvents({ clock, retentionMs: RETENTION_MS, capacity }) };
 }
 
 function event(sequence: number, generation = 1): RevocationEvent {
@@ -46,12 +46,12 @@ describe("an instance's recent events", () => {
     events.remember(event(2));
     events.remember(event(1), 60_000);
 
-    clock.advance(KEPT_MS - 60_000);
+    clock.advance(RETENTION_MS - 60_000);
     expect(remembered(events)).toEqual([2]);
 
     clock.advance(60_000);
     expect(remembered(events)).toEqual([]);
-    expect(events.remember(event(1), KEPT_MS)).toBe(false);
+    expect(events.remember(event(1), RETENTION_MS)).toBe(false);
   });
 
   it("are limited in number: the oldest are evicted, and older ones are rejected", () => {
@@ -68,15 +68,15 @@ describe("an instance's recent events", () => {
     events.remember(event(7));
     events.remember(event(1, 2));
 
-    const place = { partition: PARTITION, generation: 2, sequence: 3 };
-    events.hold(place, [...events.latestFirst(PARTITION)].slice(1), 0);
+    const effectRevision = { partition: PARTITION, generation: 2, sequence: 3 };
+    events.recordReplay(effectRevision, [...events.latestFirst(PARTITION)].slice(1), 0);
 
-    expect(events.latestFirst(PARTITION).map((each) => each.place)).toEqual([
-      place,
+    expect(events.latestFirst(PARTITION).map((each) => each.effectRevision)).toEqual([
+      effectRevision,
       event(1, 2).revision,
     ]);
-    expect(events.isHeldBy(place)).toBe(true);
-    expect(events.isHeldBy({ ...place, generation: 3 })).toBe(false);
+    expect(events.areAllIn(effectRevision)).toBe(true);
+    expect(events.areAllIn({ ...effectRevision, generation: 3 })).toBe(false);
   });
 
   it("get a new retention period when they are replayed", () => {
@@ -84,28 +84,28 @@ describe("an instance's recent events", () => {
     events.remember(event(1));
     const lost = events.latestFirst(PARTITION);
 
-    clock.advance(KEPT_MS - 1_000);
+    clock.advance(RETENTION_MS - 1_000);
     const again = { ...event(1), revision: event(5, 2).revision };
     events.remember(again);
-    events.hold(again.revision, lost, 0);
-    clock.advance(KEPT_MS - 1_000);
+    events.recordReplay(again.revision, lost, 0);
+    clock.advance(RETENTION_MS - 1_000);
 
     expect(remembered(events)).toEqual([1]);
   });
 
   it("must be checked again after a replaced primary has reported one", () => {
     const { events } = start();
-    const place = { partition: PARTITION, generation: 2, sequence: 0 };
-    events.hold(place, [], 0);
+    const effectRevision = { partition: PARTITION, generation: 2, sequence: 0 };
+    events.recordReplay(effectRevision, [], 0);
 
-    events.recordStray(PARTITION);
-    expect(events.isHeldBy(place)).toBe(false);
-    const strays = events.strays(PARTITION);
-    events.recordStray(PARTITION);
-    events.hold(place, [], strays);
-    expect(events.isHeldBy(place)).toBe(false);
+    events.recordStaleArrival(PARTITION);
+    expect(events.areAllIn(effectRevision)).toBe(false);
+    const staleArrivals = events.staleArrivals(PARTITION);
+    events.recordStaleArrival(PARTITION);
+    events.recordReplay(effectRevision, [], staleArrivals);
+    expect(events.areAllIn(effectRevision)).toBe(false);
 
-    events.hold(place, [], events.strays(PARTITION));
-    expect(events.isHeldBy(place)).toBe(true);
+    events.recordReplay(effectRevision, [], events.staleArrivals(PARTITION));
+    expect(events.areAllIn(effectRevision)).toBe(true);
   });
 });
