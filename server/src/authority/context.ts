@@ -35,11 +35,11 @@ import {
   type MemoryStoreOptions,
 } from "../store/memory/memory-store.js";
 import type { Store } from "../store/store.js";
+import { CallStatistics } from "../telemetry/call-statistics.js";
 import { Counters } from "../telemetry/counters.js";
-import { Measurements } from "../telemetry/measurements.js";
+import { Durations } from "../telemetry/durations.js";
 import { CertificateFiles } from "../transport/certificate-files.js";
 import type { AuthorityOptions } from "./authority.js";
-import { DeploymentId } from "./deployment-id.js";
 import {
   READINESS_INTERVAL_MS,
   READY_WITHIN_MS,
@@ -279,4 +279,39 @@ function memoryStoreFactory({
   memoryRequestsMax: requestsMax,
 }: Limits): (options: MemoryStoreOptions) => MemoryStore {
   return (options) => createMemoryStore({ sessionsMax, requestsMax, ...options });
+}
+
+/** Reads the deployment id, which identifies the store's data set, and remembers the last value. */
+class DeploymentId {
+  readonly #store: Pick<Store, "deploymentId">;
+  #lastRead = "";
+
+  constructor(store: Pick<Store, "deploymentId">) {
+    this.#store = store;
+  }
+
+  /** The most recently read id, or an empty string before the first read. */
+  get lastRead(): string {
+    return this.#lastRead;
+  }
+
+  /**
+   * Reads the id from the store on every call, because the store's data may have been replaced
+   * (F-23). Rejects if the store has never been reached.
+   */
+  async read(): Promise<string> {
+    this.#lastRead = await this.#store.deploymentId();
+    return this.#lastRead;
+  }
+}
+
+/** Records the durations of calls and Redis scripts. Other metrics are read at collection time. */
+class Measurements {
+  readonly calls = new CallStatistics();
+  /** The durations of scripts, by name and result. */
+  readonly scripts = new Durations();
+  /** Measures a command to the store. */
+  readonly command = (name: string, result: string, durationMs: number): void => {
+    this.scripts.add(name, result, durationMs);
+  };
 }

@@ -1,5 +1,7 @@
 import {
+  InitiatingEntity,
   ProviderLogin,
+  RevocationReason,
   type RevokeProviderSessionsRequest,
   type RevokeProviderSessionsResponse,
 } from "@coatcheck/proto";
@@ -11,12 +13,33 @@ import type { Revision } from "../../session/revision.js";
 import { afterFirstWrite } from "../../store/steps.js";
 import { causeOf } from "../common/revocation.js";
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
-import { enforceRules } from "../validation/field-rules.js";
-import { LOGOUT_RULES } from "./logout-rules.js";
+import {
+  enforceRules,
+  freeText,
+  identifier,
+  knownEnum,
+  mustBe,
+  rulesOf,
+} from "../validation/field-rules.js";
+import { providerLogin } from "../validation/provider-rules.js";
+import { REASON_BYTES } from "../validation/revoke-rules.js";
+import { TENANT_BYTES } from "../validation/session-rules.js";
 import { indexesOfLogout, type LogoutIndex, type ProviderContext } from "./provider-index.js";
 
 /** How long a logout refuses logins whose ID token was issued before it. */
 const LOGOUT_RETENTION_MS = 3_600_000;
+
+const LOGOUT_RULES = rulesOf<RevokeProviderSessionsRequest>(
+  {
+    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
+    logout: providerLogin<RevokeProviderSessionsRequest>("logout", (m) => m.logout),
+    reason: [knownEnum("reason", (m) => m.reason, RevocationReason)],
+    initiatingEntity: [knownEnum("initiating_entity", (m) => m.initiatingEntity, InitiatingEntity)],
+    reasonAdmin: [freeText("reason_admin", (m) => m.reasonAdmin, REASON_BYTES)],
+    reasonUser: [freeText("reason_user", (m) => m.reasonUser, REASON_BYTES)],
+  },
+  [mustBe("logout", "set", (m) => m.logout !== undefined)],
+);
 
 /** One RevokeProviderSessions call. */
 interface Logout {

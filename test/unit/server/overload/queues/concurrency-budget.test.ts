@@ -1,5 +1,4 @@
-import { ConcurrencyBudget } from "#server/overload/queues/concurrency-budget.js";
-import { fairShare } from "#server/overload/queues/fair-share.js";
+import { ConcurrencyBudget, fairShare } from "#server/overload/queues/concurrency-budget.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
