@@ -120,21 +120,12 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     readOr(() => store.takeMinLatencyMs(), 0),
   );
   const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;
-  const calls = buildPipeline(
-    { log, settings, overloadControl, store, measurements },
-    reauthorizer,
-    tracer,
-  );
-  const watch = buildWatch({ clock, limits, store, maxStalenessMs }, options.watch);
+  const core = { clock, log, maxStalenessMs, settings, limits, store, overloadControl };
+  const calls = buildPipeline({ ...core, measurements }, reauthorizer, tracer);
+  const watch = buildWatch(core, options.watch);
   return {
-    clock,
-    log,
-    maxStalenessMs,
-    settings,
-    limits,
+    ...core,
     certificates,
-    store,
-    overloadControl,
     calls,
     ...watch,
     startedAtMs: systemClock.monotonicMs(),
@@ -157,7 +148,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     measurements,
     counters: new Counters(),
     revocationCounters: { syncs: 0, staleAccepts: 0 },
-    ...buildSinks({ store, limits, log }, options),
+    ...buildSinks(core, options),
   };
 }
 
@@ -198,17 +189,14 @@ function buildPipeline(
   // The callers are looked up on every call, because a reload can change them.
   const authentication = new Authentication(() => settings.current.callers);
   const { claims: connections, shedder } = overloadControl;
-  const auditorContext = { clock: systemClock, log, authentication, trail: store.audit };
+  const audit = { clock: systemClock, log, authentication, trail: store.audit };
   return {
     clock: systemClock,
     log,
     admission: new AdmissionControl({ authentication, connections, overload: shedder }),
     reauthorizer,
-    deniedCalls: new DeniedCallAuditor(auditorContext),
-    reportedMismatches: new DeniedCallAuditor({
-      ...auditorContext,
-      capacity: REPORTED_MISMATCH_CAPACITY,
-    }),
+    deniedCalls: new DeniedCallAuditor(audit),
+    reportedMismatches: new DeniedCallAuditor({ ...audit, capacity: REPORTED_MISMATCH_CAPACITY }),
     meter: measurements.calls,
     tracer,
   };

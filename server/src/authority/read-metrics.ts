@@ -87,7 +87,7 @@ function readCounters(
     storeEventsLost: storeHealth.eventsLost,
     storeEventsReasserted: storeHealth.eventsReplayed,
     storeFailedChecks: storeHealth.failedChecks,
-    storeRollbackEvidence: storeHealth.rollbackEvidence ?? [],
+    rollbackEvidence: storeHealth.rollbackEvidence ?? [],
     journal: storeHealth.journal,
   };
 }

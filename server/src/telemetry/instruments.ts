@@ -553,11 +553,8 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     labels: ["history"],
     meaning:
       "1 for an hour after this instance found [evidence](../operations/backup.md#when-redis-went-back) that Redis went back to older data",
-    read: ({ storeRollbackEvidence }) =>
-      ROLLBACK_EVIDENCE.map((history) => [
-        Number(storeRollbackEvidence.includes(history)),
-        history,
-      ]),
+    read: ({ rollbackEvidence }) =>
+      ROLLBACK_EVIDENCE.map((history) => [Number(rollbackEvidence.includes(history)), history]),
   },
   {
     name: "coatcheck_journal_incomplete",

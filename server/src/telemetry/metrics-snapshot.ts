@@ -76,7 +76,7 @@ export interface MetricsSnapshot {
   readonly storeEventsLost: number;
   readonly storeEventsReasserted: number;
   readonly storeFailedChecks: readonly string[];
-  readonly storeRollbackEvidence: readonly RollbackEvidence[];
+  readonly rollbackEvidence: readonly RollbackEvidence[];
   /** Undefined without a revocation journal. */
   readonly journal: JournalHealth | undefined;
   readonly memory: Counts;

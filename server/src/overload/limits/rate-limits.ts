@@ -93,7 +93,7 @@ const FILE_KEYS: Readonly<Record<RateName, string>> = {
 };
 
 /** What each limit counts, in words that fit after "Too many". */
-const LIMIT_DESCRIPTIONS: Readonly<Record<RateName, string>> = {
+const NOUNS: Readonly<Record<RateName, string>> = {
   createsPerCallerMax: "new sessions from this caller",
   createsPerTenantMax: "new sessions from this caller for this tenant",
   createsPerSubjectMax: "new sessions for this subject",
@@ -199,14 +199,10 @@ export class RateLimits {
     this.refusals.set(limit, (this.refusals.get(limit) ?? 0) + 1);
     const { points, duration } = this.#limiters[name] ?? {};
     const allowed = `${limit} allows ${String(points)} per ${String(duration)} s`;
-    throw new RpcError(
-      "RATE_LIMITED",
-      `Too many ${LIMIT_DESCRIPTIONS[name]}: ${allowed}; retry later`,
-      {
-        metadata: { limit, bound: String(points) },
-        retryAfterMs: Math.max(1, Math.ceil(msBeforeNext)),
-      },
-    );
+    throw new RpcError("RATE_LIMITED", `Too many ${NOUNS[name]}: ${allowed}; retry later`, {
+      metadata: { limit, bound: String(points) },
+      retryAfterMs: Math.max(1, Math.ceil(msBeforeNext)),
+    });
   }
 }
 

@@ -19,7 +19,7 @@ import { enforceRules } from "../validation/field-rules.js";
 import { BATCH_REVOKE_RULES } from "../validation/revoke-rules.js";
 import type { RevokeContext } from "./revoke-all-sessions.js";
 
-interface PartitionTotals {
+interface Totals {
   readonly revoked: number;
   readonly alreadyRevoked: number;
   /** The latest revision among the results, or undefined if there is none yet. */
@@ -42,13 +42,8 @@ export async function batchRevokeSessions(
   const sessionIds = [...new Set(request.sessionIds)];
   const adminRequest = { ...request, initiatingEntity: InitiatingEntity.ADMIN };
   const cause = causeOf(adminRequest);
-  async function revokeInPartition(partition: number): Promise<PartitionTotals> {
-    let totals: PartitionTotals = {
-      revoked: 0,
-      alreadyRevoked: 0,
-      revision: undefined,
-      leaseMaxMs: 0,
-    };
+  async function revokeInPartition(partition: number): Promise<Totals> {
+    let totals: Totals = { revoked: 0, alreadyRevoked: 0, revision: undefined, leaseMaxMs: 0 };
     for (const sessionId of sessionIds.filter((id) => partitionOf(id) === partition)) {
       const step = store.revoke({
         sessionId,
@@ -92,9 +87,9 @@ export async function batchRevokeSessions(
 
 /** Adds the result of one revocation. */
 function add(
-  totals: PartitionTotals,
+  totals: Totals,
   result: Extract<RevokeResult, { readonly revision: Revision }>,
-): PartitionTotals {
+): Totals {
   const { kind, revision, leaseMaxMs } = result;
   return {
     revoked: totals.revoked + (kind === "revoked" ? 1 : 0),

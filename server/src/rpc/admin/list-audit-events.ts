@@ -75,7 +75,7 @@ export async function listAuditEvents(
   enforceRules(LIST_AUDIT_RULES, request);
   const pageSize = request.pageSize === 0 ? PAGE_SIZE_DEFAULT : request.pageSize;
   const start = parsePageToken(request.pageToken);
-  let scans = streamsToScan(request);
+  let scans = scansOf(request);
   const scanLimit = isFiltered(request)
     ? Math.min(AUDIT_SCAN_MAX, Math.floor(SCAN_MAX / scans.length))
     : Math.min(BATCH_MAX, pageSize + 1);
@@ -112,11 +112,7 @@ function isFiltered({ tenantId, subject, sessionId }: ListAuditEventsRequest): b
  * Lists the streams that can contain matches. The changes of a session or subject are all in one
  * partition. Denials are stored in their caller's partition and have no subject.
  */
-function streamsToScan({
-  tenantId,
-  subject,
-  sessionId,
-}: ListAuditEventsRequest): readonly StreamScan[] {
+function scansOf({ tenantId, subject, sessionId }: ListAuditEventsRequest): readonly StreamScan[] {
   const partitions = [
     ...(sessionId === "" ? [] : [partitionOf(sessionId)]),
     ...(tenantId === "" || subject === "" ? [] : [subjectPartition(tenantId, subject)]),

@@ -84,7 +84,7 @@ interface ImportJob extends ImportCall {
 }
 
 /** A result, with the session's record if it still has one. */
-interface ResultWithRecord {
+interface JobResult {
   readonly result: ImportResult;
   readonly record?: Created["record"] | undefined;
 }
@@ -144,7 +144,7 @@ function importPolicy({ context, session }: ImportJob): SessionPolicy {
   return { ...policy, limitAction: "deny", deviceLimitAction: "deny" };
 }
 
-async function create(job: ImportJob): Promise<ResultWithRecord> {
+async function create(job: ImportJob): Promise<JobResult> {
   const { context, call, session, mapping, keepMs } = job;
   const { tenantId, subject } = session;
   refuseWhileStopped(context);
@@ -190,7 +190,7 @@ async function recordOf({ store }: SessionContext, sessionId: string) {
   return await store.read(sessionId, undefined, { decrypt: false });
 }
 
-async function lookUp({ context }: ImportJob, sessionId = VOID_MAPPING): Promise<ResultWithRecord> {
+async function lookUp({ context }: ImportJob, sessionId = VOID_MAPPING): Promise<JobResult> {
   const record = await recordOf(context, sessionId);
   const outcome = record?.state === "active" ? ImportOutcome.PRESENT : ImportOutcome.ENDED;
   return { result: toResult(outcome, sessionId), record };
@@ -201,10 +201,7 @@ async function lookUp({ context }: ImportJob, sessionId = VOID_MAPPING): Promise
  * logged out in the meantime or the old id now belongs to another subject, who must not get the
  * first subject's session. Both the mapped session and this one are then revoked.
  */
-async function publish(
-  job: ImportJob,
-  { result, record }: ResultWithRecord,
-): Promise<ImportResult> {
+async function publish(job: ImportJob, { result, record }: JobResult): Promise<ImportResult> {
   const { context, session, mapping, keepMs } = job;
   const { sessionId } = result;
   const command = { ...exchangeMapping(job.id), keepMs };

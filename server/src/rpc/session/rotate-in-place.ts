@@ -104,27 +104,23 @@ async function stepUpUpdate(
 
 function toCommand(
   rotation: RequestedRotation,
-  context: {
-    readonly nonce: Buffer;
-    readonly eventId: string;
-    readonly dataUpdate: RotateCommand["dataUpdate"];
-  },
+  { nonce, eventId, dataUpdate }: Pick<RotateCommand, "eventId" | "dataUpdate"> & { nonce: Buffer },
 ): RotateCommand {
   const { sessionId } = rotation.presented;
-  const successor = deriveSuccessor(rotation, sessionId, context.nonce);
+  const successor = deriveSuccessor(rotation, sessionId, nonce);
   return {
     sessionId,
     presentedDigest: rotation.presentedDigest,
     trigger: rotation.trigger,
     successorDigest: tokenDigest(successor.token),
-    nonce: context.nonce.toString("hex"),
+    nonce: nonce.toString("hex"),
     // Always store a recovery digest, because the policy is known only after the rotation. If the
     // policy forbids recovery, the token is never returned, so its digest is harmless.
     recoveryDigest: tokenDigest(successor.recoveryToken),
     harmlessIfLate: rotation.harmlessIfLate,
-    dataUpdate: context.dataUpdate,
+    dataUpdate,
     request: rotationRecord(rotation),
-    eventId: context.eventId,
+    eventId,
   };
 }
 

@@ -54,7 +54,7 @@ export async function validateInStore(
     });
   }
   if (reply.outcome === "binding-mismatch") context.onMismatch(call.origin, command);
-  return toResponse(context, command, reply);
+  return respond(context, command, reply);
 }
 
 /**
@@ -96,11 +96,7 @@ export function parseValidateRequest(request: ValidateSessionRequest): ValidateC
 }
 
 /** Counts the validation outcome and encodes the response. */
-function toResponse(
-  context: SessionContext,
-  command: ValidateCommand,
-  stored: ValidateReply,
-): Buffer {
+function respond(context: SessionContext, command: ValidateCommand, stored: ValidateReply): Buffer {
   const reply = withDecryptedData(context, command, stored);
   context.counters.countOutcome(reply.outcome);
   const { maxStalenessMs } = context.incidents;

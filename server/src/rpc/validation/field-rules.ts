@@ -139,13 +139,8 @@ export function findViolation<Message>(
  */
 export function invalidField(field: string, constraint: string, detail?: string): RpcError {
   const rest = detail === undefined ? `; ${CORRECT_IT}` : `, but ${detail}`;
-  return new RpcError(
-    "INVALID_FIELD",
-    `Invalid field "${field}": it must be ${constraint}${rest}`,
-    {
-      metadata: { field, bound: constraint },
-    },
-  );
+  const message = `Invalid field "${field}": it must be ${constraint}${rest}`;
+  return new RpcError("INVALID_FIELD", message, { metadata: { field, bound: constraint } });
 }
 
 /** Returns a copy of a rule whose error also reports what was found. */

@@ -76,7 +76,7 @@ const SCRATCH_BYTES = 512;
 export function encodeValidateReply(reply: ValidateReply, caching: CachingOptions): Buffer {
   return reply.outcome === "valid" && reply.record !== undefined
     ? spliceValid(reply, reply.record, caching)
-    : encode(responseWithoutSession(reply, caching.maxStalenessMs));
+    : encode(baseResponse(reply, caching.maxStalenessMs));
 }
 
 /**
@@ -86,7 +86,7 @@ export function encodeValidateReply(reply: ValidateReply, caching: CachingOption
 export function encodeFollowedReply(reply: ValidateReply, maxStalenessMs: number): Buffer {
   const { record, tokenFamily, recoverableForMs } = reply;
   const response = {
-    ...responseWithoutSession(reply, maxStalenessMs),
+    ...baseResponse(reply, maxStalenessMs),
     recoverableFor: recoverableForMs === undefined ? undefined : millisToDuration(recoverableForMs),
     ...(record && {
       issued: toWireRevision(record.issued),
@@ -118,10 +118,7 @@ export function validForMs(record: SessionRecord, graceLeftMs: number | undefine
 }
 
 /** Builds a response without a session: the outcome, how the session ended and caching terms. */
-function responseWithoutSession(
-  reply: ValidateReply,
-  maxStalenessMs: number,
-): ValidateSessionResponse {
+function baseResponse(reply: ValidateReply, maxStalenessMs: number): ValidateSessionResponse {
   return ValidateSessionResponse.create({
     outcome: toWireOutcome(reply.outcome),
     asOf: toWireRevision(reply.asOf),

@@ -167,14 +167,8 @@ class RedisStore implements Store {
     });
     const { client } = this.#connections;
     const noAudit = options.auditLength === 0;
-    this.#permissions = new PermissionMonitor({
-      client,
-      keys,
-      user: target.username,
-      noAudit,
-      clock,
-      log,
-    });
+    const user = target.username;
+    this.#permissions = new PermissionMonitor({ client, keys, user, noAudit, clock, log });
     this.#preflight = new Preflight({ client, target, declaration, skippedChecks, clock, log });
     this.audit = {
       appendDenied: (partition, calls) => appendDenied(this.#connections.calls, partition, calls),

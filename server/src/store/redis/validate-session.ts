@@ -253,7 +253,7 @@ export async function touchSessions(
 ): Promise<readonly ValidationOutcome[]> {
   return await inSteps(
     touches,
-    async (part) => await touchStep(runner, { ...call, touches: part }),
+    async (batch) => await touchStep(runner, { ...call, touches: batch }),
   );
 }
 

@@ -52,7 +52,7 @@ interface PendingSweep {
  * The details of a revocation, with its event id and the id of any session that replaces the
  * revoked one.
  */
-interface RevocationDetails {
+interface Revocation {
   readonly end: SessionEnd;
   readonly eventId: string;
   readonly successorId?: string;
@@ -221,10 +221,7 @@ export class MemoryPartition {
    * Revokes one session: appends the event, marks the record as ended, and removes it from the
    * subject's index.
    */
-  revoke(
-    record: MemoryRecord,
-    { end, eventId, successorId, ...details }: RevocationDetails,
-  ): Revision {
+  revoke(record: MemoryRecord, { end, eventId, successorId, ...details }: Revocation): Revision {
     const revision = this.append({
       eventId,
       kind: "revoked",

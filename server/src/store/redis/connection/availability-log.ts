@@ -113,10 +113,7 @@ export class AvailabilityLog {
     if (problem !== undefined || disconnectedAtMs !== undefined) {
       this.#report.record(problem ?? "CLOSED", disconnectedAtMs);
     }
-    if (
-      problem === undefined &&
-      this.#connections.every(({ hasReadAllPartitions }) => hasReadAllPartitions)
-    ) {
+    if (problem === undefined && this.#connections.every((each) => each.hasReadAllPartitions)) {
       this.#cause = "CLOSED";
       this.#report.record(undefined);
     }

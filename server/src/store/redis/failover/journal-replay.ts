@@ -24,7 +24,7 @@ interface ReplayOptions {
   readonly onReplayed: (partition: number, replayed: number) => void;
 }
 
-interface RunningReplay extends ReplayTarget {
+interface Replay extends ReplayTarget {
   /** The number of replayed events that had an effect, or undefined while none was lost. */
   replayed?: number;
 }
@@ -35,7 +35,7 @@ interface Pass {
   readonly name?: string;
   /** Returns the number under which a journal has the partition's lines for this pass. */
   readonly lane: (partition: number) => number;
-  readonly replay: (target: RunningReplay, lost: readonly JournalEvent[]) => Promise<void>;
+  readonly replay: (target: Replay, lost: readonly JournalEvent[]) => Promise<void>;
 }
 
 /** Events are read twice, because an older release may have done the first pass and no other. */
@@ -93,7 +93,7 @@ export class JournalReplay {
     await running;
   }
 
-  async #applyAll(target: RunningReplay): Promise<void> {
+  async #applyAll(target: Replay): Promise<void> {
     const { directories, clock, log, onReplayed } = this.#options;
     const { partition, generation } = target;
     const failures: string[] = [];
@@ -123,7 +123,7 @@ export class JournalReplay {
 }
 
 async function openSource(
-  target: RunningReplay,
+  target: Replay,
   directory: JournalDirectory,
   scan: JournalScan,
 ): Promise<ScannedJournal> {
@@ -138,7 +138,7 @@ async function openSource(
 
 /** Runs a pass over one journal. Returns the failures to read it, and rejects if Redis fails. */
 async function applyPass(
-  target: RunningReplay,
+  target: Replay,
   pass: Pass,
   source: ScannedJournal,
 ): Promise<readonly string[]> {
@@ -164,7 +164,7 @@ async function applyPass(
   return failures;
 }
 
-async function replayEvents(target: RunningReplay, events: readonly JournalEvent[]): Promise<void> {
+async function replayEvents(target: Replay, events: readonly JournalEvent[]): Promise<void> {
   const lost = events.map(({ revision, effect }) => ({
     first: revision,
     effectRevision: revision,
@@ -180,10 +180,7 @@ async function replayEvents(target: RunningReplay, events: readonly JournalEvent
   }
 }
 
-async function replayForImports(
-  target: RunningReplay,
-  lost: readonly JournalEvent[],
-): Promise<void> {
+async function replayForImports(target: Replay, lost: readonly JournalEvent[]): Promise<void> {
   const effects = lost.map(({ effect }) => effect);
   const ended = await reassertImports(target, effects);
   if (ended > 0) target.replayed = (target.replayed ?? 0) + ended;

@@ -54,10 +54,7 @@ interface EventToReplay {
   readonly effect: object;
 }
 
-type ReplayRunner = Pick<
-  ScriptRunner,
-  "auditArgument" | "keys" | "state" | "logArguments" | "send"
->;
+type Runner = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArguments" | "send">;
 
 /**
  * Replays the events that this instance remembers and that the partition's log has lost. It runs
@@ -67,10 +64,7 @@ type ReplayRunner = Pick<
  * is therefore searched from newest to oldest, until an event is found that is present. Generations
  * are searched separately, because some events may already have been replayed into a later one.
  */
-export async function reassertEvents(
-  runner: ReplayRunner,
-  partition: number,
-): Promise<ReplayCounts> {
+export async function reassertEvents(runner: Runner, partition: number): Promise<ReplayCounts> {
   const { state } = runner;
   const staleArrivals = state.events.staleArrivals(partition);
   const startGeneration = state.lastSeen(partition).generation;
@@ -113,7 +107,7 @@ function endOfGeneration(events: readonly RememberedEvent[], position: number): 
  * Replays the events that the log lacks, up to the first one whose `effectRevision` it contains.
  */
 export async function reassertBatch(
-  runner: ReplayRunner,
+  runner: Runner,
   partition: number,
   events: readonly EventToReplay[],
 ): Promise<ReplayCounts & { readonly searched: number }> {
