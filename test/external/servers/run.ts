@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { ROOT } from "../../kit/process/child.js";
+import { print } from "../../kit/process/print.js";
 import { productOfProgram } from "../../kit/redis/program.js";
 import { installServer, SERVERS } from "./binaries.js";
 
@@ -108,8 +109,4 @@ function line(cells: readonly string[]): string {
     .map((cell) => cell.padEnd(9))
     .join(" ")
     .trimEnd();
-}
-
-function print(text: string): void {
-  process.stdout.write(`${text}\n`);
 }

@@ -2,92 +2,90 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Finding } from "../../kit/scenario.js";
 import { type FleetReport, formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
-import { BOUND_MS, type Play, type Stage } from "./deployment.js";
+import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.js";
 import { RedisLoad } from "./redis-load.js";
 
 /*
- * F-29: no replica is left for minutes, and services go on asking as often as before. They say
- * "valid" for as long as L, then "unavailable", and never "invalid". Once the authority is back,
- * they do not run it or its Redis over.
+ * F-29: every authority instance is down for minutes, while services validate at their usual rate.
+ * They get "valid" for up to L, then "unavailable", and never "invalid". When the authority
+ * returns, they must not overload it or Redis.
  */
 
-const REPLICAS = 2;
+const INSTANCES = 2;
 const BEFORE_MS = 8_000;
 const AFTER_MS = 10_000;
 
-/** The absence of the whole authority. */
-export const AUTHORITY_AWAY: Play = {
+export const AUTHORITY_OUTAGE: Scenario = {
   name: "authority-away",
-  description: "every replica is killed, and comes back later, beside 100 SDKs under load",
-  play,
+  description: "every authority instance is killed and later restarted, with 100 SDKs under load",
+  run,
 };
 
-async function play(stage: Stage): Promise<readonly Finding[]> {
-  const replicas = [];
-  while (replicas.length < REPLICAS) replicas.push(await stage.startReplica());
-  const services = await stage.startServices(replicas, {
+async function run(deployment: CrowdDeployment): Promise<readonly Finding[]> {
+  const instances = [];
+  while (instances.length < INSTANCES) instances.push(await deployment.startInstance());
+  const services = await deployment.startServices(instances, {
     services: 100,
     sessions: 40,
     validationsPerSecond: 300,
     loginsPerSecond: 0,
   });
-  const load = new RedisLoad(stage.redis);
+  const load = new RedisLoad(deployment.redis);
   await sleep(BEFORE_MS);
 
-  await Promise.all(replicas.map(async ({ child }) => await child.kill("SIGKILL")));
-  const goneAtMs = sharedMs();
-  await sleep(stage.options.awaySeconds * 1000);
-  const away = services.latest;
-  const backAtMs = sharedMs();
-  await Promise.all(replicas.map(async ({ port }) => await stage.startReplica({ port })));
+  await Promise.all(instances.map(async ({ child }) => await child.kill("SIGKILL")));
+  const killedAtMs = sharedMs();
+  await sleep(deployment.options.outageSeconds * 1000);
+  const endOfOutage = services.latest;
+  const restartedAtMs = sharedMs();
+  await Promise.all(instances.map(async ({ port }) => await deployment.startInstance({ port })));
   const steady = await services.untilSteady();
   await sleep(AFTER_MS);
   load.close();
 
   return [
-    { name: "away for", value: formatSeconds(backAtMs - goneAtMs), isWithin: undefined },
-    ...findAnswers(services.reports, { goneAtMs, away, steady }),
+    { name: "outage", value: formatSeconds(restartedAtMs - killedAtMs), isWithin: undefined },
+    ...checkResults(services.reports, { killedAtMs, endOfOutage, steady }),
     {
       name: "steady again",
-      value: `all ${formatSeconds(steady.atMs - backAtMs)} after the start of the replicas`,
+      value: `all ${formatSeconds(steady.atMs - restartedAtMs)} after the instances were started`,
       isWithin: undefined,
     },
-    load.findPeak({ untilMs: goneAtMs, sinceMs: backAtMs }),
+    load.findPeak({ untilMs: killedAtMs, sinceMs: restartedAtMs }),
   ];
 }
 
-interface Moments {
-  readonly goneAtMs: number;
-  /** The last report of the absence, and the first after it that all were steady in. */
-  readonly away: FleetReport;
+interface Timeline {
+  readonly killedAtMs: number;
+  readonly endOfOutage: FleetReport;
   readonly steady: FleetReport;
 }
 
-function findAnswers(
+function checkResults(
   reports: readonly FleetReport[],
-  { goneAtMs, away, steady }: Moments,
+  { killedAtMs, endOfOutage, steady }: Timeline,
 ): readonly Finding[] {
-  const before = reports.findLast(({ atMs }) => atMs <= goneAtMs) ?? away;
+  const before = reports.findLast(({ atMs }) => atMs <= killedAtMs) ?? endOfOutage;
   const after = reports.at(-1) ?? steady;
-  const acceptedMs = away.lastValidAtMs - goneAtMs;
+  const acceptedMs = endOfOutage.lastValidAtMs - killedAtMs;
   const rates = [ratePerSecond(reports[0] ?? before, before), ratePerSecond(steady, after)];
   return [
     {
       name: "accepted",
-      value: `until ${formatSeconds(acceptedMs)} after the authority had gone, at most ${formatSeconds(BOUND_MS)}`,
-      // ρ of the promise is for clocks of different machines.
+      value: `until ${formatSeconds(acceptedMs)} after the authority was killed, at most ${formatSeconds(BOUND_MS)}`,
+      // The guarantee's clock drift allowance ρ does not apply on a single machine.
       isWithin: acceptedMs <= BOUND_MS,
     },
     {
-      name: "meanwhile",
+      name: "during the outage",
       value:
-        `${String(away.unavailable - before.unavailable)} answers "unavailable", ` +
+        `${String(endOfOutage.unavailable - before.unavailable)} results "unavailable", ` +
         `${String(after.invalid)} "invalid"`,
-      isWithin: after.invalid === 0 && away.unavailable > before.unavailable,
+      isWithin: after.invalid === 0 && endOfOutage.unavailable > before.unavailable,
     },
     {
       name: "afterwards",
-      value: `${String(after.valid - steady.valid)} answers "valid", ${String(after.unavailable - steady.unavailable)} "unavailable"`,
+      value: `${String(after.valid - steady.valid)} results "valid", ${String(after.unavailable - steady.unavailable)} "unavailable"`,
       isWithin: after.valid > steady.valid && after.unavailable === steady.unavailable,
     },
     {
@@ -98,7 +96,6 @@ function findAnswers(
   ];
 }
 
-/** The validations that were answered in a second, between two reports. */
 function ratePerSecond(from: FleetReport, to: FleetReport): number {
   const [earlier, later] = [from, to].map((each) => each.valid + each.invalid + each.unavailable);
   return (((later ?? 0) - (earlier ?? 0)) / (to.atMs - from.atMs)) * 1000;

@@ -11,91 +11,83 @@ import type { RedisServer } from "../../kit/redis/start-redis.js";
 import type { Finding } from "../../kit/scenario.js";
 import { type FleetOptions, ServiceFleet } from "../../kit/services/service-fleet.js";
 
-/** The staleness bound L of the replicas, in ms. Long enough that a busy machine keeps its leases. */
+/** The staleness bound L. It is long enough that leases do not expire on a busy machine. */
 export const BOUND_MS = 10_000;
 
-/** A scenario with a crowd, and the stage that it plays on. */
-export interface Play {
+export interface Scenario {
   /** The name on the command line. */
   readonly name: string;
-  /** The scenario, in one line. */
   readonly description: string;
-  play(stage: Stage): Promise<readonly Finding[]>;
+  run(deployment: CrowdDeployment): Promise<readonly Finding[]>;
 }
 
-/** The choices of whoever runs the scenarios. */
-interface StageOptions {
-  /** The share of everybody, and of their load, that plays along. 1 is the full size. */
+interface CrowdOptions {
+  /** Scales the number of clients and their load. 1 is the full size. */
   readonly size: number;
-  /** The time for which the authority is away, or has nothing to say. */
-  readonly awaySeconds: number;
-  /** The restarts of each replica. */
+  /** How long the authority is down, or the revocation log is idle. */
+  readonly outageSeconds: number;
+  /** How often each authority instance is restarted. */
   readonly rounds: number;
 }
 
-/** The processes of one scenario: a Redis, the replicas of an authority, and services. */
-export class Stage {
+/** The processes of one scenario: Redis, authority instances and services. */
+export class CrowdDeployment {
   readonly redis: RedisServer;
-  readonly options: StageOptions;
+  readonly options: CrowdOptions;
   readonly #owner: Deployment;
   readonly #children = new Map<string, Child>();
 
-  private constructor(owner: Deployment, redis: RedisServer, options: StageOptions) {
+  private constructor(owner: Deployment, redis: RedisServer, options: CrowdOptions) {
     this.#owner = owner;
     this.redis = redis;
     this.options = options;
   }
 
-  static async open(owner: Deployment, options: StageOptions): Promise<Stage> {
-    return new Stage(owner, await owner.startRedis(), options);
+  static async open(owner: Deployment, options: CrowdOptions): Promise<CrowdDeployment> {
+    return new CrowdDeployment(owner, await owner.startRedis(), options);
   }
 
-  /** Returns the share of a number that plays along. */
-  sized(count: number): number {
+  scaled(count: number): number {
     return Math.ceil(count * this.options.size);
   }
 
-  /** Starts a replica, also anew at a port where one has ended. */
-  async startReplica(
+  async startInstance(
     options: Pick<ProcessOptions, "port" | "env" | "nodeArgs"> = {},
   ): Promise<AuthorityProcess> {
-    const replica = await this.#owner.startAuthorityProcess({
+    const instance = await this.#owner.startAuthorityProcess({
       ...options,
       redisUrl: this.redis.url,
       env: { COATCHECK_MAX_STALENESS: String(BOUND_MS), ...options.env },
     });
-    this.#add("replica", replica.child);
-    return replica;
+    this.#add("authority", instance.child);
+    return instance;
   }
 
-  /** Starts a process of services and waits until all of them are steady. */
   async startServices(
-    replicas: readonly AuthorityProcess[],
-    orders: Omit<FleetOptions, "target">,
+    instances: readonly AuthorityProcess[],
+    options: Omit<FleetOptions, "target">,
   ): Promise<ServiceFleet> {
-    const target = `ipv4:${replicas.map(({ address }) => address).join(",")}`;
-    const sized: FleetOptions = {
-      ...orders,
+    const target = `ipv4:${instances.map(({ address }) => address).join(",")}`;
+    const scaled: FleetOptions = {
+      ...options,
       target,
-      services: this.sized(orders.services),
-      validationsPerSecond: this.sized(orders.validationsPerSecond),
-      loginsPerSecond: this.sized(orders.loginsPerSecond),
+      services: this.scaled(options.services),
+      validationsPerSecond: this.scaled(options.validationsPerSecond),
+      loginsPerSecond: this.scaled(options.loginsPerSecond),
     };
-    const child = this.startChild("services", "test/guarantee/crowd/services-process.ts", sized);
-    const services = new ServiceFleet(child, sized);
+    const child = this.startChild("services", "test/guarantee/crowd/services-process.ts", scaled);
+    const services = new ServiceFleet(child, scaled);
     await services.untilSteady();
     return services;
   }
 
-  /** Starts another process, with its orders as JSON. */
-  startChild(name: string, entry: string, orders: object): Child {
-    const child = this.#owner.startChild(entry, { args: [JSON.stringify(orders)] });
+  startChild(name: string, entry: string, options: object): Child {
+    const child = this.#owner.startChild(entry, { args: [JSON.stringify(options)] });
     this.#add(name, child);
     return child;
   }
 
-  /** Writes what every process has printed into a folder. */
-  save(folder: string): void {
+  writeLogs(folder: string): void {
     mkdirSync(folder, { recursive: true });
     for (const [name, { stdout, stderr }] of this.#children) {
       writeFileSync(join(folder, `${name}.out`), stdout);

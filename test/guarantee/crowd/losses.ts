@@ -1,62 +1,61 @@
 import type { Finding } from "../../kit/scenario.js";
 import type { FleetReport, ServiceFleet } from "../../kit/services/service-fleet.js";
 
-/** The time for which the last revocations may be on their way, in ms. A Sync brings what a stream lost. */
-const HEARING_MS = 60_000;
+/** How long the last revocations may take to arrive. A Sync delivers those that a stream lost. */
+const DELIVERY_TIMEOUT_MS = 60_000;
 
 /**
- * Ends the load and says if anything was lost: a call, an answer, a position or a revocation. Every
- * service has to have been there before the first revocation.
+ * Stops the load, and reports failed calls, wrong results, lost log positions and missed
+ * revocations. Every service must have started before the first revocation.
  */
-export async function findLosses(all: readonly ServiceFleet[]): Promise<readonly Finding[]> {
-  await Promise.all(all.map(async (services) => await services.endLoad()));
-  const revoked = total(all, "revoked");
+export async function findLosses(fleets: readonly ServiceFleet[]): Promise<readonly Finding[]> {
+  await Promise.all(fleets.map(async (services) => await services.endLoad()));
+  const revoked = total(fleets, "revoked");
   await Promise.all(
-    all.map(async (services) => {
-      // Those that never hear of one are counted below.
-      const heard = services.until(
-        ({ receivedMin: heardLeast }) => heardLeast >= revoked,
-        HEARING_MS,
+    fleets.map(async (services) => {
+      // A timeout is reported below as missed revocations.
+      const received = services.until(
+        ({ receivedMin }) => receivedMin >= revoked,
+        DELIVERY_TIMEOUT_MS,
       );
-      await heard.catch(() => undefined);
+      await received.catch(() => undefined);
     }),
   );
-  const heardLeast = Math.min(...all.map(({ latest: now }) => now.receivedMin));
-  const heardMost = Math.max(...all.map(({ latest: now }) => now.receivedMax));
-  const [invalid, unavailable] = [total(all, "invalid"), total(all, "unavailable")];
-  const failures = all.flatMap(({ latest: now }) => Object.entries(now.failures));
-  const resets = total(all, "resets");
+  const receivedMin = Math.min(...fleets.map(({ latest }) => latest.receivedMin));
+  const receivedMax = Math.max(...fleets.map(({ latest }) => latest.receivedMax));
+  const [invalid, unavailable] = [total(fleets, "invalid"), total(fleets, "unavailable")];
+  const failures = fleets.flatMap(({ latest }) => Object.entries(latest.failures));
+  const resets = total(fleets, "resets");
   return [
     {
       name: "revocations",
-      value: `${String(revoked)}; the services heard of ${String(heardLeast)} to ${String(heardMost)} each`,
-      isWithin: revoked > 0 && heardLeast === revoked && heardMost === revoked,
+      value: `${String(revoked)}; the services received ${String(receivedMin)} to ${String(receivedMax)} each`,
+      isWithin: revoked > 0 && receivedMin === revoked && receivedMax === revoked,
     },
     { name: "resets", value: String(resets), isWithin: resets === 0 },
     {
       name: "validations",
       value:
-        `${String(total(all, "valid"))} valid, ${String(total(all, "hits"))} of them from memory; ` +
+        `${String(total(fleets, "valid"))} valid, ${String(total(fleets, "hits"))} of them from the cache; ` +
         `${String(invalid)} invalid, ${String(unavailable)} unavailable`,
-      isWithin: total(all, "valid") > 0 && invalid + unavailable === 0,
+      isWithin: total(fleets, "valid") > 0 && invalid + unavailable === 0,
     },
     {
       name: "failed logins",
       value:
         failures.length === 0
           ? "none"
-          : failures.map(([why, count]) => `${String(count)} × ${why}`).join("; "),
+          : failures.map(([reason, count]) => `${String(count)} × ${reason}`).join("; "),
       isWithin: failures.length === 0,
     },
   ];
 }
 
-/** Adds up what all services say now. */
 export function total(
-  all: readonly ServiceFleet[],
+  fleets: readonly ServiceFleet[],
   name: {
     [K in keyof FleetReport]: FleetReport[K] extends number ? K : never;
   }[keyof FleetReport],
 ): number {
-  return all.reduce((sum, { latest: now }) => sum + now[name], 0);
+  return fleets.reduce((sum, { latest }) => sum + latest[name], 0);
 }

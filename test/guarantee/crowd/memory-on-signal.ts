@@ -1,5 +1,5 @@
-// Loaded into a process before its entry: on SIGUSR2 it collects garbage and prints the bytes
-// that are left in use, those outside of the heap included.
+// Preloaded into a process. On SIGUSR2 it collects garbage and prints the bytes still in use,
+// including those outside the heap.
 
 import { heapBytes } from "../../kit/process/heap-bytes.js";
 

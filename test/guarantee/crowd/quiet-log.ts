@@ -2,35 +2,34 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Finding } from "../../kit/scenario.js";
 import { formatSeconds } from "../../kit/services/service-fleet.js";
-import type { Play, Stage } from "./deployment.js";
+import type { Scenario, CrowdDeployment } from "./deployment.js";
 import { findLosses } from "./losses.js";
 
 /*
- * F-16: for minutes nobody ends a session. Services go on trusting their memory all the while, and then
- * hear of the first revocation.
+ * F-16: no session is revoked for minutes. The services' caches must stay fresh throughout, and
+ * every service must then receive the first revocation.
  */
 
-const REPLICAS = 2;
+const INSTANCES = 2;
 
-/** A time in which nothing is revoked. */
-export const QUIET_LOG: Play = {
+export const QUIET_LOG: Scenario = {
   name: "quiet-log",
-  description: "100 SDKs to which nothing happens, and then the first revocations",
-  play,
+  description: "100 SDKs on an idle revocation log, followed by the first revocations",
+  run,
 };
 
-async function play(stage: Stage): Promise<readonly Finding[]> {
-  const replicas = [];
-  while (replicas.length < REPLICAS) replicas.push(await stage.startReplica());
-  const orders = { services: 100, sessions: 20, validationsPerSecond: 100, loginsPerSecond: 0 };
-  const watchers = await stage.startServices(replicas, orders);
+async function run(deployment: CrowdDeployment): Promise<readonly Finding[]> {
+  const instances = [];
+  while (instances.length < INSTANCES) instances.push(await deployment.startInstance());
+  const options = { services: 100, sessions: 20, validationsPerSecond: 100, loginsPerSecond: 0 };
+  const watchers = await deployment.startServices(instances, options);
   const before = watchers.reports.length;
-  await sleep(stage.options.awaySeconds * 1000);
+  await sleep(deployment.options.outageSeconds * 1000);
   const quiet = watchers.reports.slice(before);
-  const doubtful = quiet.filter(({ fresh, services }) => fresh < services);
+  const staleReports = quiet.filter(({ fresh, services }) => fresh < services);
 
-  const callers = await stage.startServices(replicas, {
-    ...orders,
+  const callers = await deployment.startServices(instances, {
+    ...options,
     services: 5,
     loginsPerSecond: 5,
   });
@@ -42,9 +41,9 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
       isWithin: quiet.length > 0,
     },
     {
-      name: "fresh memory",
-      value: `all of them in ${String(quiet.length - doubtful.length)} of ${String(quiet.length)} looks`,
-      isWithin: doubtful.length === 0,
+      name: "fresh caches",
+      value: `all of them in ${String(quiet.length - staleReports.length)} of ${String(quiet.length)} reports`,
+      isWithin: staleReports.length === 0,
     },
     ...(await findLosses([watchers, callers])),
   ];

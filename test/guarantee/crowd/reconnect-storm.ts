@@ -2,41 +2,43 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Finding } from "../../kit/scenario.js";
 import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
-import type { Play, Stage } from "./deployment.js";
+import type { Scenario, CrowdDeployment } from "./deployment.js";
 import { findLosses, total } from "./losses.js";
 import { RedisLoad } from "./redis-load.js";
 
 /*
- * B-12, J-29: of two replicas one is killed, and every service that had its stream or its Syncs
- * there turns to the other at once. All go on where they were, and Redis notices little.
+ * B-12, J-29: one of two authority instances is killed, and all its clients reconnect to the other
+ * at once. They must resume from their positions, with little extra load on Redis.
  */
 
 const WATCHERS = 2_000;
 const PROCESSES = 2;
 /**
- * The bound L of this scenario, in ms: the longest there is. Each SDK asks for a Sync every L/3, and
- * 2,000 of them share the cores with their authority.
+ * The largest allowed staleness bound L, because each SDK sends a Sync every L/3 and 2,000 of them
+ * share the cores with the authority.
  */
 const STORM_BOUND_MS = 60_000;
 const BEFORE_MS = 6_000;
 const AFTER_MS = 8_000;
-/** B-12 asks for 15 s, of a machine that has time for it. */
+/** B-12 requires 15 s, but assumes a machine with spare capacity. */
 const STEADY_WITHIN_MS = 60_000;
 
-/** The storm after the end of a replica. */
-export const RECONNECT_STORM: Play = {
+export const RECONNECT_STORM: Scenario = {
   name: "reconnect-storm",
-  description: "2,000 SDKs on two replicas, and one replica is killed (kill -9)",
-  play,
+  description: "2,000 SDKs on two authority instances, one of which is killed (kill -9)",
+  run,
 };
 
-async function play(stage: Stage): Promise<readonly Finding[]> {
+async function run(deployment: CrowdDeployment): Promise<readonly Finding[]> {
   const env = { COATCHECK_MAX_STALENESS: String(STORM_BOUND_MS) };
-  const replicas = [await stage.startReplica({ env }), await stage.startReplica({ env })];
+  const instances = [
+    await deployment.startInstance({ env }),
+    await deployment.startInstance({ env }),
+  ];
   const crowd = await Promise.all(
     Array.from({ length: PROCESSES }, async () => {
-      return await stage.startServices(replicas, {
-        // Those of the callers below are measured: here a thousand SDKs share one event loop.
+      return await deployment.startServices(instances, {
+        // These SDKs share one event loop, so only the callers below make measured calls.
         services: WATCHERS / PROCESSES,
         sessions: 0,
         validationsPerSecond: 0,
@@ -44,32 +46,32 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
       });
     }),
   );
-  const callers = await stage.startServices(replicas, {
+  const callers = await deployment.startServices(instances, {
     services: 5,
     sessions: 20,
     validationsPerSecond: 50,
     loginsPerSecond: 5,
   });
-  const all = [...crowd, callers];
-  const load = new RedisLoad(stage.redis);
+  const fleets = [...crowd, callers];
+  const load = new RedisLoad(deployment.redis);
   await sleep(BEFORE_MS);
 
-  const streams = total(all, "streamsOpened");
+  const streams = total(fleets, "streamsOpened");
   const killedAtMs = sharedMs();
-  await replicas[0]?.child.kill("SIGKILL");
-  // A process that has yet to notice calls itself steady.
+  await instances[0]?.child.kill("SIGKILL");
+  // A process still reports a steady state until it notices the kill.
   await sleep(AFTER_MS);
-  await Promise.all(all.map(async (services) => await services.untilSteady()));
+  await Promise.all(fleets.map(async (services) => await services.untilSteady()));
   load.close();
-  const steadyAtMs = Math.max(...all.map((services) => services.unsteadyUntilMs(killedAtMs)));
+  const steadyAtMs = Math.max(...fleets.map((services) => services.unsteadyUntilMs(killedAtMs)));
   const steadyAfterMs = steadyAtMs - killedAtMs;
-  const moved = total(all, "streamsOpened") - streams;
+  const reopenedStreams = total(fleets, "streamsOpened") - streams;
 
   return [
     {
       name: "streams",
-      value: `${String(moved)} of ${String(total(all, "services"))} opened again at the other replica`,
-      isWithin: moved > 0,
+      value: `${String(reopenedStreams)} of ${String(total(fleets, "services"))} reopened on the other instance`,
+      isWithin: reopenedStreams > 0,
     },
     {
       name: "steady again",
@@ -77,6 +79,6 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
       isWithin: steadyAfterMs <= STEADY_WITHIN_MS,
     },
     load.findPeak({ untilMs: killedAtMs, sinceMs: killedAtMs }),
-    ...(await findLosses(all)),
+    ...(await findLosses(fleets)),
   ];
 }

@@ -5,16 +5,16 @@ import type { Finding } from "../../kit/scenario.js";
 import { sharedMs } from "../../kit/services/service-fleet.js";
 
 const WINDOW_MS = 1_000;
-/** The most that the load on Redis may grow by after a fault, as a factor: B-12. */
+/** B-12: the largest factor by which the load on Redis may grow after a fault. */
 const FACTOR_MAX = 3;
 
-/** The commands that a Redis ran in about a second, those in scripts included. */
+/** The command rate over about one second, including commands inside scripts. */
 interface Window {
   readonly toMs: number;
   readonly perSecond: number;
 }
 
-/** Counts what a Redis has to do, second by second, from its INFO commandstats. */
+/** Samples Redis's command rate from INFO commandstats. */
 export class RedisLoad {
   readonly #redis: Redis;
   readonly #windows: Window[] = [];
@@ -24,11 +24,10 @@ export class RedisLoad {
   constructor(server: RedisServer) {
     this.#redis = new Redis(server.url);
     this.#timer = setInterval(() => {
-      this.#look().catch(() => undefined);
+      this.#sample().catch(() => undefined);
     }, WINDOW_MS);
   }
 
-  /** Ends counting. */
   close(): void {
     clearInterval(this.#timer);
     this.#redis.disconnect();
@@ -38,18 +37,18 @@ export class RedisLoad {
   findPeak({ untilMs, sinceMs }: { untilMs: number; sinceMs: number }): Finding {
     const before = this.#windows.filter(({ toMs }) => toMs <= untilMs);
     const after = this.#windows.filter(({ toMs }) => toMs > sinceMs);
-    const usual = before.reduce((sum, { perSecond }) => sum + perSecond, 0) / before.length;
+    const baseline = before.reduce((sum, { perSecond }) => sum + perSecond, 0) / before.length;
     const peak = Math.max(...after.map(({ perSecond }) => perSecond));
     return {
-      name: "commands of Redis",
+      name: "Redis commands",
       value:
-        `${usual.toFixed(0)} a second before, ${peak.toFixed(0)} in the busiest second after: ` +
-        `${(peak / usual).toFixed(2)} times, at most ${String(FACTOR_MAX)}`,
-      isWithin: peak <= FACTOR_MAX * usual,
+        `${baseline.toFixed(0)} a second before, ${peak.toFixed(0)} in the busiest second after: ` +
+        `${(peak / baseline).toFixed(2)} times, at most ${String(FACTOR_MAX)}`,
+      isWithin: peak <= FACTOR_MAX * baseline,
     };
   }
 
-  async #look(): Promise<void> {
+  async #sample(): Promise<void> {
     const stats = await this.#redis.info("commandstats");
     const toMs = sharedMs();
     const calls = [...stats.matchAll(/^cmdstat_(?!info)[^:]+:calls=(\d+)/gm)];

@@ -3,38 +3,37 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
 import type { Finding } from "../../kit/scenario.js";
 import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
-import type { Play, Stage } from "./deployment.js";
+import type { Scenario, CrowdDeployment } from "./deployment.js";
 import { findLosses, total } from "./losses.js";
 
 /*
- * R10, F-25, B-14: every replica in turn gets a SIGTERM, drains and ends, and a new process takes
- * its port, as in a deployment of a new version. Services validate, log in and out, and listen
- * all the while, and nothing of that fails or is missed.
+ * R10, F-25, B-14: each authority instance in turn drains on SIGTERM, and a new process takes its
+ * port, as in an upgrade. Meanwhile no validation, login or logout may fail, and no service may
+ * miss a revocation.
  */
 
-const REPLICAS = 2;
+const INSTANCES = 2;
 const WATCHERS = 1_000;
-/** The time between a replica's start and the end of the next one. */
+/** The pause between starting one instance and stopping the next. */
 const PAUSE_MS = 1_000;
 
-/** The restarts of all replicas in turn. */
-export const ROLLING_RESTART: Play = {
+export const ROLLING_RESTART: Scenario = {
   name: "rolling-restart",
-  description: "two replicas restarted in turn, again and again, beside 1,000 SDKs under load",
-  play,
+  description: "two authority instances are restarted in turn, with 1,000 SDKs under load",
+  run,
 };
 
-async function play(stage: Stage): Promise<readonly Finding[]> {
-  const replicas: AuthorityProcess[] = [];
-  while (replicas.length < REPLICAS) replicas.push(await stage.startReplica());
-  const crowd = await stage.startServices(replicas, {
-    // Those of the callers below are measured: here a thousand SDKs share one event loop.
+async function run(deployment: CrowdDeployment): Promise<readonly Finding[]> {
+  const instances: AuthorityProcess[] = [];
+  while (instances.length < INSTANCES) instances.push(await deployment.startInstance());
+  const crowd = await deployment.startServices(instances, {
+    // These SDKs share one event loop, so only the callers below make measured calls.
     services: WATCHERS,
     sessions: 0,
     validationsPerSecond: 0,
     loginsPerSecond: 0,
   });
-  const callers = await stage.startServices(replicas, {
+  const callers = await deployment.startServices(instances, {
     services: 10,
     sessions: 20,
     validationsPerSecond: 100,
@@ -42,12 +41,12 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
   });
   const drainedMs: number[] = [];
   const exits: (number | null)[] = [];
-  for (let round = 0; round < stage.options.rounds; round += 1) {
-    for (const [index, { child, port }] of replicas.entries()) {
+  for (let round = 0; round < deployment.options.rounds; round += 1) {
+    for (const [index, { child, port }] of instances.entries()) {
       const sinceMs = sharedMs();
       exits.push((await child.kill("SIGTERM")).code);
       drainedMs.push(sharedMs() - sinceMs);
-      replicas[index] = await stage.startReplica({ port });
+      instances[index] = await deployment.startInstance({ port });
       await sleep(PAUSE_MS);
     }
   }

@@ -1,11 +1,10 @@
-// `npm run test:crowd`: slow watchers, herds and restarts, with real processes at full size, and a
-// table of what became of each. Nothing is drawn by lot, so there is no seed. Where a bound was
-// missed, the folder is printed that has the output of every process.
+// Runs slow watchers, reconnect storms and restarts with real processes at full size. Nothing is
+// random, so there is no seed. A failed scenario prints the folder with every process's output.
 //
-//   npm run test:crowd -- reconnect-storm       one scenario, or several
-//   npm run test:crowd -- --away 300            with the authority away, or the log quiet, for five minutes
-//   npm run test:crowd -- --rounds 50           with so many restarts of each replica
-//   npm run test:crowd -- --size 0.1            with a tenth of everybody, for a slow machine
+//   npm run suite -- crowd reconnect-storm   one scenario, or several
+//   npm run suite -- crowd --away 300        an outage, or an idle log, of five minutes
+//   npm run suite -- crowd --rounds 50       50 restarts of each authority instance
+//   npm run suite -- crowd --size 0.1        a tenth of the clients, for a slow machine
 
 import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,20 +12,21 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { Deployment } from "../../kit/deployment/deployment.js";
+import { print } from "../../kit/process/print.js";
 import { chooseScenarios, type Finding, formatFindings } from "../../kit/scenario.js";
 import { formatSeconds } from "../../kit/services/service-fleet.js";
-import { AUTHORITY_AWAY } from "./authority-outage.js";
-import { type Play, Stage } from "./deployment.js";
+import { AUTHORITY_OUTAGE } from "./authority-outage.js";
+import { type Scenario, CrowdDeployment } from "./deployment.js";
 import { QUIET_LOG } from "./quiet-log.js";
 import { RECONNECT_STORM } from "./reconnect-storm.js";
 import { ROLLING_RESTART } from "./rolling-restart.js";
 import { STALLED_WATCHERS } from "./stalled-watchers.js";
 
-const PLAYS: readonly Play[] = [
+const SCENARIOS: readonly Scenario[] = [
   STALLED_WATCHERS,
   RECONNECT_STORM,
   ROLLING_RESTART,
-  AUTHORITY_AWAY,
+  AUTHORITY_OUTAGE,
   QUIET_LOG,
 ];
 
@@ -39,52 +39,48 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 const options = {
-  size: positive("size"),
-  awaySeconds: positive("away"),
-  rounds: positive("rounds"),
+  size: positiveOption("size"),
+  outageSeconds: positiveOption("away"),
+  rounds: positiveOption("rounds"),
 };
 
-// A signal ends the children only by way of an exit.
+// Child processes are killed by an exit handler, which a signal alone would skip.
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
 
 let missed = 0;
 const startedAtMs = performance.now();
-for (const play of chooseScenarios(PLAYS, positionals)) {
-  print(`${play.name}, at ${String(options.size * 100)} % of its size\n`);
+for (const scenario of chooseScenarios(SCENARIOS, positionals)) {
+  print(`${scenario.name}, at ${String(options.size * 100)} % of its size`);
   const beganAtMs = performance.now();
-  const findings = await perform(play);
+  const findings = await runScenario(scenario);
   missed += findings.filter(({ isWithin }) => isWithin === false).length;
-  const took = formatSeconds(performance.now() - beganAtMs);
-  print(`\n${play.name} (${took}): ${play.description}\n${formatFindings(findings)}\n`);
+  const duration = formatSeconds(performance.now() - beganAtMs);
+  print(`\n${scenario.name} (${duration}): ${scenario.description}\n${formatFindings(findings)}`);
 }
-const verdict = missed === 0 ? "every bound was kept" : `${String(missed)} bounds were missed`;
-print(`${verdict} in ${formatSeconds(performance.now() - startedAtMs)}\n`);
-// An exit ends every child, also one that never came up.
+const verdict = missed === 0 ? "every bound was met" : `${String(missed)} bounds were missed`;
+print(`${verdict} in ${formatSeconds(performance.now() - startedAtMs)}`);
+// Exiting kills every child, including any that never became ready.
 process.exit(missed === 0 ? 0 : 1);
 
-function positive(name: keyof typeof values): number {
+function positiveOption(name: keyof typeof values): number {
   const value = Number(values[name]);
   if (value > 0 && value < Infinity) return value;
   throw new Error(`Cannot run with --${name} ${values[name]}: it must be a number above 0`);
 }
 
-/** Plays one scenario. A failure of the play itself is a finding, too. */
-async function perform(play: Play): Promise<readonly Finding[]> {
+/** Reports an error in the scenario itself as a failed finding. */
+async function runScenario(scenario: Scenario): Promise<readonly Finding[]> {
   await using owner = new Deployment();
-  const stage = await Stage.open(owner, options);
-  const folder = join(tmpdir(), `coatcheck-${play.name}-${String(process.pid)}`);
+  const deployment = await CrowdDeployment.open(owner, options);
+  const folder = join(tmpdir(), `coatcheck-${scenario.name}-${String(process.pid)}`);
   try {
-    const findings = await play.play(stage);
+    const findings = await scenario.run(deployment);
     if (findings.every(({ isWithin }) => isWithin !== false)) return findings;
-    stage.save(folder);
-    return [...findings, { name: "output of all", value: folder, isWithin: undefined }];
+    deployment.writeLogs(folder);
+    return [...findings, { name: "process output", value: folder, isWithin: undefined }];
   } catch (error) {
-    stage.save(folder);
+    deployment.writeLogs(folder);
     writeFileSync(join(folder, "error"), String(error));
     return [{ name: "ended early", value: `see ${folder}`, isWithin: false }];
   }
-}
-
-function print(text: string): void {
-  process.stdout.write(text);
 }

@@ -1,7 +1,6 @@
-// Many services in one process, each with an SDK of its own, for `services.ts`. They validate
-// sessions that they share, log users in and out, and hear of revocations. A line a second
-// says how they are. SIGTERM ends the load and not the process. SIGUSR2 blocks the
-// event loop for a while, as a long computation would.
+// The process behind a `ServiceFleet`: many services, each with its own SDK client. They validate
+// shared sessions, log users in and out, and receive revocations. It prints a report every second.
+// SIGTERM stops only the load. SIGUSR2 blocks the event loop, as a long computation would.
 
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import type { SessionClient, Token } from "@coatcheck/client";
@@ -11,102 +10,101 @@ import { type FleetOptions, type FleetReport, sharedMs } from "../../kit/service
 
 const TICK_MS = 20;
 const REPORT_MS = 1_000;
-/** The services that open their connections side by side: all at once would be a storm. */
-const TOGETHER = 20;
-/** Patience for a busy machine: what fails within it is a failure. */
+/** Services connect in batches to avoid a connection storm. */
+const CONNECT_BATCH = 20;
+/** Generous, so that a busy machine does not make calls fail. */
 const DEADLINE_MS = 10_000;
-/** Longer than L and the time that the authority needs to have something to say. */
+/** Longer than L plus the time until the authority has a message to send. */
 const BLOCKED_MS = 25_000;
 
-/** One service, and the number of revocations that it heard of. */
 interface Service {
   readonly sdk: SessionClient;
-  heard: number;
+  received: number;
 }
 
-const orders = JSON.parse(process.argv[2] ?? "") as FleetOptions;
+const options = JSON.parse(process.argv[2] ?? "") as FleetOptions;
 const counts = { valid: 0, invalid: 0, unavailable: 0, lastValidAtMs: 0, revoked: 0 };
 const failures: Record<string, number> = {};
 const revokedAtMs = new Map<string, number>();
 const services: Service[] = [];
-let heardAfterMs: number[] = [];
-let isLoaded = true;
-let underWay = 0;
+let latenciesMs: number[] = [];
+let isLoadRunning = true;
+let inFlight = 0;
 let turn = 0;
 let visitors = 0;
 
 const tokens = await createSessions(await addService());
-while (services.length < orders.services) {
-  const missing = Math.min(TOGETHER, orders.services - services.length);
+while (services.length < options.services) {
+  const missing = Math.min(CONNECT_BATCH, options.services - services.length);
   await Promise.all(Array.from({ length: missing }, addService));
 }
 process.once("SIGTERM", () => {
-  isLoaded = false;
+  isLoadRunning = false;
 });
 process.on("SIGUSR2", () => {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BLOCKED_MS);
 });
-repeat(orders.validationsPerSecond, validateNext);
-repeat(orders.loginsPerSecond, logInAndOut);
+repeat(options.validationsPerSecond, validateNext);
+repeat(options.loginsPerSecond, logInAndOut);
 setInterval(report, REPORT_MS);
 
 async function addService(): Promise<SessionClient> {
-  const sdk = createTestClient(orders.target, { deadlineMs: DEADLINE_MS });
+  const sdk = createTestClient(options.target, { deadlineMs: DEADLINE_MS });
   await sdk.ready();
-  const service = { sdk, heard: 0 };
+  const service = { sdk, received: 0 };
   sdk.onRevoked(({ target }) => {
-    service.heard += 1;
+    service.received += 1;
     const sinceMs = target.kind === "session" ? revokedAtMs.get(target.sessionId) : undefined;
-    if (sinceMs !== undefined) heardAfterMs.push(sharedMs() - sinceMs);
+    if (sinceMs !== undefined) latenciesMs.push(sharedMs() - sinceMs);
   });
   services.push(service);
   return sdk;
 }
 
 async function createSessions(sdk: SessionClient): Promise<readonly string[]> {
-  const created = Array.from({ length: orders.sessions }, async (_none, index) => {
+  const created = Array.from({ length: options.sessions }, async (_none, index) => {
     const { token } = await sdk.create({ subject: `user-${String(process.pid)}-${String(index)}` });
     return token.reveal();
   });
   return await Promise.all(created);
 }
 
-/** Takes so many steps a second, however long each takes and however late the timers run. */
+/** Starts `step` at a fixed rate, however long it takes and however late the timers fire. */
 function repeat(perSecond: number, step: () => Promise<void>): void {
   const startedAtMs = sharedMs();
-  let taken = 0;
+  let started = 0;
   setInterval(() => {
     const due = ((sharedMs() - startedAtMs) / 1000) * perSecond;
-    for (; taken < due; taken += 1) {
-      if (isLoaded) take(step);
+    for (; started < due; started += 1) {
+      if (isLoadRunning) startStep(step);
     }
   }, TICK_MS);
 }
 
-function take(step: () => Promise<void>): void {
-  underWay += 1;
+function startStep(step: () => Promise<void>): void {
+  inFlight += 1;
   step()
     .catch((error: unknown) => {
       const message = error instanceof Error ? error.message : String(error);
       failures[message] = (failures[message] ?? 0) + 1;
     })
     .finally(() => {
-      underWay -= 1;
+      inFlight -= 1;
     });
 }
 
-/** Validates one session after the other at each service, and the services take turns. */
+/** Cycles through every combination of service and session. */
 async function validateNext(): Promise<void> {
   turn += 1;
   const token = tokens[Math.floor(turn / services.length) % tokens.length];
   const startedAtMs = sharedMs();
-  const answer = await services[turn % services.length]?.sdk.validate(token);
-  const kind = answer?.kind === "valid" || answer?.kind === "invalid" ? answer.kind : "unavailable";
+  const result = await services[turn % services.length]?.sdk.validate(token);
+  const kind = result?.kind === "valid" || result?.kind === "invalid" ? result.kind : "unavailable";
   counts[kind] += 1;
   if (kind === "valid") counts.lastValidAtMs = Math.max(counts.lastValidAtMs, startedAtMs);
 }
 
-/** Lives the life of one session. The first validation is a call, and the last has to say no. */
+/** The first validation goes to the authority, and the second must reject the token. */
 async function logInAndOut(): Promise<void> {
   visitors += 1;
   const sdk = services[visitors % services.length]?.sdk;
@@ -120,16 +118,16 @@ async function logInAndOut(): Promise<void> {
 }
 
 async function expectKind(sdk: SessionClient, token: Token, kind: string): Promise<void> {
-  const answer = await sdk.validate(token);
-  if (answer.kind !== kind) throw new Error(`a session is ${answer.kind} and not ${kind}`);
+  const result = await sdk.validate(token);
+  if (result.kind !== kind) throw new Error(`a session is ${result.kind} and not ${kind}`);
 }
 
 function report(): void {
   const all = services.map(({ sdk }) => sdk.status());
-  const heard = services.map((service) => service.heard);
+  const received = services.map((service) => service.received);
   const line: FleetReport = {
     atMs: sharedMs(),
-    isIdle: !isLoaded && underWay === 0,
+    isIdle: !isLoadRunning && inFlight === 0,
     services: services.length,
     streaming: all.filter(({ isStreaming }) => isStreaming).length,
     fresh: all.filter(({ state }) => state === "fresh").length,
@@ -137,16 +135,16 @@ function report(): void {
     resets: sum(all.map(({ counters }) => resetsOf(counters.resets))),
     ...counts,
     hits: sum(all.map(({ counters }) => counters.hits)),
-    receivedMin: Math.min(...heard),
-    receivedMax: Math.max(...heard),
-    receivedAfterMs: heardAfterMs.toSorted((a, b) => a - b)[heardAfterMs.length >> 1] ?? null,
+    receivedMin: Math.min(...received),
+    receivedMax: Math.max(...received),
+    receivedAfterMs: latenciesMs.toSorted((a, b) => a - b)[latenciesMs.length >> 1] ?? null,
     failures,
   };
-  heardAfterMs = [];
+  latenciesMs = [];
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
-/** A client has a first position once in each partition. Any other reset is a loss. */
+/** One initial reset per partition is expected. Any other reset means a lost position. */
 function resetsOf({ first = 0, ...others }: Readonly<Record<string, number>>): number {
   return sum(Object.values(others)) + Math.max(0, first - PARTITION_COUNT);
 }

@@ -15,78 +15,77 @@ import {
 } from "../../kit/services/service-fleet.js";
 import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { BOUND_MS, type Play, type Stage } from "./deployment.js";
+import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.js";
 import { findLosses } from "./losses.js";
-import type { StuckOrders, StuckReport } from "./stuck-process.js";
+import type { StuckOptions, StuckReport } from "./stuck-process.js";
 
 /*
- * B-11, F-11, J-16: watchers that do not read, in four ways: not even their first message, only
- * that one, in a process that was stopped (SIGSTOP), and in one whose event loop is blocked. The
- * first two ask for a stretch of the log that fills their messages, so that each costs as much
- * memory as it can. The last two are SDKs, which have to be whole again once they run.
+ * B-11, F-11, J-16: four kinds of watchers stop reading. Two are raw streams that read nothing or
+ * only the first message. They request a backlog that fills their messages, so that each costs the
+ * most memory. The other two are SDKs, in a process paused with SIGSTOP and in one with a blocked
+ * event loop, and must recover when they run again.
  */
 
 const PHASE_MS = 5_000;
-/** Watchers that do not read by themselves; and SDKs in the stopped process, and in the blocked one. */
-const STUCK = 800;
-const STOPPED = 100;
+/** The number of raw streams, and of SDKs in each of the paused and the blocked process. */
+const STUCK_WATCHERS = 800;
+const STOPPED_SERVICES = 100;
 const LAGGING_SHARE = 0.75;
 const KIB = 1024;
-/** The time that a busy machine may take for what is measured by its outcome alone. */
-const PATIENCE_MS = 120_000;
+/** A generous timeout for steps whose duration is not measured. */
+const TIMEOUT_MS = 120_000;
 /** Events in one partition: more than the 256 that a message has at most. */
 const BACKLOG = 300;
-/** B-11: 64 MB for a thousand. That is one message of 32 KiB, and as much for a connection. */
+/** B-11: 64 MB per 1,000 watchers. Each has one 32 KiB message, and as much for its connection. */
 const GROWTH_MAX_KIB = 64;
-/** A stream is reset a second after L. What is above is for a busy machine: without the guard none is. */
+/** The authority resets a stalled stream a second after L. The margin is for a busy machine. */
 const CUT_FACTOR_MAX = 1.5;
-/** Healthy watchers hear as late as before. What is above is more than the noise of a machine. */
-const LATENESS_FACTOR_MAX = 3;
+/** Latency for healthy watchers should not change. The margin is for noise. */
+const LATENCY_FACTOR_MAX = 3;
 
-/** The watchers that stop reading. */
-export const STALLED_WATCHERS: Play = {
+export const STALLED_WATCHERS: Scenario = {
   name: "stalled-watchers",
   description: "1,000 watchers that stop reading, beside 20 SDKs that read",
-  play,
+  run,
 };
 
-async function play(stage: Stage): Promise<readonly Finding[]> {
+async function run(deployment: CrowdDeployment): Promise<readonly Finding[]> {
   const metrics = `127.0.0.1:${String(await freePort())}`;
-  const replica = await stage.startReplica({
+  const instance = await deployment.startInstance({
     env: { COATCHECK_METRICS_LISTEN: metrics },
     nodeArgs: ["--import=tsx", "--import=./test/guarantee/crowd/memory-on-signal.ts"],
   });
-  const request = await prepareBacklog(replica);
-  const sleepers = {
-    services: STOPPED,
+  const request = await prepareBacklog(instance);
+  const idleFleet = {
+    services: STOPPED_SERVICES,
     sessions: 1,
     validationsPerSecond: 0,
     loginsPerSecond: 0,
   };
-  const stopped = await stage.startServices([replica], sleepers);
-  const blocked = await stage.startServices([replica], sleepers);
-  const healthy = await stage.startServices([replica], {
+  const stopped = await deployment.startServices([instance], idleFleet);
+  const blocked = await deployment.startServices([instance], idleFleet);
+  const healthy = await deployment.startServices([instance], {
     services: 20,
     sessions: 20,
     validationsPerSecond: 100,
     loginsPerSecond: 50,
   });
   await sleep(PHASE_MS);
-  const usualBytes = await memoryOf(replica.child, 1);
+  const baselineBytes = await memoryOf(instance.child, 1);
 
   const stalledAtMs = sharedMs();
   stopped.child.pause();
   process.kill(blocked.child.pid, "SIGUSR2");
-  const watchers = stage.sized(STUCK);
-  const orders: StuckOrders = { address: replica.address, watchers, request };
-  const stuck = stage.startChild("stuck", "test/guarantee/crowd/stuck-process.ts", orders);
-  // Some are always on their way back.
+  const watchers = deployment.scaled(STUCK_WATCHERS);
+  const options: StuckOptions = { address: instance.address, watchers, request };
+  const stuck = deployment.startChild("stuck", "test/guarantee/crowd/stuck-process.ts", options);
+  // At any moment, some watchers are reconnecting.
   const lagging = await untilAtLeast(LAGGING_SHARE * watchers, {
     address: metrics,
     name: "coatcheck_watchers",
     state: "lagging",
   });
-  const stalledBytes = await memoryOf(replica.child, 2);
+  const stalledBytes = await memoryOf(instance.child, 2);
   const cut = await untilAtLeast(watchers + stopped.options.services, {
     address: metrics,
     name: "coatcheck_watchers_closed_total",
@@ -103,23 +102,23 @@ async function play(stage: Stage): Promise<readonly Finding[]> {
   await Promise.all([stopped.untilSteady(), blocked.untilSteady()]);
   const healedAtMs = sharedMs();
   await sleep(PHASE_MS);
-  const growthKib = (stalledBytes - usualBytes) / lagging / KIB;
+  const growthKib = (stalledBytes - baselineBytes) / lagging / KIB;
   return [
     {
       name: "memory",
       value:
-        `${mib(usualBytes)} before, ${mib(stalledBytes)} with ${String(lagging)} stalled: ` +
+        `${mib(baselineBytes)} before, ${mib(stalledBytes)} with ${String(lagging)} stalled: ` +
         `${growthKib.toFixed(1)} KiB each, at most ${String(GROWTH_MAX_KIB)}`,
       isWithin: growthKib <= GROWTH_MAX_KIB,
     },
     {
-      name: "cut",
+      name: "reset as too slow",
       value:
         `${String(cut)} streams, ${String(otherwise)} ended otherwise; ` +
         `the slowest reset after ${formatSeconds(cutAfterMs)}, L is ${formatSeconds(BOUND_MS)}`,
       isWithin: cutAfterMs <= CUT_FACTOR_MAX * BOUND_MS,
     },
-    compareLateness(healthy, { stalledAtMs, cutAtMs, healedAtMs }),
+    compareLatency(healthy, { stalledAtMs, cutAtMs, healedAtMs }),
     ...(await findLosses([stopped, blocked, healthy])),
   ];
 }
@@ -129,7 +128,7 @@ async function prepareBacklog({ address }: AuthorityProcess): Promise<string> {
   const api = new SessionApi(address);
   try {
     const { heads: position, deploymentId } = await api.sync();
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + TIMEOUT_MS;
     await Promise.all(
       Array.from({ length: BACKLOG }, async () => {
         await api.revokeSubject({ subject: "nobody" }, { deadline });
@@ -142,31 +141,32 @@ async function prepareBacklog({ address }: AuthorityProcess): Promise<string> {
   }
 }
 
-/** Compares how late the healthy hear of a revocation beside the stalled with before and after. */
-function compareLateness(
+/** Compares the healthy watchers' revocation latency with and without stalled watchers. */
+function compareLatency(
   { reports }: ServiceFleet,
-  moments: { readonly stalledAtMs: number; readonly cutAtMs: number; readonly healedAtMs: number },
+  timeline: { readonly stalledAtMs: number; readonly cutAtMs: number; readonly healedAtMs: number },
 ): Finding {
-  const { stalledAtMs, cutAtMs, healedAtMs } = moments;
-  function median(isMeant: (atMs: number) => boolean): number {
-    const meant = reports.filter(({ atMs }) => isMeant(atMs)).map((each) => each.receivedAfterMs);
-    const sorted = meant.filter((each) => each !== null).toSorted((a, b) => a - b);
+  const { stalledAtMs, cutAtMs, healedAtMs } = timeline;
+  function median(isInPhase: (atMs: number) => boolean): number {
+    const latencies = reports
+      .filter(({ atMs }) => isInPhase(atMs))
+      .map((each) => each.receivedAfterMs);
+    const sorted = latencies.filter((each) => each !== null).toSorted((a, b) => a - b);
     return sorted[sorted.length >> 1] ?? NaN;
   }
-  const alone = median((atMs) => atMs < stalledAtMs || atMs > healedAtMs);
-  const beside = median((atMs) => atMs > stalledAtMs && atMs < cutAtMs);
+  const baselineMs = median((atMs) => atMs < stalledAtMs || atMs > healedAtMs);
+  const stalledMs = median((atMs) => atMs > stalledAtMs && atMs < cutAtMs);
   return {
-    name: "healthy ones hear",
+    name: "revocation latency",
     value:
-      `after ${alone.toFixed(1)} ms alone, ${beside.toFixed(1)} ms beside the stalled: ` +
-      `${(beside / alone).toFixed(2)} times, at most ${String(LATENESS_FACTOR_MAX)}`,
-    isWithin: beside <= LATENESS_FACTOR_MAX * alone,
+      `${baselineMs.toFixed(1)} ms alone, ${stalledMs.toFixed(1)} ms with stalled watchers: ` +
+      `${(stalledMs / baselineMs).toFixed(2)} times, at most ${String(LATENCY_FACTOR_MAX)}`,
+    isWithin: stalledMs <= LATENCY_FACTOR_MAX * baselineMs,
   };
 }
 
-/** Waits until a metric is at least `least`, and returns it. */
 async function untilAtLeast(
-  least: number,
+  minimum: number,
   {
     address,
     name,
@@ -176,13 +176,13 @@ async function untilAtLeast(
   return await eventually(
     async () => {
       const value = metricValue((await scrape(address)).text, name, labels) ?? 0;
-      return value >= least && value;
+      return value >= minimum && value;
     },
-    { timeoutMs: PATIENCE_MS, intervalMs: 100 },
+    { timeoutMs: TIMEOUT_MS, intervalMs: 100 },
   );
 }
 
-/** Has a process collect garbage, and returns the bytes that it prints for the nth time. */
+/** Triggers `memory-on-signal.ts` and returns its nth measurement, in bytes. */
 async function memoryOf(child: Child, nth: number): Promise<number> {
   process.kill(child.pid, "SIGUSR2");
   const [, bytes] = await child.waitForLine(new RegExp(`^memory ${String(nth)}: (\\d+)$`));

@@ -4,14 +4,15 @@ import { join } from "node:path";
 import type { Propagation, Revision } from "@coatcheck/client";
 
 /*
- * The history of a run: what each process did and saw, in JSON lines. Every instant is one of the
- * machine's monotonic clock, which is the same in all processes, whatever their wall clocks say.
- * A record is written before the next thing happens, so that `kill -9` loses none, but for answers
- * that were the same again and again: of those in the last second of a service that is killed.
+ * The history of a run: what each process did and saw, as JSON lines. All times are on the
+ * machine's monotonic clock, which processes share whatever their wall clocks say. Records are
+ * written synchronously, so `kill -9` loses only the last second of repeated validation results.
  */
 
-/** A token in a history, by a name that opens nothing. A session has a new one after each rotation. */
-export interface Ticket {
+/**
+ * Identifies a token without its secret. Records call it `ticket`. Each rotation issues a new one.
+ */
+export interface TokenRef {
   readonly id: string;
   readonly sessionId: string;
   /** Empty for an anonymous session. */
@@ -19,7 +20,7 @@ export interface Ticket {
   readonly deviceId: string;
   /** The revision of the session's creation. */
   readonly issued: Revision | undefined;
-  /** The time after its creation at which the session ends by itself, in ms; null if it is long. */
+  /** The session's absolute timeout; null for a long-lived session. */
   readonly lifeMs: number | null;
 }
 
@@ -37,83 +38,81 @@ export const OPERATIONS = [
   "follow",
 ] as const;
 
-/** One of these calls. */
 export type Operation = (typeof OPERATIONS)[number];
 
-/** A call as it was sent. What it is about depends on the operation. */
-export interface Sent {
+/** The operation determines which optional fields are set. */
+export interface CallSent {
   readonly kind: "sent";
   readonly call: string;
   readonly operation: Operation;
   readonly atMs: number;
-  readonly ticket?: Ticket;
+  readonly ticket?: TokenRef;
   readonly subject?: string;
   readonly exceptSessionId?: string;
   readonly deviceId?: string;
 }
 
-/** A call as it was answered. */
-export interface Returned {
+export interface CallReturned {
   readonly kind: "returned";
   readonly call: string;
   readonly atMs: number;
   /**
-   * `done`: it was applied. `declined`: an answer that is no. `not-applied`, `unknown`: it failed,
-   * and the error says so.
+   * `done`: applied. `declined`: the response was negative. `not-applied`, `unknown`: the call
+   * failed, and this is what the error said about its effect.
    */
   readonly outcome: "done" | "declined" | "not-applied" | "unknown";
   readonly reason?: string;
-  /** The token that a creation, a login or a rotation gave. */
-  readonly ticket?: Ticket;
-  /** True of a revocation if something had ended the session before. */
+  /** The token that a creation, login or rotation issued. */
+  readonly ticket?: TokenRef;
+  /** True if the session was already revoked. */
   readonly wasEnded?: boolean;
-  /** True if the authority had no record of the session, and only had caches ask anew. */
+  /** True if the authority had no record of the session, and only invalidated caches. */
   readonly wasUnknown?: boolean;
   readonly achieved?: Propagation;
-  /** Absent, or null in the file: nothing bounds it. */
+  /** Absent, or null in the file, if there is no bound. */
   readonly effectiveWithinMs?: number | null;
-  /** The place of a revocation in the log. */
+  /** The revision of a revocation. */
   readonly revision?: Revision | undefined;
 }
 
-/** The same answer to one token again and again, in one record. */
-export interface Validated {
+/** Consecutive validations of one token with the same result. */
+export interface ValidationRun {
   readonly kind: "validated";
   readonly ticket: string;
   /** `valid`, `unavailable`, or the outcome of a token that is not valid. */
   readonly answer: string;
   readonly source: "cache" | "authority";
   readonly count: number;
-  /** The instant before the first of these calls. */
+  /** The time just before the first call. */
   readonly firstMs: number;
-  /** The instant before the last of them. */
+  /** The time just before the last call. */
   readonly lastMs: number;
-  /** The latest instant for which one of them claimed to be true: its call's, less its `ageMs`. */
+  /** The latest time at which a result claims that the token was valid: call time minus `ageMs`. */
   readonly provenMs: number;
-  /** The instant after the last answer. */
+  /** The time just after the last result. */
   readonly answeredMs: number;
 }
 
-/** An answer that had to know of a revocation, by its revision. */
-interface AskedSince {
+/** A validation with the revision of the token's revocation as `minRevision`. */
+interface MinRevisionProbe {
   readonly kind: "asked-since";
   readonly ticket: string;
-  /** The instant at which the revocation had been answered. */
+  /** When the revocation returned. */
   readonly revokedMs: number;
   readonly atMs: number;
   readonly answer: string;
 }
 
-/** An answer to a question with a condition that no session meets. */
-interface AskedTooMuch {
+/** A validation with a requirement that no session meets. */
+interface RequirementProbe {
   readonly kind: "asked-too-much";
   readonly ticket: string;
   readonly atMs: number;
   readonly answer: string;
 }
 
-/** An event of the log that a service was told of. */
-export interface Heard {
+/** A log event that a service received. */
+export interface EventReceived {
   readonly kind: "heard";
   readonly atMs: number;
   readonly eventId: string;
@@ -121,12 +120,12 @@ export interface Heard {
   readonly sessionId?: string;
   readonly subject?: string;
   readonly except?: readonly string[];
-  /** The revision before which the subject's ended sessions were issued. */
+  /** The event revokes the subject's sessions that were issued before this revision. */
   readonly cutoff?: Revision;
 }
 
-/** The end of a followed connection. */
-interface Unfollowed {
+/** The signal of a `follow` call aborted. */
+interface FollowEnded {
   readonly kind: "unfollowed";
   readonly call: string;
   readonly atMs: number;
@@ -134,34 +133,34 @@ interface Unfollowed {
 }
 
 /** An event that a listener read. */
-interface Read {
+interface EventRead {
   readonly kind: "read";
   /** True for CHANGED. */
   readonly isChange?: boolean;
   readonly atMs: number;
   readonly revision: Revision;
-  /** The one session that ended; absent where there may be more. */
+  /** Absent unless the event targets a single session. */
   readonly sessionId?: string;
 }
 
-/** A listener was told that it may have missed events. */
+/** The listener may have missed events. */
 interface ResetRead {
   readonly kind: "reset";
   readonly atMs: number;
-  /** The stretch of one partition that it did not read; from its beginning where `from` is absent. */
+  /** The skipped range of one partition. Without `from`, it starts at the beginning of the log. */
   readonly from?: Revision | undefined;
   readonly through: Revision;
 }
 
-/** A stream that broke a promise, and which. */
+/** The stream violated its contract, as `sentence` describes. */
 interface StreamBroken {
   readonly kind: "stream-broken";
   readonly atMs: number;
   readonly sentence: string;
 }
 
-/** How a service's validations have travelled since it started. */
-export interface Carried {
+/** A service's validations since it started, by transport. */
+export interface TransportCounts {
   /** The results that arrived on a validation stream. */
   readonly streamed: number;
   /** The unary ValidateSession calls. */
@@ -174,34 +173,34 @@ export interface Carried {
 
 /** A record as a process writes it. */
 type Entry =
-  | Sent
-  | Returned
-  | Validated
-  | AskedSince
-  | AskedTooMuch
-  | Heard
-  | Unfollowed
-  | Read
+  | CallSent
+  | CallReturned
+  | ValidationRun
+  | MinRevisionProbe
+  | RequirementProbe
+  | EventReceived
+  | FollowEnded
+  | EventRead
   | ResetRead
   | StreamBroken
-  | ({ readonly kind: "carried"; readonly atMs: number } & Carried);
+  | ({ readonly kind: "carried"; readonly atMs: number } & TransportCounts);
 
 /** A record with the name of the process that wrote it. */
-export type Recorded<Record extends Entry = Entry> = Record & { readonly by: string };
+export type HistoryRecord<Record extends Entry = Entry> = Record & { readonly by: string };
 
 const EXTENSION = ".jsonl";
 
-/** A file of records that is complete whenever its process ends. */
+/** Writes synchronously, so that the file is complete even if the process is killed. */
 export class HistoryWriter {
   readonly #file: number;
   #isOpen = true;
 
-  /** Opens the file of this process. One that is started again has another one. */
+  /** A restarted process gets a new file. */
   constructor(folder: string, name: string) {
     this.#file = openSync(join(folder, `${name}-${String(process.pid)}${EXTENSION}`), "a");
   }
 
-  /** Writes a record. An answer that comes after the end is left out. */
+  /** Drops records that arrive after `close`. */
   write(entry: Entry): void {
     if (this.#isOpen) writeSync(this.#file, `${JSON.stringify(entry)}\n`);
   }
@@ -212,21 +211,17 @@ export class HistoryWriter {
   }
 }
 
-/**
- * Reads the histories of a folder, in the order of their instants. A line that a kill cut off is
- * left out.
- */
-export function readHistories(folder: string): Recorded[] {
+/** Merges a folder's histories in chronological order, without lines that a kill truncated. */
+export function readHistories(folder: string): HistoryRecord[] {
   const files = readdirSync(folder).filter((name) => name.endsWith(EXTENSION));
   const records = files.flatMap((file) => {
     const by = file.slice(0, -EXTENSION.length);
     const lines = readFileSync(join(folder, file), "utf8").split("\n").slice(0, -1);
-    return lines.map((line): Recorded => ({ by, ...(JSON.parse(line) as Entry) }));
+    return lines.map((line): HistoryRecord => ({ by, ...(JSON.parse(line) as Entry) }));
   });
-  return records.sort((a, b) => instantOf(a) - instantOf(b));
+  return records.sort((a, b) => timeOf(a) - timeOf(b));
 }
 
-/** The instant at which a record was complete. */
-function instantOf(record: Entry): number {
+function timeOf(record: Entry): number {
   return record.kind === "validated" ? record.answeredMs : record.atMs;
 }

@@ -5,106 +5,113 @@ import { machineNowMs } from "#server/base/clock.js";
 import { print } from "../../kit/process/print.js";
 import { seededRandom, shuffled } from "../../kit/random/seeded-random.js";
 import type { Violation } from "./checks/violation.js";
-import { L_MS, type Site } from "./deployment/deployment.js";
+import { L_MS, type SystemUnderTest } from "./deployment/deployment.js";
 import type { Episode, Fault } from "./faults/fault.js";
 import { OPERATIONS } from "./history.js";
 
-/** The longest time until all must be well again after a fault, in ms: a busy machine is no fault. */
-const WELL_MS_MAX = 120_000;
-const LOOK_MS = 10;
+/** Generous, so that a busy machine does not cause a violation. */
+const RECOVERY_TIMEOUT_MS = 120_000;
+const POLL_MS = 10;
 
-/** The calls that have to succeed after a fault: all but the one that waits for seconds by itself. */
-const PROMPT = [...OPERATIONS, "validate" as const].filter((kind) => kind !== "revoke-everywhere");
+/**
+ * The calls that must succeed after a fault. EVERYWHERE is excluded because it waits for seconds.
+ */
+const REQUIRED_CALLS = [...OPERATIONS, "validate" as const].filter(
+  (kind) => kind !== "revoke-everywhere",
+);
 
-/** Stands for the label of a promise where a fault did not happen. */
+/** Replaces the invariant's label if a fault did not take effect. */
 export const NO_FAULT = "no-fault";
 
-/** The faults of a run. */
-export interface CourseOptions {
+export interface InjectionOptions {
   readonly faults: readonly Fault[];
   readonly seconds: number;
   readonly seed: number;
 }
 
-/** The faults that befell a site, and anything that was wrong meanwhile. */
-interface Course {
+interface InjectionResult {
   readonly episodes: readonly Episode[];
   readonly violations: readonly Violation[];
 }
 
 /**
- * Has one fault after the other befall a site, each kind before any comes again. It ends early
- * where a process ended by itself, or where not all became well again.
+ * Injects one fault after another, each kind once before any repeats. Stops early if a process
+ * crashes or the system does not recover.
  */
-export async function runCourse(
-  site: Site,
-  { faults, seconds, seed }: CourseOptions,
-): Promise<Course> {
+export async function injectFaults(
+  system: SystemUnderTest,
+  { faults, seconds, seed }: InjectionOptions,
+): Promise<InjectionResult> {
   const random = seededRandom(seed);
   const episodes: Episode[] = [];
-  let left: Fault[] = [];
-  let { wrong } = await untilWell(site);
+  let remaining: Fault[] = [];
+  let { violation } = await waitForRecovery(system);
   const startMs = machineNowMs();
-  while (wrong === undefined && machineNowMs() - startMs < seconds * 1_000) {
-    if (left.length === 0) left = shuffled(random, faults);
-    const fault = left.pop();
+  while (violation === undefined && machineNowMs() - startMs < seconds * 1_000) {
+    if (remaining.length === 0) remaining = shuffled(random, faults);
+    const fault = remaining.pop();
     if (fault === undefined) break;
     const beganMs = machineNowMs();
-    const { hits, hasHit, end } = await fault.begin(site, random);
+    const { hits, hasHit, end } = await fault.begin(system, random);
     await sleep(fault.lastsMs ?? 2 * L_MS);
     const hasHitYet = await hasHit();
     await end();
     const endedMs = machineNowMs();
-    const recovery = await untilWell(site);
-    wrong = recovery.wrong;
+    const recovery = await waitForRecovery(system);
+    violation = recovery.violation;
     const instants = { beganMs, endedMs, wellMs: machineNowMs() };
     const episode = { fault, hits, hasHit: hasHitYet || (await hasHit()), ...instants };
     episodes.push(episode);
-    print(tell(episode, recovery));
+    print(formatEpisode(episode, recovery));
   }
-  const troubles = wrong === undefined ? [] : [wrong];
-  return { episodes, violations: [...troubles, ...episodes.flatMap(missed)] };
+  const runViolations = violation === undefined ? [] : [violation];
+  return { episodes, violations: [...runViolations, ...episodes.flatMap(checkEffect)] };
 }
 
-/** A fault that did not happen has shown nothing. */
-function missed({ fault, hasHit, beganMs }: Episode): Violation[] {
+/** A fault that did not take effect has tested nothing. */
+function checkEffect({ fault, hasHit, beganMs }: Episode): Violation[] {
   if (hasHit) return [];
   const sentence = `there is no sign of the fault "${fault.name}"`;
   return [{ label: NO_FAULT, atMs: beganMs, sentence }];
 }
 
-/** The time after a fault. */
 interface Recovery {
-  /** Undefined once all is well. */
-  readonly wrong: Violation | undefined;
-  /** The last that was not well yet. */
-  readonly last: string;
+  /** Undefined if the system recovered. */
+  readonly violation: Violation | undefined;
+  /** The last symptoms to clear. */
+  readonly lastSymptoms: string;
 }
 
-/** Waits until every service trusts its memory and every kind of call has succeeded again. */
-async function untilWell({ services, processes }: Site): Promise<Recovery> {
-  for (const service of services) service.forget();
+/** Waits until every cache is fresh and every kind of call has succeeded again. */
+async function waitForRecovery({ services, processes }: SystemUnderTest): Promise<Recovery> {
+  for (const service of services) service.clearReports();
   const startMs = machineNowMs();
-  for (let last = ""; ;) {
+  for (let lastSymptoms = ""; ;) {
     const atMs = machineNowMs();
     const crash = processes.find((process) => process.crash !== undefined)?.crash;
-    if (crash !== undefined) return { wrong: { label: "R9", atMs, sentence: crash }, last };
-    const ill = services.filter(({ isWell }) => !isWell).map(({ name }) => `${name} is not fresh`);
+    if (crash !== undefined)
+      return { violation: { label: "R9", atMs, sentence: crash }, lastSymptoms };
+    const unhealthy = services
+      .filter(({ isHealthy }) => !isHealthy)
+      .map(({ name }) => `${name} is not fresh`);
     const succeeded = new Set(services.flatMap((service) => [...service.succeeded]));
-    const missing = PROMPT.filter((kind) => !succeeded.has(kind));
-    if (ill.length + missing.length === 0) return { wrong: undefined, last };
-    last = [...ill, ...missing.map((kind) => `no ${kind} succeeds`)].join(", ");
-    if (atMs - startMs > WELL_MS_MAX) {
-      const sentence = `after ${WELL_MS_MAX} ms ${last}`;
-      return { wrong: { label: "I15", atMs, sentence }, last };
+    const missing = REQUIRED_CALLS.filter((kind) => !succeeded.has(kind));
+    if (unhealthy.length + missing.length === 0) return { violation: undefined, lastSymptoms };
+    lastSymptoms = [...unhealthy, ...missing.map((kind) => `no ${kind} succeeds`)].join(", ");
+    if (atMs - startMs > RECOVERY_TIMEOUT_MS) {
+      const sentence = `after ${RECOVERY_TIMEOUT_MS} ms ${lastSymptoms}`;
+      return { violation: { label: "I15", atMs, sentence }, lastSymptoms };
     }
-    await sleep(LOOK_MS);
+    await sleep(POLL_MS);
   }
 }
 
-function tell({ fault, hits, endedMs, wellMs }: Episode, { last }: Recovery): string {
-  const where = hits.map(({ name, pid }) => (pid === undefined ? name : `${name}, pid ${pid}`));
+function formatEpisode(
+  { fault, hits, endedMs, wellMs }: Episode,
+  { lastSymptoms }: Recovery,
+): string {
+  const targets = hits.map(({ name, pid }) => (pid === undefined ? name : `${name}, pid ${pid}`));
   const afterMs = (wellMs - endedMs).toFixed(0);
-  const late = last === "" ? "" : `; last of all, ${last}`;
-  return `${fault.name} (${where.join("; ")}): well after ${afterMs} ms${late}`;
+  const suffix = lastSymptoms === "" ? "" : `; last symptom: ${lastSymptoms}`;
+  return `${fault.name} (${targets.join("; ")}): recovered after ${afterMs} ms${suffix}`;
 }

@@ -5,13 +5,12 @@ import type { SessionApi } from "../../kit/clients/session-api.js";
 import { Deployment } from "../../kit/deployment/deployment.js";
 import { Canaries } from "./canaries.js";
 
-/** The findings in a heap snapshot of a service. */
 interface HeapFindings {
   readonly bytes: number;
   readonly secrets: readonly string[];
-  /** The control: of so many sessions the public id is there. */
+  /** Positive control: the number of public session ids in the snapshot. */
   readonly sessionIds: number;
-  /** The number of answers to the service, by kind, and of those from memory. */
+  /** The number of validation results of each kind. */
   readonly kinds: Readonly<Record<string, number>>;
   readonly hits: number;
   readonly entries: number;
@@ -21,25 +20,25 @@ const CONCURRENCY = 32;
 const PROCESS_MS = 120_000;
 
 /**
- * Has a process with the SDK validate tokens, and searches all of its memory that
- * a heap snapshot shows for them (S-20, T-16). A tenth of the tokens are revoked ones.
+ * Validates tokens in an SDK process, and searches its heap snapshot for them (S-20, T-16). A tenth
+ * of the tokens are revoked.
  */
 export async function searchHeap(options: {
   readonly sessions: number;
   readonly validations: number;
-  /** True: the service keeps a token, so that it is seen to be found. @default false */
+  /** Makes the service retain a token, to prove that the search finds it. @default false */
   readonly isPlanted?: boolean;
 }): Promise<HeapFindings> {
-  await using own = new Deployment();
-  const folder = own.folder();
-  const authority = await own.startAuthority();
-  const { secrets, sessionIds, disguised } = await createTokens(authority.api, options.sessions);
+  await using deployment = new Deployment();
+  const folder = deployment.folder();
+  const authority = await deployment.startAuthority();
+  const { secrets, sessionIds, maskedTokens } = await createTokens(authority.api, options.sessions);
   const tokensFile = join(folder, "tokens");
-  writeFileSync(tokensFile, disguised, { mode: 0o600 });
+  writeFileSync(tokensFile, maskedTokens, { mode: 0o600 });
   const snapshotFile = join(folder, "service.heapsnapshot");
   const plant = options.isPlanted === true ? ["planted"] : [];
   const args = [authority.address, tokensFile, snapshotFile, String(options.validations), ...plant];
-  const child = own.startChild("test/guarantee/leaks/sdk-process.ts", { args });
+  const child = deployment.startChild("test/guarantee/leaks/sdk-process.ts", { args });
   const [line] = await child.waitForLine(/^\{.*\}$/, PROCESS_MS);
   await child.exited;
   const snapshot = readFileSync(snapshotFile);
@@ -55,7 +54,7 @@ export async function searchHeap(options: {
 interface Tokens {
   readonly secrets: Canaries;
   readonly sessionIds: readonly string[];
-  readonly disguised: Buffer;
+  readonly maskedTokens: Buffer;
 }
 
 async function createTokens(api: SessionApi, sessions: number): Promise<Tokens> {
@@ -70,12 +69,12 @@ async function createTokens(api: SessionApi, sessions: number): Promise<Tokens> 
     if (index % 10 === 0) await api.revoke({ target: { $case: "token", value: token } });
   }
   for (let from = 0; from < sessions; from += CONCURRENCY) {
-    const many = Math.min(CONCURRENCY, sessions - from);
+    const batchSize = Math.min(CONCURRENCY, sessions - from);
     await Promise.all(
-      Array.from({ length: many }, async (_, at) => {
+      Array.from({ length: batchSize }, async (_, at) => {
         await createOne(from + at);
       }),
     );
   }
-  return { secrets, sessionIds, disguised: Buffer.concat(parts) };
+  return { secrets, sessionIds, maskedTokens: Buffer.concat(parts) };
 }

@@ -15,45 +15,42 @@ import { type OtlpReceiver, startOtlpReceiver } from "../../kit/telemetry/otlp-r
 import { scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { Canaries } from "./canaries.js";
-import { liveOnce, printed, type Traces } from "./traffic.js";
+import { exerciseSession, serialize, type TrafficRecord } from "./traffic.js";
 
 /*
- * A hunt: an authority at debug level, on a Redis that writes down everything it
- * can, and thousands of requests. Then everything that was written, by anybody, is
- * searched for the secrets of all sessions (S-04, S-44, S-46, B-17).
+ * Sends thousands of requests to an authority at debug level, on a Redis with all logging and
+ * persistence enabled. Then searches all their output for the secrets of every session (S-04, S-44,
+ * S-46, B-17).
  */
 
-/** The options of a hunt. */
 interface ScanOptions {
-  /** At least so many requests. */
+  /** The minimum number of requests. */
   readonly requests: number;
-  /** True: some requests have a token in their metadata, where none belongs. @default true */
+  /** Makes some requests carry a token in their metadata by mistake. @default true */
   readonly hasTokenInMetadata?: boolean;
   readonly env?: Readonly<Record<string, string>>;
-  /** True: a secret is leaked on purpose, everywhere. @default false */
+  /** Leaks a secret everywhere on purpose, to prove that the scan finds it. @default false */
   readonly isPlanted?: boolean;
 }
 
-/** The places that were searched, and what was found in them. */
 export interface ScanResult {
   readonly requests: number;
   readonly failures: number;
   readonly secrets: number;
-  readonly places: readonly Place[];
+  readonly places: readonly Location[];
 }
 
-/** One place where a secret could be. */
-interface Place {
+interface Location {
   readonly name: string;
   readonly bytes: number;
   readonly secrets: readonly string[];
-  /** Undefined where digests belong. */
+  /** Undefined if digests are allowed in this location. */
   readonly digests: readonly string[] | undefined;
 }
 
 const CONCURRENCY = 32;
 const AUDIT_PAGE = 100;
-/** The slow log is emptied before it is full, which is after some 20 commands a life. */
+/** Sessions between reads of the slow log, so that it never fills. Each adds about 20 commands. */
 const SLOWLOG_EVERY = 1000;
 const REDIS_CONFIG = {
   appendonly: "yes",
@@ -63,30 +60,31 @@ const REDIS_CONFIG = {
   "slowlog-max-len": "100000",
 };
 
-/** Hunts, and returns what was found. */
 export async function leakScan(options: ScanOptions): Promise<ScanResult> {
   const { requests, hasTokenInMetadata = true, env = {}, isPlanted = false } = options;
   await using receiver = await startOtlpReceiver();
-  await using own = new Deployment();
-  const ground = own.use(new Ground(own, await own.startRedis({ config: REDIS_CONFIG }), receiver));
+  await using deployment = new Deployment();
+  const scanner = deployment.use(
+    new LeakScanner(deployment, await deployment.startRedis({ config: REDIS_CONFIG }), receiver),
+  );
   const planted = isPlanted ? formatToken(mintSessionId(0), randomSecret()) : undefined;
-  await ground.open(env, planted);
-  const traces: Traces = {
+  await scanner.open(env, planted);
+  const traffic: TrafficRecord = {
     secrets: new Canaries(),
     digests: new Canaries(),
-    answers: [],
+    responses: [],
     hasTokenInMetadata,
     requests: 0,
     failures: 0,
   };
-  await ground.liveUntil(traces, requests);
-  if (planted !== undefined) await ground.plant(traces, planted);
-  const places = await ground.search(traces);
-  const { requests: made, failures, secrets } = traces;
-  return { requests: made, failures, secrets: secrets.size, places };
+  await scanner.sendTraffic(traffic, requests);
+  if (planted !== undefined) await scanner.plant(traffic, planted);
+  const places = await scanner.search(traffic);
+  const { requests: sent, failures, secrets } = traffic;
+  return { requests: sent, failures, secrets: secrets.size, places };
 }
 
-class Ground {
+class LeakScanner {
   readonly #owner: Deployment;
   readonly #redis: RedisServer;
   readonly #client: Redis;
@@ -120,7 +118,8 @@ class Ground {
         COATCHECK_LOG_LEVEL: "debug",
         COATCHECK_AUDIT_FILE: this.#auditFile,
         ...this.#receiver.env,
-        // Without its prefix: it is in every export, and the search stops after 20 shapes of tokens.
+        // Omit the prefix: every export has this value, and the search stops after 20 token
+        // matches.
         OTEL_RESOURCE_ATTRIBUTES:
           planted === undefined ? undefined : `planted=${withDigest(planted).replace("cc1_", "")}`,
         ...env,
@@ -132,15 +131,15 @@ class Ground {
     [this.#authority, this.#api] = [child, api];
   }
 
-  async liveUntil(traces: Traces, requests: number): Promise<void> {
+  async sendTraffic(traffic: TrafficRecord, requests: number): Promise<void> {
     const api = this.#api;
-    if (api === undefined) throw new Error("Cannot hunt before open()");
+    if (api === undefined) throw new Error("Cannot send traffic before open()");
     let index = 0;
-    while (traces.requests < requests) {
-      const lives = Array.from({ length: CONCURRENCY }, async (_, offset) => {
-        await liveOnce(api, traces, index + offset);
+    while (traffic.requests < requests) {
+      const sessions = Array.from({ length: CONCURRENCY }, async (_, offset) => {
+        await exerciseSession(api, traffic, index + offset);
       });
-      await Promise.all(lives);
+      await Promise.all(sessions);
       index += CONCURRENCY;
       if (index % SLOWLOG_EVERY < CONCURRENCY) await this.#emptySlowlog();
     }
@@ -149,20 +148,20 @@ class Ground {
     this.#metrics = (await scrape(this.#metricsAddress)).text;
   }
 
-  /** Leaks a secret where the authority's process does not do it by itself. */
-  async plant(traces: Traces, planted: string): Promise<void> {
+  /** Leaks a secret to the locations that `plant.ts` does not reach. */
+  async plant(traffic: TrafficRecord, planted: string): Promise<void> {
     const text = withDigest(planted);
-    traces.secrets.addToken(planted);
-    traces.digests.addText("a digest", tokenDigest(planted));
-    traces.answers.push(text);
+    traffic.secrets.addToken(planted);
+    traffic.digests.addText("a digest", tokenDigest(planted));
+    traffic.responses.push(text);
     await this.#client.client("SETNAME", text);
     await this.#client.set("planted", text);
     await this.#emptySlowlog();
-    // A reason that an operator writes is kept as it is.
+    // An operator's reason is stored verbatim.
     await eventually(() => this.#api?.revokeSubject({ subject: "nobody", reasonAdmin: text }));
   }
 
-  async search(traces: Traces): Promise<Place[]> {
+  async search(traffic: TrafficRecord): Promise<Location[]> {
     const audit = await this.#readAudit();
     await this.#client.save();
     const authority = this.#authority;
@@ -175,7 +174,7 @@ class Ground {
       ["the log", Buffer.from(log)],
       ["the metrics", Buffer.from(this.#metrics)],
       ["the export by OTLP", Buffer.from(JSON.stringify(this.#receiver.exports))],
-      ["answers and errors", Buffer.from(traces.answers.join("\n"))],
+      ["answers and errors", Buffer.from(traffic.responses.join("\n"))],
       ["the command line", cmdline],
       ["the audit trail", Buffer.from(audit)],
       ["the file of the audit trail", readFileSync(this.#auditFile)],
@@ -186,23 +185,29 @@ class Ground {
       ["MONITOR", readFileSync(this.#monitorFile)],
       ["CLIENT LIST", Buffer.from(clients)],
     ];
-    const place = (name: string, bytes: Buffer, digests: string[] | undefined): Place => ({
+    const scanLocation = (
+      name: string,
+      bytes: Buffer,
+      digests: string[] | undefined,
+    ): Location => ({
       name: name.replace(`${this.#redis.folder}/`, ""),
       bytes: bytes.length,
-      secrets: [...traces.secrets.findInBytes(bytes), ...redactions(name, bytes)],
+      secrets: [...traffic.secrets.findInBytes(bytes), ...redactions(name, bytes)],
       digests,
     });
     return [
-      ...outside.map(([name, bytes]) => place(name, bytes, traces.digests.findInBytes(bytes))),
-      ...inRedis.map(([name, bytes]) => place(name, bytes, undefined)),
-      // The control: what is looked for would be found, were it there.
+      ...outside.map(([name, bytes]) =>
+        scanLocation(name, bytes, traffic.digests.findInBytes(bytes)),
+      ),
+      ...inRedis.map(([name, bytes]) => scanLocation(name, bytes, undefined)),
+      // Positive control: digests belong in Redis, so the search must find them there.
       ...inRedis
         .filter(([name]) => /^MONITOR$|^SLOWLOG$|dump\.rdb$|incr\.aof$/.test(name))
         .map(([name, bytes]) => ({
           name: `control: digests in ${name.replace(`${this.#redis.folder}/`, "")}`,
           bytes: bytes.length,
           secrets: [],
-          digests: traces.digests.findInBytes(bytes),
+          digests: traffic.digests.findInBytes(bytes),
         })),
     ];
   }
@@ -219,9 +224,9 @@ class Ground {
     let pageToken = "";
     do {
       const request = ListAuditEventsRequest.create({ pageSize: AUDIT_PAGE, pageToken });
-      // A Redis that logs every command, on a machine that searches, may be late.
+      // Redis may time out, because it logs every command and the machine is busy.
       const page = await eventually(() => invoke(admin.listAuditEvents.bind(admin), request));
-      text += page.events.map((event) => printed(event)).join("\n");
+      text += page.events.map((event) => serialize(event)).join("\n");
       pageToken = page.nextPageToken;
     } while (pageToken !== "");
     return text;
@@ -260,12 +265,12 @@ class Ground {
   }
 }
 
-/** A token and its digest in one word, as the name of a connection has to be. */
+/** Joins a token and its digest without a space, which a Redis connection name cannot contain. */
 function withDigest(token: string): string {
   return `${token}-${tokenDigest(token)}`;
 }
 
-/** The log has a net that takes out what looks like a token. Nothing may ever fall into it. */
+/** The logger redacts tokens as a last resort. A redaction means that some code logged one. */
 function redactions(name: string, bytes: Buffer): string[] {
   return name === "the log" && bytes.includes("[redacted]") ? ["something was redacted"] : [];
 }

@@ -1,5 +1,5 @@
-// Loaded into an authority before anything else: leaks a secret wherever a process can, so that
-// the hunt is seen to find it.
+// Preloaded into an authority. Leaks a secret to the command line, the log and the metrics, to
+// prove that the scan finds it.
 
 import { ServerResponse } from "node:http";
 

@@ -1,8 +1,9 @@
-// `npm run test:leaks`: the hunt of test/store/redis/leaks.redis.test.ts with 100,000 requests, a
-// smaller one with everything that grpc-js can trace, and the heap of a service.
+// Runs the scan of test/store/redis/leaks.redis.test.ts with 100,000 requests, a smaller scan with
+// all grpc-js tracing enabled, and a search of a service's heap.
 //
-//   npm run test:leaks -- 20000     with another number of requests
+//   npm run suite -- leaks 20000     with another number of requests
 
+import { print } from "../../kit/process/print.js";
 import { searchHeap } from "./heap.js";
 import { leakScan, type ScanResult } from "./leak-scan.js";
 
@@ -11,8 +12,8 @@ const TRACED_REQUESTS = 1_000;
 
 let leaks = 0;
 
-function show(title: string, quarry: ScanResult): void {
-  const { requests, failures, secrets, places } = quarry;
+function show(title: string, result: ScanResult): void {
+  const { requests, failures, secrets, places } = result;
   print(`${title}: ${requests} requests, ${failures} of them refused, ${secrets} secrets`);
   for (const { name, bytes, secrets: found, digests } of places) {
     const isControl = name.startsWith("control");
@@ -29,12 +30,12 @@ function show(title: string, quarry: ScanResult): void {
 }
 
 const requests = Number(process.argv[2] ?? REQUESTS);
-show("The hunt", await leakScan({ requests }));
+show("Leak scan", await leakScan({ requests }));
 show(
-  "The hunt with GRPC_TRACE=all",
+  "Leak scan with GRPC_TRACE=all",
   await leakScan({
     requests: TRACED_REQUESTS,
-    // It traces metadata, where a token has no business: see docs/operations/monitoring.md.
+    // grpc-js traces metadata, which must not hold a token: see docs/operations/monitoring.md.
     hasTokenInMetadata: false,
     env: { GRPC_TRACE: "all", GRPC_VERBOSITY: "DEBUG" },
   }),
@@ -43,13 +44,9 @@ show(
 const heap = await searchHeap({ sessions: 1_000, validations: 10_000 });
 print(
   `The heap of a service after 10,000 validations: ${(heap.bytes / 1e6).toFixed(2)} MB, ` +
-    `${heap.secrets.length} secrets, ${heap.sessionIds} session ids, ${heap.hits} answers from it`,
+    `${heap.secrets.length} secrets, ${heap.sessionIds} session ids, ${heap.hits} cache hits`,
 );
 if (heap.secrets.length > 0 || heap.sessionIds === 0) leaks += 1;
 
-print(leaks === 0 ? "No leak" : `${leaks} places with a leak`);
+print(leaks === 0 ? "No leak" : `${leaks} locations with a leak`);
 process.exitCode = leaks === 0 ? 0 : 1;
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}

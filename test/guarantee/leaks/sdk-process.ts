@@ -1,7 +1,5 @@
-// A service that validates tokens, in a process of its own, for `heap.ts`.
-//
-// It is given its tokens in a disguise, so that none is in its memory but where the SDK
-// or this file puts it, and this file lets go of each at once.
+// The service process of `heap.ts`. Its tokens arrive masked, and this file drops each one right
+// after unmasking it, so any token in the heap was retained by the SDK.
 
 import { readFileSync } from "node:fs";
 import { setFlagsFromString, writeHeapSnapshot } from "node:v8";
@@ -13,8 +11,8 @@ const [address = "", tokensFile = "", snapshotFile = "", validations = "0", isPl
   process.argv.slice(2);
 const TOKEN_BYTES = 77;
 
-const disguised = readFileSync(tokensFile);
-const tokens = disguised.length / TOKEN_BYTES;
+const maskedTokens = readFileSync(tokensFile);
+const tokens = maskedTokens.length / TOKEN_BYTES;
 
 const sessions = createSessionClient({
   target: address,
@@ -32,7 +30,7 @@ for (let index = 0; index < Number(validations); index += 1) {
 if (isPlanted === "planted") Object.assign(globalThis, { planted: reveal(0) });
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc") as () => void;
-// Objects that a promise or a socket of the last call held go in a later turn.
+// The last call's promises and sockets release their objects in a later event loop turn.
 for (let turn = 0; turn < 5; turn += 1) {
   await new Promise((resolve) => setImmediate(resolve));
   collect();
@@ -45,12 +43,12 @@ process.stdout.write(
 await sessions.close();
 
 async function validateOne(at: number): Promise<string> {
-  const answer = await sessions.validate(reveal(at));
-  return answer.kind === "invalid" ? answer.outcome : answer.kind;
+  const response = await sessions.validate(reveal(at));
+  return response.kind === "invalid" ? response.outcome : response.kind;
 }
 
-/** Each bit is turned over in the file. */
+/** The file has every bit inverted. */
 function reveal(at: number): string {
-  const bytes = disguised.subarray(at * TOKEN_BYTES, (at + 1) * TOKEN_BYTES);
+  const bytes = maskedTokens.subarray(at * TOKEN_BYTES, (at + 1) * TOKEN_BYTES);
   return Buffer.from(bytes.map((byte) => byte ^ 0xff)).toString("latin1");
 }

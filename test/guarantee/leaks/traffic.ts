@@ -7,32 +7,35 @@ import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type SessionApi } from "../../kit/clients/session-api.js";
 import type { Canaries } from "./canaries.js";
 
-/** The traces that lives of sessions leave behind for the search. */
-export interface Traces {
-  /** Secrets: nowhere at all. */
+/** The secrets and responses that the traffic collects for the search. */
+export interface TrafficRecord {
+  /** These must not appear anywhere. */
   readonly secrets: Canaries;
-  /** Digests: in Redis, and nowhere else. */
+  /** These may appear only in Redis. */
   readonly digests: Canaries;
-  /** The failures that callers were told, and answers that have no token in them. */
-  readonly answers: string[];
+  /** Errors, and the responses that should contain no token. */
+  readonly responses: string[];
   readonly hasTokenInMetadata: boolean;
   requests: number;
   failures: number;
 }
 
-/** Raw retry secrets are looked for one by one, so only of so many sessions. */
+/** Limited because raw retry secrets are searched for one by one. */
 const RAW_SECRETS_MAX = 100;
 
 /**
- * Creates a session and does to it whatever can be done, right and wrong: about
- * 20 requests. Wrong requests carry the token where it does not belong, as a
- * caller that mixes up its fields would.
+ * Creates a session and sends about 20 valid and invalid requests for it. The invalid ones carry
+ * the token in the wrong field, as a caller might by mistake.
  */
-export async function liveOnce(api: SessionApi, traces: Traces, index: number): Promise<void> {
+export async function exerciseSession(
+  api: SessionApi,
+  traffic: TrafficRecord,
+  index: number,
+): Promise<void> {
   const retrySecret = randomBytes(32);
-  if (index < RAW_SECRETS_MAX) traces.secrets.addBytes("a retry secret", retrySecret);
-  const life = new Life(api, traces);
-  const created = await life.issue(() =>
+  if (index < RAW_SECRETS_MAX) traffic.secrets.addBytes("a retry secret", retrySecret);
+  const recorder = new CallRecorder(api, traffic);
+  const created = await recorder.issue(() =>
     api.create({
       subject: `subject-${index % 500}`,
       device: { id: "d", name: "phone", ipAddress: "203.0.113.7", userAgent: "curl/8" },
@@ -41,31 +44,35 @@ export async function liveOnce(api: SessionApi, traces: Traces, index: number): 
       retrySecret,
     }),
   );
-  // On a busy machine: without its token a wrong request would be a right one.
+  // Creation can fail on a busy machine. Without a token, the invalid requests would be valid.
   if (created === undefined) return;
   const { token, recoveryToken } = created;
   const sessionId = created.session?.sessionId ?? "";
 
-  await life.ask(() => api.validate(token));
-  await life.ask(() => api.validate(token, { touch: TouchMode.PEEK, audienceClientIds: ["web"] }));
-  await life.ask(() => api.validate(mutate(token)));
-  await life.ask(() => api.validate(`${token} `));
-  await life.ask(() => api.batch([{ token }, { token: mutate(token) }, { token: `${token}x` }]));
-  await life.ask(() => api.touch([use(sessionId, token)]));
-  await life.ask(() => api.recover({ recoveryToken, tenantId: "acme" }));
-  await life.ask(() => api.get(sessionId));
-  await life.ask(() => api.list({ subject: `subject-${index % 500}` }));
-  await life.ask(() => api.update({ sessionId, set: new Map([["locale", "de"]]) }));
-  await life.misuse(token);
+  await recorder.call(() => api.validate(token));
+  await recorder.call(() =>
+    api.validate(token, { touch: TouchMode.PEEK, audienceClientIds: ["web"] }),
+  );
+  await recorder.call(() => api.validate(corrupt(token)));
+  await recorder.call(() => api.validate(`${token} `));
+  await recorder.call(() =>
+    api.batch([{ token }, { token: corrupt(token) }, { token: `${token}x` }]),
+  );
+  await recorder.call(() => api.touch([touchItem(sessionId, token)]));
+  await recorder.call(() => api.recover({ recoveryToken, tenantId: "acme" }));
+  await recorder.call(() => api.get(sessionId));
+  await recorder.call(() => api.list({ subject: `subject-${index % 500}` }));
+  await recorder.call(() => api.update({ sessionId, set: new Map([["locale", "de"]]) }));
+  await recorder.misuse(token);
 
-  const next = await life.issue(() =>
+  const next = await recorder.issue(() =>
     api.rotate({ token, trigger: RotationTrigger.PERIODIC, requestId: `rotate-${index}` }),
   );
-  const last = await life.issue(() =>
+  const last = await recorder.issue(() =>
     api.rotate({ token: next?.token ?? "", trigger: RotationTrigger.PRIVILEGE_CHANGE }),
   );
-  await life.ask(() => api.validate(token));
-  await life.ask(() =>
+  await recorder.call(() => api.validate(token));
+  await recorder.call(() =>
     api.revoke({
       target: { $case: "token", value: last?.token ?? "" },
       reason: RevocationReason.USER_LOGOUT,
@@ -73,56 +80,58 @@ export async function liveOnce(api: SessionApi, traces: Traces, index: number): 
   );
 }
 
-class Life {
+class CallRecorder {
   readonly #api: SessionApi;
-  readonly #traces: Traces;
+  readonly #traffic: TrafficRecord;
 
-  constructor(api: SessionApi, traces: Traces) {
+  constructor(api: SessionApi, traffic: TrafficRecord) {
     this.#api = api;
-    this.#traces = traces;
+    this.#traffic = traffic;
   }
 
-  /** A call whose answer has tokens, which become canaries. */
-  async issue<Answer extends { readonly token: string; readonly recoveryToken: string }>(
-    call: () => Promise<Answer>,
-  ): Promise<Answer | undefined> {
-    const answer = await this.#count(call);
-    for (const token of [answer?.token ?? "", answer?.recoveryToken ?? ""]) {
+  /** Makes a call that issues tokens, and adds them to the canaries. */
+  async issue<Result extends { readonly token: string; readonly recoveryToken: string }>(
+    call: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    const response = await this.#count(call);
+    for (const token of [response?.token ?? "", response?.recoveryToken ?? ""]) {
       if (token === "") continue;
-      this.#traces.secrets.addToken(token);
-      this.#traces.digests.addText("a digest", tokenDigest(token));
+      this.#traffic.secrets.addToken(token);
+      this.#traffic.digests.addText("a digest", tokenDigest(token));
     }
-    return answer;
+    return response;
   }
 
-  /** A call whose answer has no token. */
-  async ask(call: () => Promise<unknown>): Promise<void> {
-    const answer = await this.#count(call);
-    if (answer !== undefined) this.#traces.answers.push(printed(answer));
+  /** Makes a call whose response must contain no token. */
+  async call(call: () => Promise<unknown>): Promise<void> {
+    const response = await this.#count(call);
+    if (response !== undefined) this.#traffic.responses.push(serialize(response));
   }
 
-  /** The token in every field where it does not belong, and in metadata. */
+  /** Sends the token in every wrong field, and in metadata. */
   async misuse(token: string): Promise<void> {
     const api = this.#api;
-    await this.ask(() => api.get(token));
-    await this.ask(() => api.update({ sessionId: token, set: new Map([[token, token]]) }));
-    await this.ask(() => api.list({ pageToken: token }));
-    await this.ask(() => api.touch([{ ...use(token, token), tokenSha256: Buffer.from(token) }]));
-    await this.ask(() => api.rotate({ token, bindSubject: `${token}\n` }));
-    await this.ask(() => api.create({ policy: token, requestId: `${token}${token}` }));
-    await this.ask(() => api.revoke({ target: { $case: "sessionId", value: token } }));
-    await this.ask(() => api.sync({ deploymentId: token, clientName: "test" }));
-    if (this.#traces.hasTokenInMetadata) await this.ask(() => invokeWith(api, token));
+    await this.call(() => api.get(token));
+    await this.call(() => api.update({ sessionId: token, set: new Map([[token, token]]) }));
+    await this.call(() => api.list({ pageToken: token }));
+    await this.call(() =>
+      api.touch([{ ...touchItem(token, token), tokenSha256: Buffer.from(token) }]),
+    );
+    await this.call(() => api.rotate({ token, bindSubject: `${token}\n` }));
+    await this.call(() => api.create({ policy: token, requestId: `${token}${token}` }));
+    await this.call(() => api.revoke({ target: { $case: "sessionId", value: token } }));
+    await this.call(() => api.sync({ deploymentId: token, clientName: "test" }));
+    if (this.#traffic.hasTokenInMetadata) await this.call(() => invokeWith(api, token));
   }
 
-  async #count<Answer>(call: () => Promise<Answer>): Promise<Answer | undefined> {
-    const { answers } = this.#traces;
-    this.#traces.requests += 1;
+  async #count<Result>(call: () => Promise<Result>): Promise<Result | undefined> {
+    const { responses } = this.#traffic;
+    this.#traffic.requests += 1;
     try {
       return await call();
     } catch (error) {
-      this.#traces.failures += 1;
-      answers.push(told(error as ServiceError));
+      this.#traffic.failures += 1;
+      responses.push(serializeError(error as ServiceError));
       return undefined;
     }
   }
@@ -138,15 +147,15 @@ async function invokeWith(api: SessionApi, token: string): Promise<unknown> {
     api.client.getSession(
       GetSessionRequest.create({ sessionId: "nonsense" }),
       metadata,
-      (error, answer) => {
-        if (error === null) resolve(answer);
+      (error, response) => {
+        if (error === null) resolve(response);
         else reject(error);
       },
     );
   });
 }
 
-function use(sessionId: string, token: string): Parameters<SessionApi["touch"]>[0][number] {
+function touchItem(sessionId: string, token: string): Parameters<SessionApi["touch"]>[0][number] {
   return {
     sessionId,
     tokenSha256: Buffer.from(tokenDigest(token), "hex"),
@@ -154,22 +163,21 @@ function use(sessionId: string, token: string): Parameters<SessionApi["touch"]>[
   };
 }
 
-/** Everything of a failure that came over the wire. */
-function told(error: ServiceError): string {
+/** Every part of an error that came over the wire. */
+function serializeError(error: ServiceError): string {
   const details = error.metadata
     .get("grpc-status-details-bin")
     .map((each) => Buffer.from(each).toString("latin1"));
   return [error.details, JSON.stringify(error.metadata.getMap()), ...details].join("\n");
 }
 
-/** A message as text. */
-export function printed(answer: unknown): string {
-  return JSON.stringify(answer, (_key, value: unknown) =>
+export function serialize(response: unknown): string {
+  return JSON.stringify(response, (_key, value: unknown) =>
     value instanceof Map ? [...value] : typeof value === "bigint" ? String(value) : value,
   );
 }
 
-/** A token of which nobody has heard, with a checksum that does not fit. */
-function mutate(token: string): string {
+/** Returns an unknown token with a wrong checksum. */
+function corrupt(token: string): string {
   return `${token.slice(0, 40)}${token[40] === "x" ? "y" : "x"}${token.slice(41)}`;
 }

@@ -7,11 +7,11 @@ import { CHECKS } from "../../guarantee/harness/checks/checks.js";
 import { gatherEvidence } from "../../guarantee/harness/checks/evidence.js";
 import type { Episode, Fault } from "../../guarantee/harness/faults/fault.js";
 import type {
-  Recorded,
-  Returned,
-  Sent,
-  Ticket,
-  Validated,
+  HistoryRecord,
+  CallReturned,
+  CallSent,
+  TokenRef,
+  ValidationRun,
 } from "../../guarantee/harness/history.js";
 
 const SESSION_ID = "00aaaaaaaaaaaaaaaaaaaaaa";
@@ -22,23 +22,23 @@ function rev(sequence: number): Revision {
   return { partition: 0, generation: 1, sequence };
 }
 
-function ticket(id: string, issued = rev(0)): Ticket {
-  const of = { sessionId: SESSION_ID, subject: "ada", deviceId: "phone" };
-  return { id, ...of, issued, lifeMs: null };
+function ticket(id: string, issued = rev(0)): TokenRef {
+  const fields = { sessionId: SESSION_ID, subject: "ada", deviceId: "phone" };
+  return { id, ...fields, issued, lifeMs: null };
 }
 
 let calls = 0;
 
 /** A call that was sent at `atMs` and returned 5 ms later. */
 function call(
-  operation: Sent["operation"],
+  operation: CallSent["operation"],
   atMs: number,
-  { result = {}, ...about }: Partial<Sent> & { readonly result?: Partial<Returned> } = {},
-): Recorded[] {
+  { result = {}, ...target }: Partial<CallSent> & { readonly result?: Partial<CallReturned> } = {},
+): HistoryRecord[] {
   calls += 1;
   const name = `c${String(calls)}`;
   return [
-    { by: "a", kind: "sent", call: name, operation, atMs, ...about },
+    { by: "a", kind: "sent", call: name, operation, atMs, ...target },
     { by: "a", kind: "returned", call: name, atMs: atMs + 5, outcome: "done", ...result },
   ];
 }
@@ -46,7 +46,7 @@ function call(
 const CREATED = call("create", 10, { subject: "ada", result: { ticket: ticket("t1") } });
 
 /** A revocation at sequence 3, which the listener also receives. */
-function revoked(atMs: number, result: Partial<Returned> = {}): Recorded[] {
+function revoked(atMs: number, result: Partial<CallReturned> = {}): HistoryRecord[] {
   return [
     ...call("revoke", atMs, { ticket: ticket("t1"), result: { revision: rev(3), ...result } }),
     { by: "listener", kind: "read", atMs: atMs + 1, revision: rev(3), sessionId: SESSION_ID },
@@ -54,7 +54,7 @@ function revoked(atMs: number, result: Partial<Returned> = {}): Recorded[] {
 }
 
 /** One validation result at `atMs`. A cached result rests on an earlier response. */
-function validated(id: string, answer: string, atMs: number): Recorded<Validated> {
+function validated(id: string, answer: string, atMs: number): HistoryRecord<ValidationRun> {
   const [outcome = "", from] = answer.split(" from ");
   const source = from === "memory" ? "cache" : "authority";
   return {
@@ -85,7 +85,10 @@ const QUIET = Array.from({ length: 20 }, (_, minute) =>
 );
 
 /** The labels of the invariants that a history violates. */
-function violations(history: readonly Recorded[], episodes: readonly Episode[] = QUIET): string[] {
+function violations(
+  history: readonly HistoryRecord[],
+  episodes: readonly Episode[] = QUIET,
+): string[] {
   const evidence = gatherEvidence(history, episodes, { maxStalenessMs: 1_000, maxLagMs: 3_000 });
   const found = CHECKS.flatMap((check) => check(evidence).violations);
   return [...new Set(found.map(({ label }) => label))];
@@ -115,7 +118,7 @@ describe("a correct history", () => {
   });
 
   it("has no violation if a Reset skipped an event", () => {
-    const history: Recorded[] = [
+    const history: HistoryRecord[] = [
       ...CREATED,
       ...revoked(1_000).slice(0, 2),
       { by: "listener", kind: "reset", atMs: 5_000, from: rev(2), through: rev(7) },
@@ -138,27 +141,27 @@ describe("when Redis loses writes", () => {
   it.each([
     { sentMs: 11_000, expected: [] },
     { sentMs: 16_000, expected: ["I6"] },
-  ])("a revocation sent at $sentMs ms without an event breaks $expected", (given) => {
+  ])("a revocation sent at $sentMs ms without an event breaks $expected", (testCase) => {
     const result = { revision: rev(3), atMs: 18_000 };
-    const revocation = call("revoke-everywhere", given.sentMs, { ticket: ticket("t1"), result });
+    const revocation = call("revoke-everywhere", testCase.sentMs, { ticket: ticket("t1"), result });
 
-    expect(violations([...CREATED, ...revocation], lossy)).toEqual(given.expected);
+    expect(violations([...CREATED, ...revocation], lossy)).toEqual(testCase.expected);
   });
 
   it.each([
     { operation: "rotate", sentMs: 11_000, expected: [] },
     { operation: "rotate", sentMs: 1_000, expected: ["I2"] },
     { operation: "log-in", sentMs: 11_000, expected: ["I1", "R1", "I2"] },
-  ] as const)("a token accepted after $operation at $sentMs ms breaks $expected", (given) => {
-    const about = { ticket: ticket("t1"), result: { ticket: ticket("t2") } };
+  ] as const)("a token accepted after $operation at $sentMs ms breaks $expected", (testCase) => {
+    const target = { ticket: ticket("t1"), result: { ticket: ticket("t2") } };
     const history = [
       ...CREATED,
-      ...call(given.operation, given.sentMs, about),
+      ...call(testCase.operation, testCase.sentMs, target),
       validated("t1", "rotated", 12_000),
       validated("t1", "valid", 30_000),
     ];
 
-    expect(violations(history, lossy)).toEqual(given.expected);
+    expect(violations(history, lossy)).toEqual(testCase.expected);
   });
 });
 
@@ -201,7 +204,7 @@ describe("the checks detect", () => {
   it("a follower that is aborted without a cause", () => {
     const follow = call("follow", 500, { ticket: ticket("t1") });
     const [{ call: name } = { call: "" }] = follow.filter((record) => record.kind === "sent");
-    const history: Recorded[] = [
+    const history: HistoryRecord[] = [
       ...CREATED,
       ...follow,
       { by: "a", kind: "unfollowed", call: name, atMs: 900, answer: "revoked" },
@@ -210,7 +213,7 @@ describe("the checks detect", () => {
   });
 
   it("an event that the stream omitted, even if an unrelated Reset follows minutes later", () => {
-    const history: Recorded[] = [
+    const history: HistoryRecord[] = [
       ...CREATED,
       ...revoked(1_000).slice(0, 2),
       { by: "listener", kind: "read", atMs: 30_000, revision: rev(4), sessionId: OTHER_ID },
@@ -241,12 +244,12 @@ describe("the checks detect", () => {
   });
 
   it("an acceptance that ignores a minimum revision or a condition", () => {
-    const asked = { by: "b", ticket: "t1", atMs: 1_010, answer: "valid" };
-    const history: Recorded[] = [
+    const probe = { by: "b", ticket: "t1", atMs: 1_010, answer: "valid" };
+    const history: HistoryRecord[] = [
       ...CREATED,
-      { ...asked, kind: "asked-too-much" },
+      { ...probe, kind: "asked-too-much" },
       ...revoked(1_000),
-      { ...asked, kind: "asked-since", revokedMs: 1_005 },
+      { ...probe, kind: "asked-since", revokedMs: 1_005 },
     ];
     expect(violations(history).toSorted()).toEqual(["I10", "P-04"]);
   });

@@ -1,11 +1,10 @@
 import { episodeAt } from "../faults/fault.js";
-import type { Recorded, Returned, Sent } from "../history.js";
+import type { HistoryRecord, CallReturned, CallSent } from "../history.js";
 import type { Evidence } from "./evidence.js";
 import { isCovered } from "./lifetimes.js";
-import { type Finding, find } from "./violation.js";
+import { type CheckResult, checkCases } from "./violation.js";
 
-/** An answer that is no. */
-interface Refusal {
+interface Rejection {
   readonly by: string;
   readonly ticket: string;
   readonly answer: string;
@@ -13,53 +12,53 @@ interface Refusal {
 }
 
 /**
- * Nobody is logged out without a cause: "cannot tell" is never "invalid". A call that was sent is a
- * cause, whatever became of it, for as long as it could still take effect.
+ * F-29: every rejection has a cause, so an outage is never reported as "invalid". A call counts as
+ * a cause for as long as it could take effect, whatever its outcome.
  */
-export function checkCauses(evidence: Evidence): Finding {
+export function checkCauses(evidence: Evidence): CheckResult {
   const causes = new Causes(evidence);
-  const explained = new Set<Refusal>();
-  const refusals = evidence.history.flatMap((record) => {
+  const explained = new Set<Rejection>();
+  const rejections = evidence.history.flatMap((record) => {
     if (record.kind === "sent") causes.add(record);
-    const refusal = refusalIn(record, causes);
-    if (refusal === undefined) return [];
-    if (causes.explain(refusal)) explained.add(refusal);
-    return [refusal];
+    const rejection = rejectionIn(record, causes);
+    if (rejection === undefined) return [];
+    if (causes.explain(rejection)) explained.add(rejection);
+    return [rejection];
   });
-  return find("F-29", refusals, (refusal) => {
-    if (explained.has(refusal)) return undefined;
-    const { by, ticket, answer, atMs } = refusal;
-    const sentence = `${by} was told that ${ticket} is ${answer}, and nobody had ended it`;
+  return checkCases("F-29", rejections, (rejection) => {
+    if (explained.has(rejection)) return undefined;
+    const { by, ticket, answer, atMs } = rejection;
+    const sentence = `${by} rejected ${ticket} as ${answer} without a cause`;
     return { atMs, sentence };
   });
 }
 
-function refusalIn(record: Recorded, causes: Causes): Refusal | undefined {
+function rejectionIn(record: HistoryRecord, causes: Causes): Rejection | undefined {
   const { by } = record;
-  if (record.kind === "validated" && isRefusal(record.answer)) {
+  if (record.kind === "validated" && isRejection(record.answer)) {
     const { ticket, answer, answeredMs: atMs } = record;
     return { by, ticket, answer, atMs };
   }
-  if (record.kind === "unfollowed" && isRefusal(record.answer)) {
+  if (record.kind === "unfollowed" && isRejection(record.answer)) {
     const { call, answer, atMs } = record;
     return { by, ticket: causes.ticketOf(call), answer, atMs };
   }
   return undefined;
 }
 
-function isRefusal(answer: string): boolean {
+function isRejection(answer: string): boolean {
   return answer !== "valid" && answer !== "unavailable";
 }
 
 class Causes {
   readonly #evidence: Evidence;
-  readonly #sent = new Map<string, Sent>();
-  readonly #returned: ReadonlyMap<string, Returned>;
-  /** Sessions that somebody tried to end. */
+  readonly #sent = new Map<string, CallSent>();
+  readonly #returned: ReadonlyMap<string, CallReturned>;
+  /** Sessions for which a revocation was sent. */
   readonly #ended = new Set<string>();
-  /** Sessions with a token that somebody tried to replace. An old one that comes back ends them. */
+  /** Sessions for which a rotation was sent. Reuse of the old token revokes them. */
   readonly #rotated = new Set<string>();
-  readonly #subjects: Sent[] = [];
+  readonly #subjects: CallSent[] = [];
 
   constructor(evidence: Evidence) {
     this.#evidence = evidence;
@@ -70,7 +69,7 @@ class Causes {
     );
   }
 
-  add(sent: Sent): void {
+  add(sent: CallSent): void {
     this.#sent.set(sent.call, sent);
     const sessionId = sent.ticket?.sessionId ?? "";
     if (sent.operation === "revoke" || sent.operation === "revoke-everywhere") {
@@ -80,16 +79,15 @@ class Causes {
     if (sent.operation === "revoke-subject") this.#subjects.push(sent);
   }
 
-  /** The token that a call was about. */
   ticketOf(call: string): string {
     return this.#sent.get(call)?.ticket?.id ?? "";
   }
 
-  explain({ ticket, answer, atMs }: Refusal): boolean {
-    const session = this.#evidence.lives.sessionOf(ticket);
+  explain({ ticket, answer, atMs }: Rejection): boolean {
+    const session = this.#evidence.lifetimes.sessionOf(ticket);
     if (session === undefined) return true;
     const { sessionId, begunMs, createdMs, lifeMs } = session;
-    // Whatever is said of a session whose time is over logs nobody out.
+    // Any rejection of an expired session is justified.
     if (lifeMs !== null && atMs > begunMs + lifeMs) return true;
     const past = this.#evidence.episodes.filter(
       ({ beganMs, wellMs }) => beganMs <= atMs && createdMs <= wellMs,
@@ -99,13 +97,13 @@ class Causes {
         return (
           this.#ended.has(sessionId) ||
           this.#rotated.has(sessionId) ||
-          // A login that began after the call was over is none of those that it ended.
+          // The revocation cannot affect a session whose creation began after it finished.
           this.#subjects.some((sent) => isCovered(session, sent) && this.#untilMs(sent) > begunMs)
         );
       case "rotated":
         return this.#rotated.has(sessionId);
       case "not-found":
-        // Of tokens that were replaced a session remembers the latest.
+        // A session remembers only its most recent rotated tokens.
         return (
           this.#rotated.has(sessionId) ||
           past.some(({ fault }) => fault.loses !== undefined || fault.expires === true)
@@ -119,10 +117,10 @@ class Causes {
   }
 
   /**
-   * The instant until which a call could take effect. One without a certain answer may have been held
-   * on its way until the fault was over.
+   * The latest time at which a call could take effect. A call with an unknown outcome may have been
+   * delayed until the fault ended.
    */
-  #untilMs({ call, atMs }: Sent): number {
+  #untilMs({ call, atMs }: CallSent): number {
     const returned = this.#returned.get(call);
     if (returned !== undefined && returned.outcome !== "unknown") return returned.atMs;
     const { episodes, boundMs } = this.#evidence;

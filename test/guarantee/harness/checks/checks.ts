@@ -11,10 +11,9 @@ import {
   checkRevisions,
 } from "./staleness.js";
 import { checkNothingMissed, checkStreams } from "./streams.js";
-import type { Finding } from "./violation.js";
+import type { CheckResult } from "./violation.js";
 
-/** Every check that a history is held against. */
-export const CHECKS: readonly ((evidence: Evidence) => Finding)[] = [
+export const CHECKS: readonly ((evidence: Evidence) => CheckResult)[] = [
   ...[checkBound, checkProof, checkBarrier, checkDeadlines, checkResurrection],
   ...[checkRevisions, checkConditions, checkCauses, checkFollowed],
   ...[checkStreams, checkNothingMissed],

@@ -1,34 +1,34 @@
 import type { Evidence } from "./evidence.js";
-import { type Finding, find } from "./violation.js";
+import { type CheckResult, checkCases } from "./violation.js";
 
 /**
- * The time after which a follower that nobody answers gives up, and that again where a service or
- * the machine stood still, in ms.
+ * The time after which a follower gives up without a response, doubled in case the service or the
+ * machine was paused.
  */
-const TOLD_MS = 45_000;
+const NOTIFY_TIMEOUT_MS = 45_000;
 
-/** A followed connection whose session ended while its service lived. */
-interface Followed {
+/** A `follow` call whose session ended while its service was running. */
+interface Follower {
   readonly call: string;
   readonly by: string;
   readonly ticket: string;
   readonly dueMs: number;
 }
 
-/** P-90, P-93: a followed connection is told that its session has ended. */
-export function checkFollowed(evidence: Evidence): Finding {
+/** P-90, P-93: a follower is notified when its session ends. */
+export function checkFollowed(evidence: Evidence): CheckResult {
   const { history } = evidence;
-  const toldMs = new Map(
+  const notifiedMs = new Map(
     history.flatMap((record) => (record.kind === "unfollowed" ? [[record.call, record.atMs]] : [])),
   );
-  return find("P-90", connectionsOver(evidence), ({ call, by, ticket, dueMs }) =>
-    (toldMs.get(call) ?? Infinity) > dueMs
-      ? { atMs: dueMs, sentence: `${by} followed ${ticket} on, long after its end` }
+  return checkCases("P-90", followersOfEndedSessions(evidence), ({ call, by, ticket, dueMs }) =>
+    (notifiedMs.get(call) ?? Infinity) > dueMs
+      ? { atMs: dueMs, sentence: `${by} still followed ${ticket} long after it ended` }
       : undefined,
   );
 }
 
-function connectionsOver({ history, episodes, lives, boundMs }: Evidence): Followed[] {
+function followersOfEndedSessions({ history, episodes, lifetimes, boundMs }: Evidence): Follower[] {
   const lastMs = new Map<string, number>();
   for (const record of history) {
     lastMs.set(record.by, record.kind === "validated" ? record.answeredMs : record.atMs);
@@ -36,10 +36,10 @@ function connectionsOver({ history, episodes, lives, boundMs }: Evidence): Follo
   return history.flatMap((record) => {
     if (record.kind !== "sent" || record.operation !== "follow") return [];
     const { by, call, ticket: { id: ticket } = { id: "" } } = record;
-    const endedMs = Math.min(lives.endOf(ticket), lives.deadlineOf(ticket));
-    // A service that is fresh a bound later has heard of the end, or that it may have missed it.
-    const heardMs = episodes.find(({ wellMs }) => wellMs >= endedMs + boundMs)?.wellMs;
-    const dueMs = (heardMs ?? Infinity) + TOLD_MS;
+    const endedMs = Math.min(lifetimes.endOf(ticket), lifetimes.deadlineOf(ticket));
+    // A service that is fresh L later has received either the event or a reset.
+    const receivedMs = episodes.find(({ wellMs }) => wellMs >= endedMs + boundMs)?.wellMs;
+    const dueMs = (receivedMs ?? Infinity) + NOTIFY_TIMEOUT_MS;
     return dueMs <= (lastMs.get(by) ?? 0) ? [{ call, by, ticket, dueMs }] : [];
   });
 }

@@ -1,71 +1,67 @@
 import { compareRevisions } from "#client/base/revision.js";
 import type { Revision } from "@coatcheck/client";
 
-import type { Heard, Recorded, Returned, Sent, Ticket } from "../history.js";
+import type { EventReceived, HistoryRecord, CallReturned, CallSent, TokenRef } from "../history.js";
 
-/** A session of the history. */
-interface SessionLife {
+interface SessionLifetime {
   readonly sessionId: string;
   readonly subject: string;
   readonly deviceId: string;
-  /** The instant at which its creation was sent. */
+  /** When the create call was sent. */
   readonly begunMs: number;
-  /** The instant at which its creation was answered. */
+  /** When the create call returned. */
   readonly createdMs: number;
   readonly issued: Revision | undefined;
   readonly lifeMs: number | null;
-  readonly tokens: TokenLife[];
+  readonly tokens: TokenLifetime[];
   endedMs: number;
-  /** The instant after which nobody may accept it, as an answer said; Infinity if none did. */
+  /** When the revocation is effective everywhere, according to its response; else Infinity. */
   barrierMs: number;
-  /** True if an answer said that every replica of Redis has its end. */
+  /** True if a response confirmed that every Redis replica has the revocation. */
   isReplicated: boolean;
 }
 
-/** A token of the history. */
-interface TokenLife {
-  readonly session: SessionLife;
-  /** The instant at which it was known. */
+interface TokenLifetime {
+  readonly session: SessionLifetime;
+  /** When the call that issued the token returned. */
   readonly sinceMs: number;
   endedMs: number;
 }
 
-/** A call that was sent and applied. */
-interface Done {
-  readonly sent: Sent;
-  readonly returned: Returned;
+interface AppliedCall {
+  readonly sent: CallSent;
+  readonly returned: CallReturned;
 }
 
 /**
- * The instants at which tokens had ended for certain: a call that ended it was answered, or somebody heard of the
- * event. So a call whose own outcome is unknown counts from the event that it left.
+ * Computes when each token was certainly invalid: when the invalidating call returned, or when a
+ * service received its event. A call with an unknown outcome therefore counts from its event.
  */
-export class Lives {
-  readonly #sent = new Map<string, Sent>();
-  readonly #sessions = new Map<string, SessionLife>();
-  readonly #tokens = new Map<string, TokenLife>();
+export class Lifetimes {
+  readonly #sent = new Map<string, CallSent>();
+  readonly #sessions = new Map<string, SessionLifetime>();
+  readonly #tokens = new Map<string, TokenLifetime>();
 
-  /** Reads a history whose records are in the order of their instants. */
-  constructor(history: readonly Recorded[]) {
+  /** `history` must be in chronological order. */
+  constructor(history: readonly HistoryRecord[]) {
     for (const record of history) {
       if (record.kind === "sent") this.#sent.set(record.call, record);
       if (record.kind === "returned" && record.outcome === "done") this.#onDone(record);
-      if (record.kind === "heard" && record.event === "revoked") this.#onHeard(record);
+      if (record.kind === "heard" && record.event === "revoked") this.#onEvent(record);
     }
   }
 
-  /** The instants at which tokens had ended, of those that have. */
   get ends(): readonly number[] {
     return [...this.#tokens.keys()].map((ticket) => this.endOf(ticket)).filter(Number.isFinite);
   }
 
-  /** The instant at which a token had ended; Infinity if nothing ended it. */
+  /** When a token was invalidated; Infinity if it never was. */
   endOf(ticket: string): number {
     const token = this.#tokens.get(ticket);
     return token === undefined ? Infinity : Math.min(token.endedMs, token.session.endedMs);
   }
 
-  /** The instant at which a session ends by itself; Infinity if that is far away. */
+  /** When the token's session expires; Infinity for a long-lived session. */
   deadlineOf(ticket: string): number {
     const session = this.sessionOf(ticket);
     return session === undefined || session.lifeMs === null
@@ -73,21 +69,19 @@ export class Lives {
       : session.createdMs + session.lifeMs;
   }
 
-  /** The instant after which an answer had said that nobody accepts a token any more. */
   barrierOf(ticket: string): number {
     return this.sessionOf(ticket)?.barrierMs ?? Infinity;
   }
 
-  /** True if every replica of Redis was said to have the end of a token's session. */
   isReplicated(ticket: string): boolean {
     return this.sessionOf(ticket)?.isReplicated ?? false;
   }
 
-  sessionOf(ticket: string): Readonly<SessionLife> | undefined {
+  sessionOf(ticket: string): Readonly<SessionLifetime> | undefined {
     return this.#tokens.get(ticket)?.session;
   }
 
-  #onDone(returned: Returned): void {
+  #onDone(returned: CallReturned): void {
     const sent = this.#sent.get(returned.call);
     if (sent === undefined) return;
     const done = { sent, returned };
@@ -95,13 +89,13 @@ export class Lives {
     const { operation } = sent;
     if (operation === "log-in") this.#endBeforeLogin(done);
     if (operation === "revoke" || operation === "revoke-everywhere") {
-      endBy(returned, this.#sessions.get(sent.ticket?.sessionId ?? ""));
+      applyRevocation(returned, this.#sessions.get(sent.ticket?.sessionId ?? ""));
     }
     if (operation === "revoke-subject") this.#endSubject(done);
   }
 
-  #issue(ticket: Ticket, { sent, returned: { atMs } }: Done): void {
-    const session: SessionLife = this.#sessions.get(ticket.sessionId) ?? {
+  #issue(ticket: TokenRef, { sent, returned: { atMs } }: AppliedCall): void {
+    const session: SessionLifetime = this.#sessions.get(ticket.sessionId) ?? {
       ...ticket,
       begunMs: sent.atMs,
       createdMs: atMs,
@@ -117,18 +111,18 @@ export class Lives {
   }
 
   /**
-   * A login ends every token of the session from before, those in their grace too. Of one that was
-   * handed out while the login was under way nobody knows which came first.
+   * A login invalidates all earlier tokens of the session, even those in their grace period. Tokens
+   * issued during the login are skipped, because the order is unknown.
    */
-  #endBeforeLogin({ sent, returned: { atMs, ticket } }: Done): void {
+  #endBeforeLogin({ sent, returned: { atMs, ticket } }: AppliedCall): void {
     const session = this.#sessions.get(sent.ticket?.sessionId ?? "");
     if (session === undefined) return;
-    // It leaves an anonymous session for one that is the subject's.
+    // A login replaces an anonymous session with a new one.
     if (ticket?.sessionId !== session.sessionId) end(session, atMs);
     for (const token of session.tokens) if (token.sinceMs < sent.atMs) end(token, atMs);
   }
 
-  #onHeard({ sessionId, subject, except = [], cutoff, atMs }: Heard): void {
+  #onEvent({ sessionId, subject, except = [], cutoff, atMs }: EventReceived): void {
     if (sessionId !== undefined) end(this.#sessions.get(sessionId), atMs);
     if (cutoff === undefined) return;
     for (const [id, session] of this.#sessions) {
@@ -138,18 +132,19 @@ export class Lives {
     }
   }
 
-  /** A session that was created while the call was under way may or may not be among them. */
-  #endSubject({ sent, returned }: Done): void {
+  /** Skips sessions created during the call, which it may or may not have revoked. */
+  #endSubject({ sent, returned }: AppliedCall): void {
     for (const session of this.#sessions.values()) {
-      if (isCovered(session, sent) && session.createdMs < sent.atMs) endBy(returned, session);
+      if (isCovered(session, sent) && session.createdMs < sent.atMs)
+        applyRevocation(returned, session);
     }
   }
 }
 
-/** True if a revocation of a subject's sessions is one of this session too. */
+/** True if a subject revocation applies to the session. */
 export function isCovered(
-  { sessionId, subject, deviceId }: Pick<Ticket, "sessionId" | "subject" | "deviceId">,
-  sent: Sent,
+  { sessionId, subject, deviceId }: Pick<TokenRef, "sessionId" | "subject" | "deviceId">,
+  sent: CallSent,
 ): boolean {
   const isOfDevice = sent.deviceId === undefined || sent.deviceId === deviceId;
   return sent.subject === subject && sent.exceptSessionId !== sessionId && isOfDevice;
@@ -159,10 +154,10 @@ function end(life: { endedMs: number } | undefined, atMs: number): void {
   if (life !== undefined) life.endedMs = Math.min(life.endedMs, atMs);
 }
 
-/** Ends a session by a revocation that was answered, which said how far it had got. */
-function endBy(
-  { atMs, achieved = "committed", effectiveWithinMs }: Returned,
-  session: SessionLife | undefined,
+/** Records an acknowledged revocation and how far it had propagated. */
+function applyRevocation(
+  { atMs, achieved = "committed", effectiveWithinMs }: CallReturned,
+  session: SessionLifetime | undefined,
 ): void {
   if (session === undefined) return;
   end(session, atMs);

@@ -1,76 +1,78 @@
-import type { Recorded, Validated } from "../history.js";
+import type { HistoryRecord, ValidationRun } from "../history.js";
 import type { Evidence } from "./evidence.js";
-import { type Finding, find } from "./violation.js";
+import { type CheckResult, checkCases } from "./violation.js";
 
-/** An acceptance of a token after its end. */
 interface StaleAccept {
   readonly by: string;
   readonly ticket: string;
-  /** The instant before the validation. */
+  /** The time just before the validation. */
   readonly atMs: number;
   readonly endedMs: number;
 }
 
 /** Finds the acceptances of tokens that had ended when the validation was called. */
-export function findStaleAccepts({ history, lives }: Evidence): StaleAccept[] {
-  return answersAfter(history, (ticket) => lives.endOf(ticket))
+export function findStaleAccepts({ history, lifetimes }: Evidence): StaleAccept[] {
+  return resultsAfter(history, (ticket) => lifetimes.endOf(ticket))
     .filter(({ answer }) => answer === "valid")
     .map(({ by, ticket, lastMs }) => ({
       by,
       ticket,
       atMs: lastMs,
-      endedMs: lives.endOf(ticket),
+      endedMs: lifetimes.endOf(ticket),
     }));
 }
 
-/** I1: nobody accepts a token later than the bound after its end. */
-export function checkBound({ history, lives, boundMs, graceMs }: Evidence): Finding {
-  const answers = answersAfter(history, (ticket) => lives.endOf(ticket));
-  return find("I1", answers, ({ by, ticket, answer, lastMs: atMs }) => {
-    const endedMs = lives.endOf(ticket);
+/** I1: no service accepts a token more than the staleness bound after its invalidation. */
+export function checkBound({ history, lifetimes, boundMs, graceMs }: Evidence): CheckResult {
+  const results = resultsAfter(history, (ticket) => lifetimes.endOf(ticket));
+  return checkCases("I1", results, ({ by, ticket, answer, lastMs: atMs }) => {
+    const endedMs = lifetimes.endOf(ticket);
     const lateMs = atMs - endedMs;
     if (answer !== "valid" || lateMs <= boundMs + graceMs({ ticket, endedMs, atMs }))
       return undefined;
-    return { atMs, sentence: `${by} accepted ${ticket} ${lateMs.toFixed(1)} ms after its end` };
+    return {
+      atMs,
+      sentence: `${by} accepted ${ticket} ${lateMs.toFixed(1)} ms after its invalidation`,
+    };
   });
 }
 
-/** R1, I4: no answer claims to be true of an instant at which the token had ended. */
-export function checkProof({ history, lives, graceMs }: Evidence): Finding {
-  const answers = answersAfter(history, (ticket) => lives.endOf(ticket));
-  return find("R1", answers, ({ by, ticket, answer, source, provenMs, lastMs: atMs }) => {
-    const endedMs = lives.endOf(ticket);
+/** R1, I4: no result claims, through its `ageMs`, that a token was valid after its invalidation. */
+export function checkProof({ history, lifetimes, graceMs }: Evidence): CheckResult {
+  const results = resultsAfter(history, (ticket) => lifetimes.endOf(ticket));
+  return checkCases("R1", results, ({ by, ticket, answer, source, provenMs, lastMs: atMs }) => {
+    const endedMs = lifetimes.endOf(ticket);
     const lateMs = provenMs - endedMs;
     if (answer !== "valid" || lateMs <= 0 || lateMs <= graceMs({ ticket, endedMs, atMs }))
       return undefined;
-    const sentence = `${by} was told by the ${source} that ${ticket} was valid ${lateMs.toFixed(1)} ms after its end`;
+    const sentence = `${by} got a result from the ${source} that claims ${ticket} was valid ${lateMs.toFixed(1)} ms after its invalidation`;
     return { atMs, sentence };
   });
 }
 
 /**
- * I13: nobody accepts a session later than its revocation's answer said, which is at once where it
- * was EVERYWHERE.
+ * I13: no service accepts a session after its revocation's `effectiveWithinMs`, which is 0 for
+ * EVERYWHERE.
  */
-export function checkBarrier({ history, lives, graceMs }: Evidence): Finding {
-  const answers = answersAfter(history, (ticket) => lives.barrierOf(ticket));
-  return find("I13", answers, ({ by, ticket, answer, lastMs: atMs }) => {
-    const lateMs = atMs - lives.barrierOf(ticket);
-    const endedMs = lives.endOf(ticket);
+export function checkBarrier({ history, lifetimes, graceMs }: Evidence): CheckResult {
+  const results = resultsAfter(history, (ticket) => lifetimes.barrierOf(ticket));
+  return checkCases("I13", results, ({ by, ticket, answer, lastMs: atMs }) => {
+    const lateMs = atMs - lifetimes.barrierOf(ticket);
+    const endedMs = lifetimes.endOf(ticket);
     if (answer !== "valid" || lateMs <= graceMs({ ticket, endedMs, atMs })) return undefined;
     return {
       atMs,
-      sentence: `${by} accepted ${ticket} ${lateMs.toFixed(1)} ms after nobody was to`,
+      sentence: `${by} accepted ${ticket} ${lateMs.toFixed(1)} ms after its revocation was due to be effective`,
     };
   });
 }
 
-/** I12: nobody accepts a session after its deadline. */
-export function checkDeadlines({ history, lives, carriedMs }: Evidence): Finding {
-  const answers = answersAfter(history, (ticket) => lives.deadlineOf(ticket));
-  return find("I12", answers, ({ by, ticket, answer, lastMs: atMs }) => {
-    const lateMs = atMs - lives.deadlineOf(ticket);
-    if (answer !== "valid" || lateMs <= carriedMs(atMs)) return undefined;
+/** I12: no service accepts a session after its deadline. */
+export function checkDeadlines({ history, lifetimes, expiryLagMs }: Evidence): CheckResult {
+  const results = resultsAfter(history, (ticket) => lifetimes.deadlineOf(ticket));
+  return checkCases("I12", results, ({ by, ticket, answer, lastMs: atMs }) => {
+    const lateMs = atMs - lifetimes.deadlineOf(ticket);
+    if (answer !== "valid" || lateMs <= expiryLagMs(atMs)) return undefined;
     return {
       atMs,
       sentence: `${by} accepted ${ticket} ${lateMs.toFixed(1)} ms after its deadline`,
@@ -82,7 +84,7 @@ export function checkDeadlines({ history, lives, carriedMs }: Evidence): Finding
  * I2: a service never accepts a token again after a validation has rejected it. The exception is a
  * token whose periodic rotation Redis lost, because the authority does not replay those.
  */
-export function checkResurrection({ history, graceMs, mayBeLost }: Evidence): Finding {
+export function checkResurrection({ history, graceMs, mayBeLost }: Evidence): CheckResult {
   const mayReturn = new Set(
     history.flatMap((record) =>
       record.kind === "sent" && record.operation === "rotate" && mayBeLost(record.atMs)
@@ -90,53 +92,53 @@ export function checkResurrection({ history, graceMs, mayBeLost }: Evidence): Fi
         : [],
     ),
   );
-  const toldMs = new Map<string, number>();
-  for (const { by, ticket, answer, answeredMs } of answersAfter(history, () => 0)) {
+  const rejectedMs = new Map<string, number>();
+  for (const { by, ticket, answer, answeredMs } of resultsAfter(history, () => 0)) {
     if (answer === "valid" || (answer === "rotated" && mayReturn.has(ticket))) continue;
     const key = `${by} ${ticket}`;
-    toldMs.set(key, Math.min(answeredMs, toldMs.get(key) ?? Infinity));
+    rejectedMs.set(key, Math.min(answeredMs, rejectedMs.get(key) ?? Infinity));
   }
-  const told = answersAfter(history, () => 0).filter(
-    ({ by, ticket, lastMs }) => lastMs > (toldMs.get(`${by} ${ticket}`) ?? Infinity),
+  const afterRejection = resultsAfter(history, () => 0).filter(
+    ({ by, ticket, lastMs }) => lastMs > (rejectedMs.get(`${by} ${ticket}`) ?? Infinity),
   );
-  return find("I2", told, ({ by, ticket, answer, lastMs: atMs }) => {
-    const endedMs = toldMs.get(`${by} ${ticket}`) ?? Infinity;
+  return checkCases("I2", afterRejection, ({ by, ticket, answer, lastMs: atMs }) => {
+    const endedMs = rejectedMs.get(`${by} ${ticket}`) ?? Infinity;
     const sinceMs = atMs - endedMs;
     if (answer !== "valid" || sinceMs <= graceMs({ ticket, endedMs, atMs })) return undefined;
-    const sentence = `${by} accepted ${ticket} ${sinceMs.toFixed(1)} ms after it was told of its end`;
+    const sentence = `${by} accepted ${ticket} ${sinceMs.toFixed(1)} ms after rejecting it`;
     return { atMs, sentence };
   });
 }
 
-/** I10, P-50: an answer that has to know of a revocation does, whoever is asked. */
-export function checkRevisions({ history, graceMs }: Evidence): Finding {
-  const answers = history.filter((record) => record.kind === "asked-since");
-  return find("I10", answers, ({ by, ticket, revokedMs: endedMs, answer, atMs }) => {
+/** I10, P-50: every service rejects a token if `minRevision` is that of its revocation. */
+export function checkRevisions({ history, graceMs }: Evidence): CheckResult {
+  const results = history.filter((record) => record.kind === "asked-since");
+  return checkCases("I10", results, ({ by, ticket, revokedMs: endedMs, answer, atMs }) => {
     if (answer !== "valid" || graceMs({ ticket, endedMs, atMs }) > 0) return undefined;
-    const sentence = `${by} accepted ${ticket} by an answer that had to know of its revocation`;
+    const sentence = `${by} accepted ${ticket} despite the minRevision of its revocation`;
     return { atMs, sentence };
   });
 }
 
-/** P-04: no answer, from memory neither, passes over a condition. */
-export function checkConditions({ history }: Evidence): Finding {
-  const answers = history.filter((record) => record.kind === "asked-too-much");
-  return find("P-04", answers, ({ by, ticket, answer, atMs }) =>
+/** P-04: no result ignores a requirement, not even a cached one. */
+export function checkConditions({ history }: Evidence): CheckResult {
+  const results = history.filter((record) => record.kind === "asked-too-much");
+  return checkCases("P-04", results, ({ by, ticket, answer, atMs }) =>
     answer === "valid"
       ? { atMs, sentence: `${by} accepted ${ticket}, which does not meet the condition` }
       : undefined,
   );
 }
 
-/** The answers about a token, one way or the other, to questions later than an instant. */
-function answersAfter(
-  history: readonly Recorded[],
-  instantOf: (ticket: string) => number,
-): Recorded<Validated>[] {
+/** The valid and invalid results of validations that began after a per-token time. */
+function resultsAfter(
+  history: readonly HistoryRecord[],
+  timeOf: (ticket: string) => number,
+): HistoryRecord<ValidationRun>[] {
   return history.filter(
-    (record): record is Recorded<Validated> =>
+    (record): record is HistoryRecord<ValidationRun> =>
       record.kind === "validated" &&
       record.answer !== "unavailable" &&
-      record.lastMs > instantOf(record.ticket),
+      record.lastMs > timeOf(record.ticket),
   );
 }

@@ -1,67 +1,70 @@
 import { compareRevisions } from "#client/base/revision.js";
 import type { Revision } from "@coatcheck/client";
 
-import type { Sent } from "../history.js";
+import type { CallSent } from "../history.js";
 import type { Evidence } from "./evidence.js";
-import { type Finding, find } from "./violation.js";
+import { type CheckResult, checkCases } from "./violation.js";
 
-/** R3, I5 to I8: every stream was in order, said nothing twice and had no silent gap. */
-export function checkStreams({ history }: Evidence): Finding {
+/** R3, I5 to I8: every stream was in order, without duplicates or unreported gaps. */
+export function checkStreams({ history }: Evidence): CheckResult {
   const read = history.filter(({ kind }) => kind === "read" || kind === "stream-broken");
-  return find("R3", read, (record) =>
+  return checkCases("R3", read, (record) =>
     record.kind === "stream-broken"
       ? { atMs: record.atMs, sentence: `${record.by}: ${record.sentence}` }
       : undefined,
   );
 }
 
-/** A revocation that was answered, and the one session that it ended if it was no more. */
+/** An acknowledged revocation. It has a `sessionId` if it targeted a single session. */
 interface Revocation {
   readonly atMs: number;
   readonly revision: Revision;
   readonly sessionId: string | undefined;
-  /** True if its event is a change: there was no record to end. */
+  /** True if the session had no record, so that the event is CHANGED. */
   readonly wasUnknown: boolean;
 }
 
 /**
- * I6: each revocation that was answered was read from the stream, or a Reset said that its place in
- * the log was passed over. Where Redis lost history, a session that is not there any more is not told
- * of either.
+ * I6: the stream delivered each acknowledged revocation, or a Reset that covers its revision.
+ * Revocations that Redis may have lost are exempt.
  */
-export function checkNothingMissed(evidence: Evidence): Finding {
+export function checkNothingMissed(evidence: Evidence): CheckResult {
   const { history } = evidence;
   const read = history.filter((record) => record.kind === "read");
   const events = read.filter(({ isChange }) => isChange !== true);
-  const anyPlaces = new Set(read.map(({ revision }) => placeOf(revision)));
-  const places = new Set(events.map(({ revision }) => placeOf(revision)));
+  const allRevisions = new Set(read.map(({ revision }) => revisionKey(revision)));
+  const revokedRevisions = new Set(events.map(({ revision }) => revisionKey(revision)));
   const sessions = new Set(events.map(({ sessionId }) => sessionId));
   const resets = history.filter((record) => record.kind === "reset");
-  return find("I6", answeredRevocations(evidence), ({ atMs, revision, sessionId, wasUnknown }) => {
-    const isTold =
-      (wasUnknown ? anyPlaces : places).has(placeOf(revision)) ||
-      // After a failover it may have been said again, at another place.
-      (sessionId !== undefined && sessions.has(sessionId)) ||
-      resets.some((reset) => isWithin(revision, reset));
-    if (isTold) return undefined;
-    const what = sessionId ?? "a subject's sessions";
-    return { atMs, sentence: `the listener was never told of the end of ${what}` };
-  });
+  return checkCases(
+    "I6",
+    acknowledgedRevocations(evidence),
+    ({ atMs, revision, sessionId, wasUnknown }) => {
+      const isDelivered =
+        (wasUnknown ? allRevisions : revokedRevisions).has(revisionKey(revision)) ||
+        // After a failover it may have been replayed at another revision.
+        (sessionId !== undefined && sessions.has(sessionId)) ||
+        resets.some((reset) => isWithin(revision, reset));
+      if (isDelivered) return undefined;
+      const what = sessionId ?? "a subject's sessions";
+      return { atMs, sentence: `the listener never received the revocation of ${what}` };
+    },
+  );
 }
 
-function answeredRevocations({ history, episodes, mayBeLost }: Evidence): Revocation[] {
-  // An event from after the last fault may still be on its way.
+function acknowledgedRevocations({ history, episodes, mayBeLost }: Evidence): Revocation[] {
+  // An event from after the last fault may still be in flight.
   const untilMs = episodes.at(-1)?.wellMs ?? 0;
-  const revoking = new Map<string, Sent>();
+  const revoking = new Map<string, CallSent>();
   return history.flatMap((record) => {
     if (record.kind === "sent" && record.operation.startsWith("revoke")) {
-      // Of a device's sessions each has an event of its own.
+      // A device revocation has a separate event for each session.
       if (record.deviceId === undefined) revoking.set(record.call, record);
     }
     if (record.kind !== "returned" || record.outcome !== "done") return [];
     const { atMs, revision, wasEnded, wasUnknown = false } = record;
     const sent = revoking.get(record.call);
-    // An end from before was told then, perhaps as a subject's.
+    // An already revoked session had its event earlier, perhaps for the whole subject.
     if (sent === undefined || revision === undefined || wasEnded === true) return [];
     // EVERYWHERE writes at once, but may respond only after Redis has lost the write and recovered.
     if (atMs >= untilMs || mayBeLost(sent.atMs) || mayBeLost(atMs)) return [];
@@ -69,7 +72,7 @@ function answeredRevocations({ history, episodes, mayBeLost }: Evidence): Revoca
   });
 }
 
-function placeOf({ partition, generation, sequence }: Revision): string {
+function revisionKey({ partition, generation, sequence }: Revision): string {
   return `${partition} ${generation} ${sequence}`;
 }
 

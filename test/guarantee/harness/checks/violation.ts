@@ -1,27 +1,26 @@
-/** A promise that a history breaks. */
 export interface Violation {
-  /** The label of the promise in docs/internals/invariants.md, or of the rule in docs/protocol. */
+  /** The label of an invariant in docs/internals/invariants.md, or of a rule in docs/protocol. */
   readonly label: string;
   readonly atMs: number;
   readonly sentence: string;
 }
 
-/** The result of a check: a promise without a case was not put to the test. */
-export interface Finding {
+/** With zero `cases`, the run did not test the invariant. */
+export interface CheckResult {
   readonly label: string;
   readonly cases: number;
   readonly violations: readonly Violation[];
 }
 
-/** Looks at each case in which a promise could have been broken. `judge` says where it was. */
-export function find<Case>(
+/** Applies `check` to each case in which an invariant could have been violated. */
+export function checkCases<Case>(
   label: string,
   cases: readonly Case[],
-  judge: (each: Case) => Omit<Violation, "label"> | undefined,
-): Finding {
+  check: (each: Case) => Omit<Violation, "label"> | undefined,
+): CheckResult {
   const violations = cases.flatMap((each) => {
-    const broken = judge(each);
-    return broken === undefined ? [] : [{ label, ...broken }];
+    const violation = check(each);
+    return violation === undefined ? [] : [{ label, ...violation }];
   });
   return { label, cases: cases.length, violations };
 }

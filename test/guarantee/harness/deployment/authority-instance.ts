@@ -4,7 +4,7 @@ import { ROOT } from "../../../kit/process/child.js";
 import { freePort } from "../../../kit/process/free-port.js";
 import { parseSeries } from "../../../kit/telemetry/prometheus.js";
 import type { WallClock } from "../../../kit/time/wall-clock.js";
-import { SiteProcess } from "./restartable-process.js";
+import { RestartableProcess } from "./restartable-process.js";
 
 interface AuthorityOptions {
   readonly name: string;
@@ -14,11 +14,9 @@ interface AuthorityOptions {
   readonly clock: WallClock;
 }
 
-/** The longest wait for its metrics, in ms. */
-const METRICS_MS = 5_000;
+const METRICS_TIMEOUT_MS = 5_000;
 
-/** A replica of the authority, and its way to Redis. */
-export class AuthorityInstance extends SiteProcess {
+export class AuthorityInstance extends RestartableProcess {
   readonly port: number;
   readonly #metricsPort: number;
   readonly redisLink: TcpProxy;
@@ -46,7 +44,6 @@ export class AuthorityInstance extends SiteProcess {
     return authority;
   }
 
-  /** Starts it on its port, also again after a kill. */
   override async start(): Promise<void> {
     const { owner, maxStalenessMs } = this.#options;
     const { child } = await owner.startAuthorityProcess({
@@ -62,14 +59,14 @@ export class AuthorityInstance extends SiteProcess {
     this.run(child);
   }
 
-  /** Reads a counter, the sum over its labels; 0 where it does not answer. */
+  /** Sums a counter over its labels. Returns 0 if the instance does not respond. */
   async count(metric: string): Promise<number> {
     const response = await this.#metrics();
     const series = parseSeries((await response?.text()) ?? "");
     return series.reduce((sum, { name, value }) => (name === metric ? sum + value : sum), 0);
   }
 
-  /** Reads its wall clock; undefined where it does not answer. */
+  /** Reads the instance's wall clock. Returns undefined if it does not respond. */
   async wallMs(): Promise<number | undefined> {
     const date = (await this.#metrics())?.headers.get("date");
     return typeof date === "string" ? Date.parse(date) : undefined;
@@ -77,7 +74,9 @@ export class AuthorityInstance extends SiteProcess {
 
   async #metrics(): Promise<Response | undefined> {
     const url = `http://127.0.0.1:${String(this.#metricsPort)}/metrics`;
-    return await fetch(url, { signal: AbortSignal.timeout(METRICS_MS) }).catch(() => undefined);
+    return await fetch(url, { signal: AbortSignal.timeout(METRICS_TIMEOUT_MS) }).catch(
+      () => undefined,
+    );
   }
 
   override async stop(): Promise<void> {

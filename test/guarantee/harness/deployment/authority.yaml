@@ -1,5 +1,4 @@
-# What the replicas of the harness are told: as many sessions of a subject as the traffic makes, and
-# a policy whose sessions end while they are looked at.
+# No session limit per subject, and a policy whose sessions expire during a run.
 policies:
   default:
     max_sessions_per_subject: 0
@@ -8,5 +7,5 @@ policies:
     max_sessions_per_subject: 0
     touch_interval: 1s
     absolute_timeout: 4s
-    # Near an idle deadline a service asks, and memory would never be what accepts last.
+    # Near an idle deadline the SDK calls the authority, so expiry in the cache would go untested.
     idle_timeout: 0s

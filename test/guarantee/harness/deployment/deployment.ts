@@ -7,10 +7,10 @@ import { ReplicatedRedis } from "../../../kit/redis/replicated.js";
 import { WallClock } from "../../../kit/time/wall-clock.js";
 import { AuthorityInstance } from "./authority-instance.js";
 import { ListenerProcess } from "./listener-process.js";
-import type { SiteProcess } from "./restartable-process.js";
+import type { RestartableProcess } from "./restartable-process.js";
 import { ServiceProcess } from "./service-process.js";
 
-/** The staleness bound L of the site, in ms. */
+/** The staleness bound L. */
 export const L_MS = 1_000;
 
 /** The time after which a primary without replicas refuses everything, in ms. */
@@ -19,20 +19,20 @@ export const MAX_LAG_MS = 3_000;
 const AUTHORITIES = ["authority-a", "authority-b"] as const;
 const SERVICES = ["service-a", "service-b", "service-c"] as const;
 
-/** As docs/operations/redis.md has it for a primary with two replicas. */
+/** The settings that docs/operations/redis.md recommends for a primary with two replicas. */
 const REDIS_CONFIG = {
   appendonly: "yes",
   "min-replicas-to-write": "1",
   "min-replicas-max-lag": String(MAX_LAG_MS / 1_000),
 };
 
-type SiteParts = Pick<
-  Site,
+type SystemContext = Pick<
+  SystemUnderTest,
   "owner" | "redis" | "redisClocks" | "authorities" | "services" | "listener"
 >;
 
-/** The system under test: Redis, replicas of the authority and services, each a process, with a proxy between any two. */
-export class Site {
+/** Redis, authority instances and services as processes, with a proxy on every connection. */
+export class SystemUnderTest {
   readonly owner: Deployment;
   readonly redis: ReplicatedRedis;
   readonly redisClocks: readonly WallClock[];
@@ -40,17 +40,17 @@ export class Site {
   readonly services: readonly ServiceProcess[];
   readonly listener: ListenerProcess;
 
-  private constructor(parts: SiteParts) {
-    this.redis = parts.redis;
-    this.redisClocks = parts.redisClocks;
-    this.owner = parts.owner;
-    this.authorities = parts.authorities;
-    this.services = parts.services;
-    this.listener = parts.listener;
+  private constructor(context: SystemContext) {
+    this.redis = context.redis;
+    this.redisClocks = context.redisClocks;
+    this.owner = context.owner;
+    this.authorities = context.authorities;
+    this.services = context.services;
+    this.listener = context.listener;
   }
 
   /** Starts everything. Logs and histories go into `folder`. */
-  static async start(folder: string, seed: number): Promise<Site> {
+  static async start(folder: string, seed: number): Promise<SystemUnderTest> {
     mkdirSync(folder, { recursive: true });
     function clockOf(name: string): WallClock {
       return new WallClock(join(folder, `${name}.clock`));
@@ -76,7 +76,7 @@ export class Site {
       ),
     );
     const services: ServiceProcess[] = [];
-    for (const [at, name] of SERVICES.entries()) {
+    for (const [index, name] of SERVICES.entries()) {
       const links = await Promise.all(
         authorities.map(async (authority) => ({
           calls: await owner.startProxy(authority),
@@ -87,11 +87,11 @@ export class Site {
         new ServiceProcess({
           name,
           links,
-          seed: seed + at,
+          seed: seed + index,
           folder,
           clock: clockOf(name),
-          onShared: (shared) => {
-            for (const other of services) if (other.name !== name) other.hear(shared);
+          onBroadcast: (broadcast) => {
+            for (const other of services) if (other.name !== name) other.relay(broadcast);
           },
         }),
       );
@@ -104,36 +104,34 @@ export class Site {
     const links = await Promise.all(authorities.map((authority) => owner.startProxy(authority)));
     const listener = new ListenerProcess(clockOf("listener"), links, folder);
     await listener.start();
-    return new Site({ owner, redis, redisClocks, authorities, services, listener });
+    return new SystemUnderTest({ owner, redis, redisClocks, authorities, services, listener });
   }
 
-  /** Every proxy in front of a replica of the authority. */
+  /** The proxies in front of all authority instances. */
   get callerLinks(): readonly TcpProxy[] {
     const links = this.services.flatMap((service) => service.links);
     return [...links.flatMap(({ calls, stream }) => [calls, stream]), ...this.listener.links];
   }
 
-  /** Every proxy in front of one replica of the authority. */
+  /** The proxies in front of one authority instance. */
   linksTo(authority: AuthorityInstance): readonly TcpProxy[] {
-    const at = this.authorities.indexOf(authority);
+    const index = this.authorities.indexOf(authority);
     return [...this.services, this.listener].flatMap(({ links }) =>
       links
-        .slice(at, at + 1)
+        .slice(index, index + 1)
         .flatMap((link) => ("calls" in link ? [link.calls, link.stream] : [link])),
     );
   }
 
-  /** Every process of ours. */
-  get processes(): readonly SiteProcess[] {
+  get processes(): readonly RestartableProcess[] {
     return [...this.services, this.listener, ...this.authorities];
   }
 
-  /** Writes what every process printed into a folder. */
   writeLogs(folder: string): void {
     for (const process of this.processes) process.writeLogs(folder);
   }
 
-  /** Stops the services, which write what they have not written yet, and ends the rest. */
+  /** Stops the services first, so that they flush their histories. */
   async stop(): Promise<void> {
     for (const process of this.processes) await process.stop();
     await this.owner.stop();

@@ -2,10 +2,10 @@ import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { startChild } from "../../../kit/process/child.js";
 import type { WallClock } from "../../../kit/time/wall-clock.js";
 import type { ListenerOptions } from "../traffic/messages.js";
-import { SiteProcess } from "./restartable-process.js";
+import { RestartableProcess } from "./restartable-process.js";
 
-/** A reader of the raw stream, and its ways to the authority. */
-export class ListenerProcess extends SiteProcess {
+/** Runs `traffic/listener.ts`, which reads the raw revocation stream. */
+export class ListenerProcess extends RestartableProcess {
   readonly links: readonly TcpProxy[];
   readonly #folder: string;
 

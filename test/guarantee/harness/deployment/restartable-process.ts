@@ -3,10 +3,9 @@ import { join } from "node:path";
 
 import type { Child } from "../../../kit/process/child.js";
 import type { WallClock } from "../../../kit/time/wall-clock.js";
-import type { Order } from "../traffic/messages.js";
+import type { Command } from "../traffic/messages.js";
 
-/** A process of ours on the site, which can be killed and started again. */
-export abstract class SiteProcess {
+export abstract class RestartableProcess {
   readonly name: string;
   readonly clock: WallClock;
   readonly #children: Child[] = [];
@@ -18,29 +17,27 @@ export abstract class SiteProcess {
     this.clock = clock;
   }
 
-  /** Starts it, also again after a kill. */
+  /** Also restarts the process after a kill. */
   abstract start(): Promise<void>;
 
-  /** The process as it runs now. */
   get child(): Child {
     const child = this.#children.at(-1);
     if (child === undefined) throw new Error(`${this.name} was not started`);
     return child;
   }
 
-  /** The end of a process that nobody killed; undefined if there was none. */
+  /** Describes the first unexpected exit, if there was one. */
   get crash(): string | undefined {
     return this.#crash;
   }
 
-  /** Has it write what it knows, and end. */
+  /** Asks the process to flush its history and exit. */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    this.order({ kind: "stop" });
+    this.send({ kind: "stop" });
     await this.child.exited;
   }
 
-  /** Writes what its processes printed into a folder. */
   writeLogs(folder: string): void {
     const printed = this.#children.map(
       ({ pid, stdout, stderr }) => `pid ${pid}\n${stdout}${stderr}`,
@@ -53,13 +50,13 @@ export abstract class SiteProcess {
     child.exited.then(
       ({ code, signal }) => {
         if (signal === "SIGKILL" || this.#isStopping) return;
-        this.#crash ??= `${this.name} ended by itself, with ${signal ?? `exit code ${String(code)}`}`;
+        this.#crash ??= `${this.name} exited unexpectedly with ${signal ?? `exit code ${String(code)}`}`;
       },
       () => undefined,
     );
   }
 
-  protected order(order: Order): void {
-    this.child.send(order);
+  protected send(command: Command): void {
+    this.child.send(command);
   }
 }

@@ -1,11 +1,17 @@
 import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { startChild } from "../../../kit/process/child.js";
 import type { WallClock } from "../../../kit/time/wall-clock.js";
-import type { Carried } from "../history.js";
-import type { Report, ServiceNews, ServiceOptions, Shared, Success } from "../traffic/messages.js";
-import { SiteProcess } from "./restartable-process.js";
+import type { TransportCounts } from "../history.js";
+import type {
+  Report,
+  ServiceMessage,
+  ServiceOptions,
+  Broadcast,
+  Success,
+} from "../traffic/messages.js";
+import { RestartableProcess } from "./restartable-process.js";
 
-/** The ways from one service to one replica of the authority. */
+/** The proxies between one service and one authority instance. */
 interface ServiceLinks {
   /** Validations, Syncs and every other call. */
   readonly calls: TcpProxy;
@@ -18,15 +24,12 @@ interface ServiceProcessOptions {
   readonly seed: number;
   readonly folder: string;
   readonly clock: WallClock;
-  /** Called with what it tells the other services. */
-  readonly onShared: (shared: Shared) => void;
+  readonly onBroadcast: (broadcast: Broadcast) => void;
 }
 
-/** A service, and its ways to the authority. */
-export class ServiceProcess extends SiteProcess {
+export class ServiceProcess extends RestartableProcess {
   readonly links: readonly ServiceLinks[];
-  /** How its validations have travelled, as it reported last. */
-  carried: Carried = { streamed: 0, unary: 0, cut: 0, late: 0 };
+  transportCounts: TransportCounts = { streamed: 0, unary: 0, cut: 0, late: 0 };
   readonly #options: ServiceProcessOptions;
   #report: Report | undefined;
   readonly #succeeded = new Set<Success>();
@@ -37,19 +40,19 @@ export class ServiceProcess extends SiteProcess {
     this.#options = options;
   }
 
-  /** True if its memory may be trusted and its stream is open. */
-  get isWell(): boolean {
+  /** True if the cache is fresh and the revocation stream is open. */
+  get isHealthy(): boolean {
     return this.#report?.state === "fresh" && this.#report.isStreaming;
   }
 
-  /** The kinds of calls that succeeded since `forget`. */
+  /** The kinds of calls that succeeded since `clearReports`. */
   get succeeded(): ReadonlySet<Success> {
     return this.#succeeded;
   }
 
   override start(): Promise<void> {
-    const { name, links, seed, folder, onShared } = this.#options;
-    this.forget();
+    const { name, links, seed, folder, onBroadcast } = this.#options;
+    this.clearReports();
     const options: ServiceOptions = {
       name,
       target: addressOf(links.map(({ calls }) => calls)),
@@ -61,32 +64,29 @@ export class ServiceProcess extends SiteProcess {
       args: [JSON.stringify(options)],
       env: this.clock.env,
       onMessage: (message) => {
-        const news = message as ServiceNews;
-        if (news.kind !== "report") {
-          onShared(news);
+        const serviceMessage = message as ServiceMessage;
+        if (serviceMessage.kind !== "report") {
+          onBroadcast(serviceMessage);
           return;
         }
-        this.#report = news;
-        this.carried = news.carried;
-        for (const success of news.succeeded) this.#succeeded.add(success);
+        this.#report = serviceMessage;
+        this.transportCounts = serviceMessage.transportCounts;
+        for (const success of serviceMessage.succeeded) this.#succeeded.add(success);
       },
     });
     this.run(child);
     return Promise.resolve();
   }
 
-  /** The time of its wall clock, as it reported last. */
   get wallMs(): number | undefined {
     return this.#report?.wallMs;
   }
 
-  /** Tells it what another service told. */
-  hear(shared: Shared): void {
-    this.order(shared);
+  relay(broadcast: Broadcast): void {
+    this.send(broadcast);
   }
 
-  /** Forgets what it has reported so far. */
-  forget(): void {
+  clearReports(): void {
     this.#report = undefined;
     this.#succeeded.clear();
   }

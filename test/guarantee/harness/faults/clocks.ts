@@ -4,26 +4,29 @@ import type { Redis } from "ioredis";
 
 import { pick } from "../../../kit/random/seeded-random.js";
 import { WallClock } from "../../../kit/time/wall-clock.js";
-import type { Site } from "../deployment/deployment.js";
+import type { SystemUnderTest } from "../deployment/deployment.js";
 import type { Fault } from "./fault.js";
 
 const HOUR_S = 3_600;
-/** The time within which a process notices its new time, in ms. */
-const NOTICED_MS = 2_000;
-const LASTS_MS = 2 * NOTICED_MS;
+/** The time within which a process sees a clock step. */
+const STEP_DELAY_MS = 2_000;
+const LASTS_MS = 2 * STEP_DELAY_MS;
 
-function impossible(): string | undefined {
+function skipReason(): string | undefined {
   return WallClock.canStep ? undefined : "libfaketime is not installed";
 }
 
-/** Clocks to step together, and the time that their owner reads there. */
-interface Owned {
+/** Clocks to step together, and a way to read the time that their process sees. */
+interface ClockTarget {
   readonly name: string;
   readonly clocks: readonly WallClock[];
   readonly wallMs: () => Promise<number | undefined> | number | undefined;
 }
 
-const OWNERS: readonly (readonly [string, (site: Site, random: () => number) => Owned])[] = [
+const TARGETS: readonly (readonly [
+  string,
+  (system: SystemUnderTest, random: () => number) => ClockTarget,
+])[] = [
   [
     "Redis",
     ({ redis, redisClocks }) => ({
@@ -55,22 +58,22 @@ async function readTime(redis: Redis): Promise<number> {
   return Number(seconds) * 1_000;
 }
 
-/** True if a clock is so many seconds off the true time, give or take half of that. */
+/** True if a clock is off by more than half of `seconds`, in the same direction. */
 function isOff(wallMs: number | undefined, seconds: number): boolean {
   return wallMs !== undefined && (wallMs - Date.now()) / 1_000 / seconds > 0.5;
 }
 
 /** A primary is killed, and the replica that takes over has a clock that is an hour behind. */
-const SLOW_SUCCESSOR: Fault = {
+const FAILOVER_TO_SLOW_CLOCK: Fault = {
   name: "a failover to a replica whose clock is behind",
   rows: "J-23",
   loses: "unreplicated",
-  impossible,
+  skipReason,
   begin: async ({ redis, redisClocks }) => {
     const { primary } = redis;
-    const hits = [{ name: "the primary of Redis", pid: primary.pid }];
+    const hits = [{ name: "the Redis primary", pid: primary.pid }];
     for (const clock of redisClocks) if (clock.env !== primary.env) clock.step(-HOUR_S);
-    await sleep(NOTICED_MS);
+    await sleep(STEP_DELAY_MS);
     await redis.failOver(() => Promise.resolve());
     redis.redirectEndpoint();
     return {
@@ -85,15 +88,15 @@ const SLOW_SUCCESSOR: Fault = {
 };
 
 /** Wall clocks that are stepped by an hour while their process runs. */
-const STEPPED = OWNERS.flatMap(([owner, clocksOf]) =>
+const CLOCK_STEPS = TARGETS.flatMap(([owner, clocksOf]) =>
   [-HOUR_S, HOUR_S].map((seconds): Fault => ({
     name: `the clock of ${owner} an hour ${seconds < 0 ? "behind" : "ahead"}`,
     rows: "F-24, J-22",
     lastsMs: LASTS_MS,
     expires: owner === "Redis" && seconds > 0,
-    impossible,
-    begin: (site, random) => {
-      const { name, clocks, wallMs } = clocksOf(site, random);
+    skipReason,
+    begin: (system, random) => {
+      const { name, clocks, wallMs } = clocksOf(system, random);
       for (const clock of clocks) clock.step(seconds);
       return {
         hits: [{ name }],
@@ -106,5 +109,4 @@ const STEPPED = OWNERS.flatMap(([owner, clocksOf]) =>
   })),
 );
 
-/** Wall clocks that are wrong. */
-export const CLOCK_FAULTS: readonly Fault[] = [...STEPPED, SLOW_SUCCESSOR];
+export const CLOCK_FAULTS: readonly Fault[] = [...CLOCK_STEPS, FAILOVER_TO_SLOW_CLOCK];

@@ -4,14 +4,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Child, startProcess } from "../../../kit/process/child.js";
 import type { RedisServer } from "../../../kit/redis/start-redis.js";
-import type { Site } from "../deployment/deployment.js";
-import { type Begun, type Fault, lackOf } from "./fault.js";
+import type { SystemUnderTest } from "../deployment/deployment.js";
+import { type ActiveFault, type Fault, missingProgram } from "./fault.js";
 
-/** The time until a setting holds, or until a process is traced, in ms. */
+/** The time for a setting to take effect, or for strace to attach. */
 const SETTLED_MS = 500;
 
-/** The end of the append-only file of a Redis, which it writes to. */
-function openFile({ folder }: RedisServer): string {
+/** The part of the append-only file that Redis currently writes to. */
+function activeAofFile({ folder }: RedisServer): string {
   const files = join(folder, "appendonlydir");
   const written = readdirSync(files).filter((name) => name.includes(".incr."));
   return join(
@@ -20,18 +20,18 @@ function openFile({ folder }: RedisServer): string {
   );
 }
 
-/** Traces what a Redis does to the end of its append-only file. */
+/** Traces Redis's system calls on that file. */
 function trace(server: RedisServer, options: readonly string[]): Child {
-  const of = ["-f", "-p", String(server.pid), "-P", openFile(server)];
-  return startProcess("strace", [...of, ...options]);
+  const targetArgs = ["-f", "-p", String(server.pid), "-P", activeAofFile(server)];
+  return startProcess("strace", [...targetArgs, ...options]);
 }
 
-/** Has a system call on the file fail from now on. The primary is started again if it ends of that. */
-function failCalls({ redis }: Site, call: string, error: string): Begun {
+/** Makes a system call on the append-only file fail. Restarts the primary if it exits. */
+function failCalls({ redis }: SystemUnderTest, call: string, error: string): ActiveFault {
   const { primary } = redis;
   const hits = [{ name: "the disk of Redis", pid: primary.pid }];
-  const fail = ["-e", `trace=${call}`, "-e", `inject=${call}:error=${error}`];
-  const tracer = trace(primary, ["-o", "/dev/null", ...fail]);
+  const injectArgs = ["-e", `trace=${call}`, "-e", `inject=${call}:error=${error}`];
+  const tracer = trace(primary, ["-o", "/dev/null", ...injectArgs]);
   return {
     hits,
     hasHit: async () =>
@@ -44,13 +44,10 @@ function failCalls({ redis }: Site, call: string, error: string): Begun {
   };
 }
 
-/**
- * Kills the primary and takes from its file what it had not synced, which is what a loss of power
- * takes in the worst case.
- */
-async function losePower({ redis }: Site): Promise<Begun> {
+/** Kills the primary and truncates its file to the last sync: the worst case of a power loss. */
+async function losePower({ redis }: SystemUnderTest): Promise<ActiveFault> {
   const { primary } = redis;
-  const hits = [{ name: "the primary of Redis", pid: primary.pid }];
+  const hits = [{ name: "the Redis primary", pid: primary.pid }];
   const log = `${primary.folder}-calls`;
   const tracer = trace(primary, ["-o", log, "-e", "trace=write,fdatasync"]);
   await sleep(SETTLED_MS);
@@ -60,7 +57,7 @@ async function losePower({ redis }: Site): Promise<Begun> {
   rmSync(log);
   const unsynced = calls.slice(calls.lastIndexOf("fdatasync("));
   const written = [...unsynced.matchAll(/ write\(.* = (\d+)$/gm)].map(([, bytes]) => Number(bytes));
-  const file = openFile(primary);
+  const file = activeAofFile(primary);
   truncateSync(file, statSync(file).size - written.reduce((sum, bytes) => sum + bytes, 0));
   return {
     hits,
@@ -71,37 +68,36 @@ async function losePower({ redis }: Site): Promise<Begun> {
   };
 }
 
-async function setFsync({ redis }: Site, when: "always" | "everysec"): Promise<void> {
+async function setFsync({ redis }: SystemUnderTest, when: "always" | "everysec"): Promise<void> {
   await redis.admin.config("SET", "appendfsync", when);
   await sleep(SETTLED_MS);
 }
 
-const OF_THE_DISK: readonly Fault[] = [
+const STRACE_FAULTS: readonly Fault[] = [
   {
     name: "the disk of Redis full",
     rows: "J-18",
-    begin: (site) => failCalls(site, "write", "ENOSPC"),
+    begin: (system) => failCalls(system, "write", "ENOSPC"),
   },
   {
     name: "the disk of Redis broken",
     rows: "J-19",
-    begin: async (site) => {
-      await setFsync(site, "always");
-      return failCalls(site, "fdatasync", "EIO");
+    begin: async (system) => {
+      await setFsync(system, "always");
+      return failCalls(system, "fdatasync", "EIO");
     },
   },
   {
     name: "the power of Redis lost",
     rows: "J-20",
-    begin: async (site) => {
-      await setFsync(site, "always");
-      return await losePower(site);
+    begin: async (system) => {
+      await setFsync(system, "always");
+      return await losePower(system);
     },
   },
 ];
 
-/** Faults of the disk that Redis writes to. */
-export const DISK_FAULTS: readonly Fault[] = OF_THE_DISK.map((fault) => ({
+export const DISK_FAULTS: readonly Fault[] = STRACE_FAULTS.map((fault) => ({
   ...fault,
-  impossible: () => lackOf("strace"),
+  skipReason: () => missingProgram("strace"),
 }));

@@ -4,25 +4,24 @@ import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import type { AuthorityInstance } from "../deployment/authority-instance.js";
 
 /*
- * Proofs that a fault has hit: without one a run is as green as if the fault had not been there.
+ * Checks that a fault took effect. Without them, a fault that does nothing would pass.
  */
 
-/** Tells if a process stands still. */
 export function isStopped(pid: number): boolean {
   return /^\d+ \(.*\) T /.test(readFileSync(`/proc/${String(pid)}/stat`, "utf8"));
 }
 
-/** Returns a function that tells if links have hindered anything since now. */
-export function hinders(links: readonly TcpProxy[]): () => boolean {
-  const before = links.map(({ faultCount: hindered }) => hindered);
-  return () => links.some(({ faultCount: hindered }, at) => hindered > (before[at] ?? 0));
+/** Returns a function that reports whether the proxies have disturbed traffic since this call. */
+export function trackProxyFaults(links: readonly TcpProxy[]): () => boolean {
+  const before = links.map(({ faultCount }) => faultCount);
+  return () => links.some(({ faultCount }, index) => faultCount > (before[index] ?? 0));
 }
 
 /**
- * Returns a function that tells if Redis has lost revocations since now that a replica of the
- * authority knew of, as its metrics say.
+ * Returns a function that reports whether an authority instance has detected lost revocations since
+ * this call.
  */
-export async function loses(
+export async function trackLostEvents(
   authorities: readonly AuthorityInstance[],
 ): Promise<() => Promise<boolean>> {
   async function count(): Promise<readonly number[]> {
@@ -31,5 +30,5 @@ export async function loses(
     );
   }
   const before = await count();
-  return async () => (await count()).some((lost, at) => lost > (before[at] ?? 0));
+  return async () => (await count()).some((lost, index) => lost > (before[index] ?? 0));
 }

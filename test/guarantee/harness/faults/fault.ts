@@ -1,66 +1,66 @@
 import { spawnSync } from "node:child_process";
 
-import type { Site } from "../deployment/deployment.js";
+import type { SystemUnderTest } from "../deployment/deployment.js";
 
-/** A process or link that a fault hit. A link is named by the end that it leaves. */
-interface Hit {
+/** A process or link that a fault affects. A link is named after its client. */
+interface FaultTarget {
   readonly name: string;
-  /** The process; undefined for a link. */
+  /** Undefined for a link. */
   readonly pid?: number;
 }
 
-/** A fault that has begun. */
-export interface Begun {
-  readonly hits: readonly Hit[];
+export interface ActiveFault {
+  readonly hits: readonly FaultTarget[];
   /**
-   * Tells if the world went wrong as the fault's name says. It is asked before the end, and if it was
-   * not so yet, again once all is well.
+   * Reports whether the fault took effect. It is called before `end` and, if it returned false,
+   * again after recovery.
    */
   readonly hasHit: () => Promise<boolean> | boolean;
-  /** Ends the fault. What it broke may still take its time to come back. */
+  /** Ends the fault without waiting for the system to recover. */
   readonly end: () => Promise<void> | void;
 }
 
-/** A way in which the world goes wrong. */
 export interface Fault {
   readonly name: string;
   /** Its rows in docs/internals/faults.md. */
   readonly rows: string;
-  /** The time for which it lasts, in ms. @default 2 L */
+  /** @default 2 L */
   readonly lastsMs?: number;
   /**
-   * The data that Redis may lack afterwards: the `unreplicated`, the latest `writes`, or all
-   * `sessions`. The authority says revocations again where it knew of them.
+   * The data that Redis may lack afterwards: `unreplicated` writes, the latest `writes`, or all
+   * `sessions`. The authority replays the revocations that it knew of.
    */
   readonly loses?: "unreplicated" | "writes" | "sessions";
-  /** True if sessions may expire early by it. */
+  /** True if the fault may make sessions expire early. */
   readonly expires?: boolean;
-  /** True if no replica of the authority runs for a while, which would carry the partitions' time on. */
+  /**
+   * True if all authority instances are down for a while, so that none advances the store's time.
+   */
   readonly stopsTime?: boolean;
-  /** The reason for which this machine cannot have it; undefined if it can. */
-  readonly impossible?: () => string | undefined;
-  begin(site: Site, random: () => number): Promise<Begun> | Begun;
+  /** Returns a reason if this machine cannot inject the fault. */
+  readonly skipReason?: () => string | undefined;
+  begin(system: SystemUnderTest, random: () => number): Promise<ActiveFault> | ActiveFault;
 }
 
-/** The reason for which a fault cannot be had that needs a program; undefined if it is there. */
-export function lackOf(program: string): string | undefined {
+/** Returns a skip reason if `program` is not installed. */
+export function missingProgram(program: string): string | undefined {
   const { status } = spawnSync(program, ["--version"]);
   return status === 0 ? undefined : `${program} is not installed`;
 }
 
-/** One fault of a run, from its beginning to the next one's. Instants of the machine's clock, in ms. */
+/** One injected fault, up to the start of the next. Times are on the monotonic clock. */
 export interface Episode {
   readonly fault: Fault;
-  readonly hits: readonly Hit[];
-  /** There was proof that the world went wrong as the fault says. */
+  readonly hits: readonly FaultTarget[];
+  /** True if there was evidence that the fault took effect. */
   readonly hasHit: boolean;
   readonly beganMs: number;
   readonly endedMs: number;
-  /** Every service's memory may be trusted again, and every kind of call succeeds. */
+  /** When the system had recovered: every cache was fresh and every kind of call had succeeded. */
   readonly wellMs: number;
 }
 
-/** Finds the fault in whose time an instant lies; undefined before the first. */
+/** Returns undefined for a time before the first fault. */
 export function episodeAt(episodes: readonly Episode[], atMs: number): Episode | undefined {
   return episodes.findLast(({ beganMs }) => beganMs <= atMs);
 }

@@ -8,7 +8,6 @@ import { REDIS_FAULTS } from "./redis.js";
 import { RESOURCE_FAULTS } from "./resources.js";
 import { VALIDATION_STREAM_FAULTS } from "./validation-streams.js";
 
-/** Every fault that the harness knows. */
 export const ALL_FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
   ...NETWORK_FAULTS,

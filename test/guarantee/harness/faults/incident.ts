@@ -3,19 +3,23 @@ import { credentials } from "@grpc/grpc-js";
 
 import { pick } from "../../../kit/random/seeded-random.js";
 import { eventually } from "../../../kit/time/eventually.js";
-import { L_MS, type Site } from "../deployment/deployment.js";
+import { L_MS, type SystemUnderTest } from "../deployment/deployment.js";
 import type { Fault } from "./fault.js";
 
 /** Longer than the fault lasts. */
 const LASTS_S = 60;
 
-type Measures = Partial<Pick<SetIncidentModeRequest, "maxStaleness" | "stopCaching">>;
+type IncidentSettings = Partial<Pick<SetIncidentModeRequest, "maxStaleness" | "stopCaching">>;
 
-/** Sets the measures of an incident for so many seconds; for none it ends. True once it is set. */
-async function setIncident(port: number, seconds: number, measures: Measures = {}): Promise<true> {
+/** Sets incident mode for `seconds`; 0 ends it. Returns true for `eventually`. */
+async function setIncident(
+  port: number,
+  seconds: number,
+  settings: IncidentSettings = {},
+): Promise<true> {
   const admin = new AdminServiceClient(`127.0.0.1:${String(port)}`, credentials.createInsecure());
   const lasts = { seconds: BigInt(seconds), nanos: 0 };
-  const request = { ...SetIncidentModeRequest.create({ lasts }), ...measures };
+  const request = { ...SetIncidentModeRequest.create({ lasts }), ...settings };
   await new Promise<void>((resolve, reject) => {
     admin.setIncidentMode(request, (error) => {
       if (error === null) resolve();
@@ -26,17 +30,17 @@ async function setIncident(port: number, seconds: number, measures: Measures = {
   return true;
 }
 
-/** A measure that an operator takes and ends again while all goes on. */
-function measure(name: string, measures: Measures): Fault {
+/** An operator turns incident mode on and off under load. */
+function incidentFault(name: string, settings: IncidentSettings): Fault {
   return {
     name,
     rows: "F-27",
-    begin: async ({ authorities }: Site, random) => {
+    begin: async ({ authorities }: SystemUnderTest, random) => {
       const { name: hit, port } = pick(random, authorities);
-      await eventually(async () => await setIncident(port, LASTS_S, measures));
+      await eventually(async () => await setIncident(port, LASTS_S, settings));
       return {
         hits: [{ name: hit }],
-        // The authority has answered that it holds.
+        // The authority has acknowledged the change.
         hasHit: () => true,
         end: async () => {
           await eventually(async () => await setIncident(port, 0));
@@ -46,10 +50,9 @@ function measure(name: string, measures: Measures): Fault {
   };
 }
 
-/** The measures of operators in an incident. */
 export const INCIDENT_FAULTS: readonly Fault[] = [
-  measure("the bound halved, and raised again", {
+  incidentFault("the bound halved, and raised again", {
     maxStaleness: { seconds: 0n, nanos: (L_MS / 2) * 1e6 },
   }),
-  measure("caching stopped, and allowed again", { stopCaching: true }),
+  incidentFault("caching stopped, and allowed again", { stopCaching: true }),
 ];

@@ -2,15 +2,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { TcpProxy } from "../../../kit/network/tcp-proxy.js";
 import { pick, shuffled } from "../../../kit/random/seeded-random.js";
-import type { Site } from "../deployment/deployment.js";
-import { hinders } from "./effects.js";
-import type { Begun, Fault } from "./fault.js";
+import type { SystemUnderTest } from "../deployment/deployment.js";
+import { trackProxyFaults } from "./effects.js";
+import type { ActiveFault, Fault } from "./fault.js";
 
-/** The longest time between two links that are stopped or restored, in ms. */
-const SWIZZLE_MS = 200;
+const STAGGER_MAX_MS = 200;
 
-/** The ways in which a network treats one link. */
-const WEATHERS: readonly {
+const NETWORK_MODES: readonly {
   readonly name: string;
   readonly rows: string;
   readonly begin: (link: TcpProxy) => void;
@@ -67,54 +65,54 @@ const WEATHERS: readonly {
 ];
 
 /** The links that break together. */
-const PLACES: readonly {
+const LINK_GROUPS: readonly {
   readonly name: string;
   readonly links: (
-    site: Site,
+    system: SystemUnderTest,
     random: () => number,
   ) => { name: string; links: readonly TcpProxy[] };
 }[] = [
   {
     name: "a service's way to the authority",
-    links: (site, random) => {
-      const { name, links } = pick(random, site.services);
+    links: (system, random) => {
+      const { name, links } = pick(random, system.services);
       return { name, links: links.flatMap(({ calls, stream }) => [calls, stream]) };
     },
   },
   {
     name: "the streams of a service",
-    links: (site, random) => {
-      const { name, links } = pick(random, site.services);
+    links: (system, random) => {
+      const { name, links } = pick(random, system.services);
       return { name: `${name}, streams`, links: links.map(({ stream }) => stream) };
     },
   },
   {
     name: "the calls of a service",
-    links: (site, random) => {
-      const { name, links } = pick(random, site.services);
+    links: (system, random) => {
+      const { name, links } = pick(random, system.services);
       return { name: `${name}, calls`, links: links.map(({ calls }) => calls) };
     },
   },
   {
     name: "an authority's way to Redis",
-    links: (site, random) => {
-      const { name, redisLink } = pick(random, site.authorities);
+    links: (system, random) => {
+      const { name, redisLink } = pick(random, system.authorities);
       return { name, links: [redisLink] };
     },
   },
 ];
 
-/** Stalls links one after the other, and lets them go on in another order. */
-const SWIZZLED: Fault = {
+/** Stalls links one by one, and restores them in another order. */
+const STAGGERED_STALLS: Fault = {
   name: "links stopped one by one, and restored in another order",
   rows: "J-34",
   begin: async ({ callerLinks, authorities }, random) => {
     const links = [...callerLinks, ...authorities.map(({ redisLink }) => redisLink)];
     const some = shuffled(random, links).slice(0, links.length / 2);
-    const hasHit = hinders(some);
+    const hasHit = trackProxyFaults(some);
     for (const link of some) {
       link.stall("both");
-      await sleep(SWIZZLE_MS * random());
+      await sleep(STAGGER_MAX_MS * random());
     }
     return {
       hits: [{ name: `${some.length} of ${links.length} links` }],
@@ -122,29 +120,28 @@ const SWIZZLED: Fault = {
       end: async () => {
         for (const link of shuffled(random, some)) {
           link.heal();
-          await sleep(SWIZZLE_MS * random());
+          await sleep(STAGGER_MAX_MS * random());
         }
       },
     };
   },
 };
 
-/** False for a stream on the way there: its client says nothing that could be stalled. */
-function canHinder(place: string, weather: string): boolean {
-  return place !== "the streams of a service" || weather !== "stalled on the way there";
+/** A revocation stream's client sends nothing, so that direction cannot be stalled. */
+function canDisturb(group: string, mode: string): boolean {
+  return group !== "the streams of a service" || mode !== "stalled on the way there";
 }
 
-/** Every way in which a network breaks, at every place. */
 export const NETWORK_FAULTS: readonly Fault[] = [
-  SWIZZLED,
-  ...PLACES.flatMap((place) =>
-    WEATHERS.filter((weather) => canHinder(place.name, weather.name)).map((weather) => ({
-      name: `${place.name} ${weather.name}`,
-      rows: weather.rows,
-      begin: (site: Site, random: () => number): Begun => {
-        const { name, links } = place.links(site, random);
-        const hasHit = hinders(links);
-        for (const link of links) weather.begin(link);
+  STAGGERED_STALLS,
+  ...LINK_GROUPS.flatMap((group) =>
+    NETWORK_MODES.filter((mode) => canDisturb(group.name, mode.name)).map((mode) => ({
+      name: `${group.name} ${mode.name}`,
+      rows: mode.rows,
+      begin: (system: SystemUnderTest, random: () => number): ActiveFault => {
+        const { name, links } = group.links(system, random);
+        const hasHit = trackProxyFaults(links);
+        for (const link of links) mode.begin(link);
         return {
           hits: [{ name }],
           hasHit,

@@ -1,11 +1,10 @@
 import type { Child } from "../../../kit/process/child.js";
 import { pick } from "../../../kit/random/seeded-random.js";
-import type { SiteProcess } from "../deployment/restartable-process.js";
+import type { RestartableProcess } from "../deployment/restartable-process.js";
 import { isStopped } from "./effects.js";
-import type { Begun, Fault } from "./fault.js";
+import type { ActiveFault, Fault } from "./fault.js";
 
-/** Stops a process (SIGSTOP) and lets it go on. */
-function freeze(name: string, { pid }: Child): Begun {
+function freeze(name: string, { pid }: Child): ActiveFault {
   process.kill(pid, "SIGSTOP");
   return {
     hits: [{ name, pid }],
@@ -16,8 +15,7 @@ function freeze(name: string, { pid }: Child): Begun {
   };
 }
 
-/** Kills a process (`kill -9`) and starts it again. */
-async function kill(process: SiteProcess): Promise<Begun> {
+async function kill(process: RestartableProcess): Promise<ActiveFault> {
   const { name, child } = process;
   await child.kill();
   return {
@@ -29,32 +27,31 @@ async function kill(process: SiteProcess): Promise<Begun> {
   };
 }
 
-/** Processes that stand still or die. */
 export const PROCESS_FAULTS = [
   {
     name: "a service frozen",
     rows: "F-03, J-03",
-    begin: (site, random) => {
-      const { name, child } = pick(random, site.services);
+    begin: (system, random) => {
+      const { name, child } = pick(random, system.services);
       return freeze(name, child);
     },
   },
   {
     name: "a service killed",
     rows: "R9",
-    begin: async (site, random) => await kill(pick(random, site.services)),
+    begin: async (system, random) => await kill(pick(random, system.services)),
   },
   {
     name: "an authority frozen",
     rows: "F-02, J-02",
-    begin: (site, random) => {
-      const { name, child } = pick(random, site.authorities);
+    begin: (system, random) => {
+      const { name, child } = pick(random, system.authorities);
       return freeze(name, child);
     },
   },
   {
     name: "an authority killed",
     rows: "F-01, J-01",
-    begin: async (site, random) => await kill(pick(random, site.authorities)),
+    begin: async (system, random) => await kill(pick(random, system.authorities)),
   },
 ] satisfies readonly Fault[];

@@ -7,52 +7,51 @@ import { HASH_TAGS } from "#server/store/redis/scripts/keys.js";
 import { pick } from "../../../kit/random/seeded-random.js";
 import type { RedisServer } from "../../../kit/redis/start-redis.js";
 import { eventually } from "../../../kit/time/eventually.js";
-import { L_MS, MAX_LAG_MS, type Site } from "../deployment/deployment.js";
-import { isStopped, loses } from "./effects.js";
-import type { Begun, Fault } from "./fault.js";
+import { L_MS, MAX_LAG_MS, type SystemUnderTest } from "../deployment/deployment.js";
+import { isStopped, trackLostEvents } from "./effects.js";
+import type { ActiveFault, Fault } from "./fault.js";
 
-/** The time between two blows of a fault that strikes again and again, in ms. */
-const STRIKE_MS = 100;
-/** The time for which a setting holds before it is put to the test, in ms. */
+const REPEAT_MS = 100;
+/** The time for a setting to take effect. */
 const SETTLED_MS = 500;
 /** The age of the data that is restored, in ms. */
-const OLDER_MS = 1_500;
-/** The latest writes that the next primary lacks, in ms: enough that sessions end meanwhile. */
+const BACKUP_AGE_MS = 1_500;
+/** The new primary's replication lag. It is long enough to include some revocations. */
 const LAG_MS = 1_000;
-/** The part of its memory from which on Redis takes no new session. */
-const FULL_PART = 0.85;
+/** The fraction of `maxmemory` at which the store rejects new sessions. */
+const FULL_FRACTION = 0.85;
 
-function hitPrimary({ redis }: Site): Begun["hits"] {
-  return [{ name: "the primary of Redis", pid: redis.primary.pid }];
+function hitPrimary({ redis }: SystemUnderTest): ActiveFault["hits"] {
+  return [{ name: "the Redis primary", pid: redis.primary.pid }];
 }
 
-/** Sends commands to the primary again and again until the fault ends. One that hit nothing answers 0. */
-function strike(site: Site, blow: () => Promise<unknown>): Begun {
-  const over = new AbortController();
-  let blows = 0;
-  const striking = (async () => {
-    while (!over.signal.aborted) {
-      if ((await blow()) !== 0) blows += 1;
-      await sleep(STRIKE_MS);
+/** Repeats a command until the fault ends. A reply of 0 means that it had no effect. */
+function repeatCommand(system: SystemUnderTest, send: () => Promise<unknown>): ActiveFault {
+  const stop = new AbortController();
+  let effectiveCount = 0;
+  const loop = (async () => {
+    while (!stop.signal.aborted) {
+      if ((await send()) !== 0) effectiveCount += 1;
+      await sleep(REPEAT_MS);
     }
   })();
   return {
-    hits: hitPrimary(site),
-    hasHit: () => blows > 1,
+    hits: hitPrimary(system),
+    hasHit: () => effectiveCount > 1,
     end: async () => {
-      over.abort();
-      await striking;
+      stop.abort();
+      await loop;
     },
   };
 }
 
-/** Kills the primary, which comes back when the fault ends, with whatever `change` left of its files. */
+/** Kills the primary, lets `change` alter its files, and restarts it when the fault ends. */
 async function killPrimary(
-  site: Site,
+  system: SystemUnderTest,
   change: (server: RedisServer) => void = () => undefined,
-): Promise<Begun> {
-  const hits = hitPrimary(site);
-  const { primary } = site.redis;
+): Promise<ActiveFault> {
+  const hits = hitPrimary(system);
+  const { primary } = system.redis;
   await primary.kill();
   change(primary);
   return {
@@ -64,20 +63,20 @@ async function killPrimary(
   };
 }
 
-/** The same, where Redis then lacks revocations that the authority knows of. */
+/** Like `killPrimary`, but takes effect only if the authority detects lost revocations. */
 async function killAndLose(
-  site: Site,
+  system: SystemUnderTest,
   change: (server: RedisServer) => void = () => undefined,
-): Promise<Begun> {
-  const hasHit = await loses(site.authorities);
-  return { ...(await killPrimary(site, change)), hasHit };
+): Promise<ActiveFault> {
+  const hasHit = await trackLostEvents(system.authorities);
+  return { ...(await killPrimary(system, change)), hasHit };
 }
 
 /**
- * Starts the primary from its snapshot, as an operator does: without the append-only file, which it
- * then writes anew.
+ * Restores the primary from its snapshot as an operator would: starts it without the append-only
+ * file, and then rewrites that file.
  */
-async function startFromSnapshot({ redis: { primary, admin } }: Site): Promise<void> {
+async function startFromSnapshot({ redis: { primary, admin } }: SystemUnderTest): Promise<void> {
   await primary.start({ appendonly: "no" });
   await admin.config("SET", "appendonly", "yes");
   await eventually(async () => {
@@ -88,16 +87,15 @@ async function startFromSnapshot({ redis: { primary, admin } }: Site): Promise<v
   });
 }
 
-/** Redis dies, loses, stalls or is meddled with. */
 export const REDIS_FAULTS = [
   {
     name: "Redis frozen",
     rows: "J-08, J-25",
-    begin: (site) => {
-      const { primary } = site.redis;
+    begin: (system) => {
+      const { primary } = system.redis;
       primary.pause();
       return {
-        hits: hitPrimary(site),
+        hits: hitPrimary(system),
         hasHit: () => isStopped(primary.pid),
         end: () => {
           primary.resume();
@@ -108,30 +106,30 @@ export const REDIS_FAULTS = [
   {
     name: "Redis killed, and back with its file",
     rows: "F-18, J-05",
-    // With `appendfsync everysec` the file lacks what a busy disk had not taken.
+    // With `appendfsync everysec`, a busy disk may not have the latest writes.
     loses: "writes",
-    begin: async (site) => await killPrimary(site),
+    begin: async (system) => await killPrimary(system),
   },
   {
     name: "Redis killed that waits for its disk",
     rows: "F-18, J-05",
-    begin: async (site) => {
-      await site.redis.admin.config("SET", "appendfsync", "always");
+    begin: async (system) => {
+      await system.redis.admin.config("SET", "appendfsync", "always");
       await sleep(SETTLED_MS);
-      return await killPrimary(site);
+      return await killPrimary(system);
     },
   },
   {
     name: "Redis killed, and back with a snapshot of before",
     rows: "F-18, F-23",
     loses: "writes",
-    begin: async (site) => {
-      await site.redis.admin.save();
-      await sleep(OLDER_MS);
+    begin: async (system) => {
+      await system.redis.admin.save();
+      await sleep(BACKUP_AGE_MS);
       return {
-        ...(await killAndLose(site)),
+        ...(await killAndLose(system)),
         end: async () => {
-          await startFromSnapshot(site);
+          await startFromSnapshot(system);
         },
       };
     },
@@ -140,12 +138,12 @@ export const REDIS_FAULTS = [
     name: "Redis killed, and back with an older file",
     rows: "F-23",
     loses: "writes",
-    begin: async (site) => {
-      const { folder } = site.redis.primary;
+    begin: async (system) => {
+      const { folder } = system.redis.primary;
       const older = `${folder}-older`;
       cpSync(folder, older, { recursive: true });
-      await sleep(OLDER_MS);
-      return await killAndLose(site, () => {
+      await sleep(BACKUP_AGE_MS);
+      return await killAndLose(system, () => {
         rmSync(folder, { recursive: true });
         cpSync(older, folder, { recursive: true });
         rmSync(older, { recursive: true });
@@ -156,8 +154,8 @@ export const REDIS_FAULTS = [
     name: "Redis killed, and back empty",
     rows: "F-18",
     loses: "sessions",
-    begin: async (site) =>
-      await killAndLose(site, ({ folder }) => {
+    begin: async (system) =>
+      await killAndLose(system, ({ folder }) => {
         rmSync(folder, { recursive: true });
         mkdirSync(folder);
       }),
@@ -166,28 +164,28 @@ export const REDIS_FAULTS = [
     name: "everything flushed",
     rows: "F-23",
     loses: "sessions",
-    begin: async (site) => {
-      const hasHit = await loses(site.authorities);
-      await site.redis.admin.flushall();
-      return { hits: hitPrimary(site), hasHit, end: () => undefined };
+    begin: async (system) => {
+      const hasHit = await trackLostEvents(system.authorities);
+      await system.redis.admin.flushall();
+      return { hits: hitPrimary(system), hasHit, end: () => undefined };
     },
   },
   {
     name: "a failover to a replica that lags",
     rows: "F-19, J-06, J-07",
     loses: "unreplicated",
-    begin: async (site) => {
-      const hits = hitPrimary(site);
-      const hasHit = await loses(site.authorities);
-      await site.redis.failOverLosingWrites(async () => {
+    begin: async (system) => {
+      const hits = hitPrimary(system);
+      const hasHit = await trackLostEvents(system.authorities);
+      await system.redis.failOverLosingWrites(async () => {
         await sleep(LAG_MS);
       });
       return {
         hits,
         hasHit,
         end: async () => {
-          site.redis.redirectEndpoint();
-          await site.redis.restartOldPrimary();
+          system.redis.redirectEndpoint();
+          await system.redis.restartOldPrimary();
         },
       };
     },
@@ -197,15 +195,15 @@ export const REDIS_FAULTS = [
     rows: "F-19, J-07",
     loses: "unreplicated",
     lastsMs: MAX_LAG_MS + 4 * L_MS,
-    begin: async (site, random) => {
-      const hits = hitPrimary(site);
-      const hasHit = await loses(site.authorities);
-      const { redis } = site;
+    begin: async (system, random) => {
+      const hits = hitPrimary(system);
+      const hasHit = await trackLostEvents(system.authorities);
+      const { redis } = system;
       const { admin, primary } = redis;
-      const { redisLink } = pick(random, site.authorities);
-      // For so long it takes its replicas for slow.
+      const { redisLink } = pick(random, system.authorities);
+      // Until MAX_LAG_MS has passed, the old primary assumes that its replicas are only slow.
       await admin.config("SET", "min-replicas-to-write", 0);
-      const silenced = sleep(MAX_LAG_MS).then(
+      const writesRefused = sleep(MAX_LAG_MS).then(
         async () => await admin.config("SET", "min-replicas-to-write", 1),
       );
       await redis.promoteReplica();
@@ -214,7 +212,7 @@ export const REDIS_FAULTS = [
         hits,
         hasHit,
         end: async () => {
-          await silenced;
+          await writesRefused;
           redis.redirectEndpoint();
           redisLink.redirect(Number(new URL(redis.url).port));
           await redis.demoteOldPrimary();
@@ -230,7 +228,7 @@ export const REDIS_FAULTS = [
       const { replicas } = redis;
       for (const replica of replicas) replica.pause();
       return {
-        hits: replicas.map(({ pid }) => ({ name: "a replica of Redis", pid })),
+        hits: replicas.map(({ pid }) => ({ name: "a Redis replica", pid })),
         hasHit: () => replicas.every(({ pid }) => isStopped(pid)),
         end: () => {
           for (const replica of replicas) replica.resume();
@@ -241,22 +239,23 @@ export const REDIS_FAULTS = [
   {
     name: "connections to Redis killed again and again",
     rows: "F-22",
-    begin: (site) =>
-      strike(
-        site,
+    begin: (system) =>
+      repeatCommand(
+        system,
         async () =>
-          await site.redis.admin.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"),
+          await system.redis.admin.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"),
       ),
   },
   {
     name: "scripts flushed again and again",
     rows: "J-24",
-    begin: (site) => strike(site, async () => await site.redis.admin.script("FLUSH")),
+    begin: (system) => repeatCommand(system, async () => await system.redis.admin.script("FLUSH")),
   },
   {
     name: "Redis slow",
     rows: "J-25",
-    begin: (site) => strike(site, async () => await site.redis.admin.client("PAUSE", 60, "ALL")),
+    begin: (system) =>
+      repeatCommand(system, async () => await system.redis.admin.client("PAUSE", 60, "ALL")),
   },
   {
     name: "the log trimmed while a service is cut off",
@@ -267,7 +266,7 @@ export const REDIS_FAULTS = [
       const links = service.links.flatMap(({ calls, stream }) => [calls, stream]);
       for (const link of links) link.cut();
       await sleep(2 * L_MS);
-      // An authority that has followed the log would tell it from memory.
+      // Restart the instances, which would otherwise serve the trimmed events from their buffers.
       const hits = authorities.map(({ name, child: { pid } }) => ({ name, pid }));
       await Promise.all(authorities.map(async ({ child }) => await child.kill()));
       for (const tag of HASH_TAGS.slice(0, PARTITION_COUNT)) {
@@ -295,18 +294,18 @@ export const REDIS_FAULTS = [
   {
     name: "Redis at its memory limit",
     rows: "J-21",
-    begin: async (site) => {
-      const [, used] = /used_memory:(\d+)/.exec(await site.redis.admin.info("memory")) ?? [];
-      await site.redis.admin.config("SET", "maxmemory", Number(used));
+    begin: async (system) => {
+      const [, used] = /used_memory:(\d+)/.exec(await system.redis.admin.info("memory")) ?? [];
+      await system.redis.admin.config("SET", "maxmemory", Number(used));
       return {
-        hits: hitPrimary(site),
+        hits: hitPrimary(system),
         hasHit: async () => {
-          const memory = await site.redis.admin.info("memory");
+          const memory = await system.redis.admin.info("memory");
           const [, usedNow] = /used_memory:(\d+)/.exec(memory) ?? [];
-          return Number(usedNow) > FULL_PART * Number(used);
+          return Number(usedNow) > FULL_FRACTION * Number(used);
         },
         end: async () => {
-          await site.redis.admin.config("SET", "maxmemory", 0);
+          await system.redis.admin.config("SET", "maxmemory", 0);
         },
       };
     },

@@ -4,90 +4,86 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Child } from "../../../kit/process/child.js";
 import { pick } from "../../../kit/random/seeded-random.js";
-import { type Begun, type Fault, lackOf } from "./fault.js";
+import { type ActiveFault, type Fault, missingProgram } from "./fault.js";
 
-/** Of each span of time a starved process runs the first part and stands still for the rest, in ms. */
-const RUNS_MS = 15;
-const STANDS_MS = 85;
+/** A starved process alternates between running and being paused. */
+const RUN_MS = 15;
+const PAUSE_MS = 85;
 
-/** The time between two looks at the files of a process, in ms. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
-/** Lets a process run for a fraction of the time. */
-function starve(name: string, { pid }: Child): Begun {
-  const over = new AbortController();
-  let stands = 0;
+function starve(name: string, { pid }: Child): ActiveFault {
+  const stop = new AbortController();
+  let pauses = 0;
   const starving = (async () => {
-    while (!over.signal.aborted) {
+    while (!stop.signal.aborted) {
       process.kill(pid, "SIGSTOP");
-      stands += 1;
-      await sleep(STANDS_MS);
+      pauses += 1;
+      await sleep(PAUSE_MS);
       process.kill(pid, "SIGCONT");
-      await sleep(RUNS_MS);
+      await sleep(RUN_MS);
     }
   })();
   return {
     hits: [{ name, pid }],
-    hasHit: () => stands > 1,
+    hasHit: () => pauses > 1,
     end: async () => {
-      over.abort();
+      stop.abort();
       await starving;
     },
   };
 }
 
-/** The numbers of the files that a process has open. */
 function openFiles({ pid }: Child): readonly number[] {
   return readdirSync(`/proc/${String(pid)}/fd`).map(Number);
 }
 
-/** Sets the most files that a process may have open, and returns what it was. */
-function limitFiles({ pid }: Child, most: number | undefined): void {
-  const limit = most === undefined ? "1048576" : `${String(most)}:1048576`;
+/** Sets a process's file descriptor limit; undefined lifts it. */
+function limitFiles({ pid }: Child, maxFiles: number | undefined): void {
+  const limit = maxFiles === undefined ? "1048576" : `${String(maxFiles)}:1048576`;
   spawnSync("prlimit", ["--pid", String(pid), `--nofile=${limit}`]);
 }
 
-/** Processes that run out of time or files. */
 export const RESOURCE_FAULTS = [
   {
     name: "an authority without CPU",
     rows: "J-26",
-    begin: (site, random) => {
-      const { name, child } = pick(random, site.authorities);
+    begin: (system, random) => {
+      const { name, child } = pick(random, system.authorities);
       return starve(name, child);
     },
   },
   {
     name: "a service without CPU",
     rows: "J-26",
-    begin: (site, random) => {
-      const { name, child } = pick(random, site.services);
+    begin: (system, random) => {
+      const { name, child } = pick(random, system.services);
       return starve(name, child);
     },
   },
   {
     name: "an authority without files",
     rows: "J-27",
-    impossible: () => lackOf("prlimit"),
-    begin: (site, random) => {
-      const authority = pick(random, site.authorities);
+    skipReason: () => missingProgram("prlimit"),
+    begin: (system, random) => {
+      const authority = pick(random, system.authorities);
       const { name, child } = authority;
-      const connections = site
+      const connections = system
         .linksTo(authority)
         .reduce((sum, { connectionCount }) => sum + connectionCount, 0);
-      // Nobody keeps a connection, and only half of them can be taken again.
-      const most = openFiles(child).length - Math.ceil(connections / 2);
-      limitFiles(child, most);
+      // All connections are reset below, and the limit lets only half of them reconnect.
+      const maxFiles = openFiles(child).length - Math.ceil(connections / 2);
+      limitFiles(child, maxFiles);
       let isFull = false;
-      const looking = setInterval(() => {
-        isFull ||= openFiles(child).filter((file) => file < most).length === most;
-      }, LOOK_MS);
-      for (const link of site.callerLinks) link.resetAll();
+      const pollTimer = setInterval(() => {
+        isFull ||= openFiles(child).filter((file) => file < maxFiles).length === maxFiles;
+      }, POLL_MS);
+      for (const link of system.callerLinks) link.resetAll();
       return {
         hits: [{ name, pid: child.pid }],
         hasHit: () => isFull,
         end: () => {
-          clearInterval(looking);
+          clearInterval(pollTimer);
           limitFiles(child, undefined);
         },
       };

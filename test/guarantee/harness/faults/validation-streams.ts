@@ -13,13 +13,13 @@ function pulsed(about: Pick<Fault, "name" | "rows">, proof: "cut" | "late", puls
   return {
     ...about,
     lastsMs: 4 * L_MS,
-    begin: (site, random) => {
-      const service = pick(random, site.services);
+    begin: (system, random) => {
+      const service = pick(random, system.services);
       const links = service.links.map(({ calls }) => calls);
-      const before = service.carried[proof];
-      const over = new AbortController();
+      const before = service.transportCounts[proof];
+      const stop = new AbortController();
       const pulses = (async () => {
-        while (!over.signal.aborted) {
+        while (!stop.signal.aborted) {
           await pulse(links, random);
           for (const link of links) link.heal();
           await sleep(L_MS / 4);
@@ -27,9 +27,9 @@ function pulsed(about: Pick<Fault, "name" | "rows">, proof: "cut" | "late", puls
       })();
       return {
         hits: [{ name: service.name }],
-        hasHit: () => service.carried[proof] > before,
+        hasHit: () => service.transportCounts[proof] > before,
         end: async () => {
-          over.abort();
+          stop.abort();
           await pulses;
         },
       };

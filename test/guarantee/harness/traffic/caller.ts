@@ -3,65 +3,63 @@ import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 
 import { pick, shuffled } from "../../../kit/random/seeded-random.js";
 import { type HistoryWriter, type Operation, OPERATIONS } from "../history.js";
-import type { Issued, Revoked } from "./messages.js";
+import type { IssuedToken, RevokedToken } from "./messages.js";
 import { type Outcome, PLANS, type Target } from "./operations.js";
-import type { Held, Prober } from "./prober.js";
+import type { ProbedToken, Prober } from "./prober.js";
 
-/** The sessions that a service keeps alive: enough that each of its calls finds one. */
-const LIVING_MIN = 12;
-const LIVING_MAX = 24;
-/** The age at which a session may be ended, in ms: by then the other services have it in memory. */
-const GROWN_MS = 400;
-/** The subjects of a service. A few sessions share one, so that ending a subject ends several. */
+/** Enough live sessions that every call has a target. */
+const LIVE_TOKENS_MIN = 12;
+const LIVE_TOKENS_MAX = 24;
+/** A session is not ended before this age, so that the other services have cached it. */
+const MIN_AGE_MS = 400;
+/** Subjects per service: few enough that a subject revocation ends several sessions. */
 const SUBJECTS = 8;
 const DEVICES = ["phone", "laptop"] as const;
 
-/** The part of the sessions that end by themselves, and when, in ms: the policy of that name. */
-const BRIEF_PART = 0.25;
+/** The fraction of sessions with the policy `brief`, and that policy's absolute timeout. */
+const BRIEF_FRACTION = 0.25;
 const BRIEF_MS = 4_000;
-/** The part of the sessions that are nobody's until somebody logs in. */
-const ANONYMOUS_PART = 0.2;
-/** The calls that only a subject's session is good for. */
-const OF_SUBJECTS: ReadonlySet<Operation> = new Set(["revoke-subject", "list"]);
+const ANONYMOUS_FRACTION = 0.2;
+/** The calls that do not apply to an anonymous session. */
+const SUBJECT_OPERATIONS: ReadonlySet<Operation> = new Set(["revoke-subject", "list"]);
 
-/** The parts of a caller. */
-interface CallerOptions {
+interface CallerContext {
   readonly name: string;
   readonly client: SessionClient;
   readonly prober: Prober;
   readonly history: HistoryWriter;
   readonly random: () => number;
-  readonly onIssued: (issued: Issued) => void;
-  readonly onRevoked: (revoked: Revoked) => void;
+  readonly onIssued: (issued: IssuedToken) => void;
+  readonly onRevoked: (revoked: RevokedToken) => void;
   readonly onSuccess: (operation: Operation) => void;
 }
 
-/** Makes every call of the SDK besides validations, in an order of chance. */
+/** Makes every SDK call except validations, in random order. */
 export class Caller {
-  readonly #options: CallerOptions;
+  readonly #context: CallerContext;
   readonly #waiting = new Set<Promise<void>>();
-  #bag: Operation[] = [];
+  #queue: Operation[] = [];
   #calls = 0;
 
-  constructor(options: CallerOptions) {
-    this.#options = options;
+  constructor(context: CallerContext) {
+    this.#context = context;
   }
 
-  /** Makes one call and waits for its answer, but for one that waits until leases have ended. */
+  /** Makes one call and awaits it, unless it is an EVERYWHERE revocation, which outwaits leases. */
   async callOnce(): Promise<void> {
     const operation = this.#next();
-    const { random, prober } = this.#options;
-    const grown = prober.living.filter(
+    const { random, prober } = this.#context;
+    const candidates = prober.liveTokens.filter(
       ({ sinceMs, isWarm, ticket }) =>
         isWarm &&
-        machineNowMs() - sinceMs > GROWN_MS &&
-        (ticket.subject !== "" || !OF_SUBJECTS.has(operation)),
+        machineNowMs() - sinceMs > MIN_AGE_MS &&
+        (ticket.subject !== "" || !SUBJECT_OPERATIONS.has(operation)),
     );
-    if (operation === "create" || grown.length === 0) {
+    if (operation === "create" || candidates.length === 0) {
       await this.#create();
       return;
     }
-    const call = this.#callFor(operation, pick(random, grown));
+    const call = this.#callFor(operation, pick(random, candidates));
     if (operation !== "revoke-everywhere") {
       await call;
       return;
@@ -70,28 +68,28 @@ export class Caller {
     call.finally(() => this.#waiting.delete(call)).catch(() => undefined);
   }
 
-  /** Resolves once every call has been answered. */
   async finish(): Promise<void> {
     await Promise.all(this.#waiting);
   }
 
   #next(): Operation {
-    const living = this.#options.prober.living.length;
-    if (living < LIVING_MIN) return "create";
-    this.#bag = this.#bag.length > 0 ? this.#bag : shuffled(this.#options.random, OPERATIONS);
-    if (living > LIVING_MAX) this.#bag = this.#bag.filter((operation) => operation !== "create");
-    return this.#bag.pop() ?? "create";
+    const liveTokens = this.#context.prober.liveTokens.length;
+    if (liveTokens < LIVE_TOKENS_MIN) return "create";
+    this.#queue = this.#queue.length > 0 ? this.#queue : shuffled(this.#context.random, OPERATIONS);
+    if (liveTokens > LIVE_TOKENS_MAX)
+      this.#queue = this.#queue.filter((operation) => operation !== "create");
+    return this.#queue.pop() ?? "create";
   }
 
   #chooseSubject(): string {
-    const { name, random } = this.#options;
+    const { name, random } = this.#context;
     return `${name}-${String(Math.floor(random() * SUBJECTS))}`;
   }
 
   async #create(): Promise<void> {
-    const { client, random } = this.#options;
-    const isAnonymous = random() < ANONYMOUS_PART;
-    const isBrief = !isAnonymous && random() < BRIEF_PART;
+    const { client, random } = this.#context;
+    const isAnonymous = random() < ANONYMOUS_FRACTION;
+    const isBrief = !isAnonymous && random() < BRIEF_FRACTION;
     const subject = isAnonymous ? "" : this.#chooseSubject();
     const deviceId = pick(random, DEVICES);
     await this.#record("create", { subject }, async (requestId) => {
@@ -108,8 +106,8 @@ export class Caller {
     });
   }
 
-  async #callFor(operation: Exclude<Operation, "create">, held: Held): Promise<void> {
-    const { ticket, token } = held;
+  async #callFor(operation: Exclude<Operation, "create">, probed: ProbedToken): Promise<void> {
+    const { ticket, token } = probed;
     if (operation === "follow") {
       await this.#record(operation, { ticket }, (call) => {
         this.#follow(call, token);
@@ -117,22 +115,22 @@ export class Caller {
       });
       return;
     }
-    const { client, random, onRevoked } = this.#options;
-    const { about, send } = PLANS[operation](held, {
+    const { client, random, onRevoked } = this.#context;
+    const { about, send } = PLANS[operation](probed, {
       client,
       random,
       chooseSubject: () => this.#chooseSubject(),
       issue: (issued) => this.#issue(issued),
     });
     const result = await this.#record(operation, about, send);
-    // Whoever is told the place of a revocation can ask for an answer that knows of it.
+    // The other services then validate with this revision as `minRevision`.
     if (about.ticket !== undefined && result?.achieved !== undefined && result.revision) {
       onRevoked({ ticket: ticket.id, revision: result.revision, revokedMs: machineNowMs() });
     }
   }
 
   #follow(call: string, token: string): void {
-    const { client, history } = this.#options;
+    const { client, history } = this.#context;
     const { signal } = client.follow(token);
     signal.addEventListener("abort", () => {
       const { kind, outcome = kind } = signal.reason as { kind: string; outcome?: string };
@@ -140,18 +138,18 @@ export class Caller {
     });
   }
 
-  #issue(issued: Issued): Outcome {
-    this.#options.onIssued(issued);
+  #issue(issued: IssuedToken): Outcome {
+    this.#context.onIssued(issued);
     return { outcome: "done", ticket: issued.ticket };
   }
 
-  /** Records a call before it is sent and once it is answered. Returns nothing where it failed. */
+  /** Records a call before it is sent and after it returns. Returns undefined if it failed. */
   async #record(
     operation: Operation,
     target: Target,
     send: (call: string) => Promise<Outcome>,
   ): Promise<Outcome | undefined> {
-    const { name, history, onSuccess } = this.#options;
+    const { name, history, onSuccess } = this.#context;
     this.#calls += 1;
     const call = `${name}-${String(process.pid)}-${String(this.#calls)}`;
     history.write({ kind: "sent", call, operation, atMs: machineNowMs(), ...target });

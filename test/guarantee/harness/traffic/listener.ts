@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { machineNowMs } from "#server/base/clock.js";
-import type { Revision as Place } from "@coatcheck/client";
+import type { Revision as SdkRevision } from "@coatcheck/client";
 import {
   RevocationEventKind,
   RevocationServiceClient,
@@ -13,17 +13,15 @@ import { credentials, type ServiceError, status } from "@grpc/grpc-js";
 
 import { StrictReader } from "../../../unit/server/revocations/strict-reader.js";
 import { HistoryWriter } from "../history.js";
-import type { ListenerOptions, Order } from "./messages.js";
+import type { ListenerOptions, Command } from "./messages.js";
 
 /*
- * A service that holds a revocation stream without the SDK, as a process of its own. It reads as
- * strictly as the contract allows, goes on at the next replica where a stream ends, and writes down
- * what it read.
+ * A process that reads the revocation stream without the SDK and records the events. It enforces
+ * the contract strictly, and resumes on the next authority instance when a stream ends.
  */
 
-/** The pause before the next stream, in ms. */
 const PAUSE_MS = 100;
-/** Progress comes every L/3. A stream that is silent for so long is dead, in ms. */
+/** Progress arrives every L/3, so a stream that is silent this long is dead. */
 const SILENCE_MS = 1_500;
 
 const { name, targets, folder } = JSON.parse(process.argv[2] ?? "{}") as ListenerOptions;
@@ -33,47 +31,47 @@ const clients = targets.map(
 );
 let reader = new StrictReader();
 let deploymentId = "";
-const over = new AbortController();
+const stop = new AbortController();
 
-/** Reads one message. Throws where it breaks a promise of the stream. */
+/** Throws if the message violates the stream's contract. */
 function read(message: WatchRevocationsResponse): void {
   const before = new Map(reader.applied);
   reader.read(message);
   const { body } = message;
   if (body?.$case === "opened") deploymentId = body.value.deploymentId;
-  // A partition without a position begins at its head, whatever was before.
-  noteReset([...reader.applied.values()].filter(({ partition }) => !before.has(partition)));
-  if (body?.$case === "reset") noteReset(body.value.at, before);
+  // A partition without a position starts at its head, and skips all earlier events.
+  recordReset([...reader.applied.values()].filter(({ partition }) => !before.has(partition)));
+  if (body?.$case === "reset") recordReset(body.value.at, before);
   if (body?.$case !== "batch") return;
   for (const { kind, revision, target } of body.value.events) {
     if (revision === undefined) continue;
     const isChange = kind !== RevocationEventKind.REVOKED;
-    const of = target?.$case === "session" ? { sessionId: target.value.sessionId } : {};
+    const fields = target?.$case === "session" ? { sessionId: target.value.sessionId } : {};
     history.write({
       kind: "read",
       atMs: machineNowMs(),
-      revision: toPlace(revision),
+      revision: toSdkRevision(revision),
       isChange,
-      ...of,
+      ...fields,
     });
   }
 }
 
-/** Writes down that events may have been missed, up to these places and after those of before. */
-function noteReset(at: readonly Revision[], before?: ReadonlyMap<number, Revision>): void {
+/** Records that events after `before`, up to `at`, may have been missed. */
+function recordReset(at: readonly Revision[], before?: ReadonlyMap<number, Revision>): void {
   for (const through of at) {
     const from = before?.get(through.partition);
     history.write({
       kind: "reset",
       atMs: machineNowMs(),
-      from: from && toPlace(from),
-      through: toPlace(through),
+      from: from && toSdkRevision(from),
+      through: toSdkRevision(through),
     });
   }
 }
 
-/** A revision as it is written down: JSON has no large numbers. */
-function toPlace({ partition, generation, sequence }: Revision): Place {
+/** JSON cannot hold a bigint. */
+function toSdkRevision({ partition, generation, sequence }: Revision): SdkRevision {
   return { partition, generation: Number(generation), sequence: Number(sequence) };
 }
 
@@ -82,17 +80,16 @@ function startOver(): void {
   deploymentId = "";
 }
 
-/** Reads one stream to its end. */
 async function followOnce(client: RevocationServiceClient): Promise<void> {
   reader.resume();
   const position = [...reader.applied.values()];
   const stream = client.watchRevocations(
     WatchRevocationsRequest.create({ position, deploymentId, clientName: name }),
   );
-  let heardMs = machineNowMs();
+  let receivedMs = machineNowMs();
   const isEnded = new Promise<ServiceError | undefined>((resolve) => {
     stream.on("data", (message: WatchRevocationsResponse) => {
-      heardMs = machineNowMs();
+      receivedMs = machineNowMs();
       try {
         read(message);
       } catch (error) {
@@ -107,20 +104,20 @@ async function followOnce(client: RevocationServiceClient): Promise<void> {
       resolve(undefined);
     });
   });
-  const dog = setInterval(() => {
-    if (over.signal.aborted || machineNowMs() - heardMs > SILENCE_MS) stream.cancel();
+  const watchdog = setInterval(() => {
+    if (stop.signal.aborted || machineNowMs() - receivedMs > SILENCE_MS) stream.cancel();
   }, PAUSE_MS);
   const error = await isEnded;
-  clearInterval(dog);
+  clearInterval(watchdog);
   if (error?.code === status.INVALID_ARGUMENT) startOver();
 }
 
-process.on("message", (order: Order) => {
-  if (order.kind === "stop") over.abort();
+process.on("message", (command: Command) => {
+  if (command.kind === "stop") stop.abort();
 });
 process.once("disconnect", () => process.exit(0));
 
-for (let turn = 0; !over.signal.aborted; turn += 1) {
+for (let turn = 0; !stop.signal.aborted; turn += 1) {
   const client = clients[turn % clients.length];
   if (client !== undefined) await followOnce(client);
   await sleep(PAUSE_MS);

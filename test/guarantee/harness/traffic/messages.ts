@@ -1,8 +1,7 @@
 import type { Freshness, Revision } from "@coatcheck/client";
 
-import type { Carried, Operation, Ticket } from "../history.js";
+import type { TransportCounts, Operation, TokenRef } from "../history.js";
 
-/** The arguments of a service process. */
 export interface ServiceOptions {
   readonly name: string;
   readonly target: string;
@@ -12,46 +11,42 @@ export interface ServiceOptions {
   readonly folder: string;
 }
 
-/** The arguments of a listener process. */
 export interface ListenerOptions {
   readonly name: string;
   readonly targets: readonly string[];
   readonly folder: string;
 }
 
-/** A ticket with its token, on its way to the other services. */
-export interface Issued {
-  readonly ticket: Ticket;
+/** A new token, which is sent to the other services. */
+export interface IssuedToken {
+  readonly ticket: TokenRef;
   readonly token: string;
 }
 
-/** The place of a revocation in the log, once it was answered. */
-export interface Revoked {
+/** An acknowledged revocation. */
+export interface RevokedToken {
   readonly ticket: string;
   readonly revision: Revision;
   readonly revokedMs: number;
 }
 
-/** The news that one service has for the others. */
-export type Shared =
-  | { readonly kind: "issued"; readonly issued: Issued }
-  | { readonly kind: "revoked"; readonly revoked: Revoked };
+/** A message that the harness relays from one service to the others. */
+export type Broadcast =
+  | { readonly kind: "issued"; readonly issued: IssuedToken }
+  | { readonly kind: "revoked"; readonly revoked: RevokedToken };
 
-/** News of a service for the harness. */
-export type ServiceNews = Shared | ({ readonly kind: "report" } & Report);
+export type ServiceMessage = Broadcast | ({ readonly kind: "report" } & Report);
 
 /** The state of a service, and the kinds of calls that succeeded since its last report. */
 export interface Report {
   readonly state: Freshness;
   readonly isStreaming: boolean;
   readonly succeeded: readonly Success[];
-  /** The time of its wall clock. */
   readonly wallMs: number;
-  readonly carried: Carried;
+  readonly transportCounts: TransportCounts;
 }
 
-/** A call that succeeded. */
 export type Success = Operation | "validate";
 
-/** An order of the harness to a service or a listener. */
-export type Order = Shared | { readonly kind: "stop" };
+/** A message from the harness to a service or the listener. */
+export type Command = Broadcast | { readonly kind: "stop" };

@@ -1,38 +1,34 @@
 import type { Revocation, SessionClient, SubjectRevocation } from "@coatcheck/client";
 
 import { pick } from "../../../kit/random/seeded-random.js";
-import type { Operation, Returned, Sent } from "../history.js";
-import type { Issued } from "./messages.js";
+import type { Operation, CallReturned, CallSent } from "../history.js";
+import type { IssuedToken } from "./messages.js";
 
-/** The subject of a call, and its outcome. */
-export type Target = Pick<Sent, "ticket" | "subject" | "exceptSessionId" | "deviceId">;
-export type Outcome = Omit<Returned, "kind" | "call" | "atMs" | "reason">;
+export type Target = Pick<CallSent, "ticket" | "subject" | "exceptSessionId" | "deviceId">;
+export type Outcome = Omit<CallReturned, "kind" | "call" | "atMs" | "reason">;
 
-/** A call to make, and what it is about. */
-interface Planned {
+interface PlannedCall {
   readonly about: Target;
   readonly send: (requestId: string) => Promise<Outcome>;
 }
 
-/** The parts that the calls need. */
-interface Means {
+interface PlanContext {
   readonly client: SessionClient;
   readonly random: () => number;
-  /** Chooses who logs in. */
   readonly chooseSubject: () => string;
   /** Hands a new token to all services. */
-  readonly issue: (issued: Issued) => Outcome;
+  readonly issue: (issued: IssuedToken) => Outcome;
 }
 
-type Plan = (issued: Issued, means: Means) => Planned;
+type Plan = (issued: IssuedToken, context: PlanContext) => PlannedCall;
 
-/** The calls about a session that somebody holds, each in one of its forms by chance. */
+/** The calls on an existing session. A call with several variants picks one at random. */
 export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Plan>> = {
   revoke: ({ ticket, token }, { client, random }) => ({
     about: { ticket },
     send: async (requestId) => {
       const target = random() < 0.5 ? { sessionId: ticket.sessionId } : { token };
-      // A failover may lose what is only committed, and then somebody has to say it again.
+      // A failover may lose a write that is only committed, which exercises replay.
       const propagation = pick(random, ["committed", "replicated"] as const);
       return outcomeOf(await client.revoke(target, { requestId, propagation }));
     },
@@ -102,9 +98,9 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
 
 function outcomeOf(result: Revocation | SubjectRevocation): Outcome {
   const { achieved, effectiveWithinMs, revision } = result;
-  const of = { achieved, effectiveWithinMs, revision };
-  if (!("found" in result)) return { outcome: "done", ...of };
-  // Without a record there is a revision all the same, and the same promise.
+  const fields = { achieved, effectiveWithinMs, revision };
+  if (!("found" in result)) return { outcome: "done", ...fields };
+  // Revoking an unknown session still returns a revision, with the same guarantee.
   const outcome = result.found || revision !== undefined ? "done" : "declined";
-  return { outcome, wasEnded: result.alreadyRevoked, wasUnknown: !result.found, ...of };
+  return { outcome, wasEnded: result.alreadyRevoked, wasUnknown: !result.found, ...fields };
 }

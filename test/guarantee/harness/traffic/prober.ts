@@ -1,182 +1,183 @@
 import { machineNowMs } from "#server/base/clock.js";
 import type { SessionClient, Validation } from "@coatcheck/client";
 
-import type { HistoryWriter, Validated } from "../history.js";
-import type { Issued, Revoked } from "./messages.js";
+import type { HistoryWriter, ValidationRun } from "../history.js";
+import type { IssuedToken, RevokedToken } from "./messages.js";
 
-/** The time until a token is asked about again that the authority answered for, in ms. */
-const ASKED_AGAIN_MS = 50;
-/** The same for a token that has ended: so much, or this part of the time since then. */
-const ENDED_AGAIN_MS = 200;
-const ENDED_AGAIN_PART = 0.3;
-/** The time for which a token is asked about after its end, in ms. Later it would be reuse. */
-const REMEMBERED_MS = 20_000;
+/** The pause before the next validation after a cache miss. */
+const MISS_PAUSE_MS = 50;
+/** The pause for an invalid token: this minimum, or this fraction of the time since it ended. */
+const ENDED_PAUSE_MS = 200;
+const ENDED_PAUSE_FRACTION = 0.3;
+/** How long an invalid token is still validated. After that, it would count as token reuse. */
+const RETENTION_MS = 20_000;
 /** The longest time that one record covers, in ms. */
 const RECORD_MS = 1_000;
-/** The part of the questions that are asked again with a condition that no session meets. */
-const TOO_MUCH_PART = 0.002;
-const TOO_MUCH = { requirements: { minAal: 3 } };
+/** The fraction of validations that are repeated with a requirement that no session meets. */
+const UNMET_FRACTION = 0.002;
+const UNMET_REQUIREMENT = { requirements: { minAal: 3 } };
 
-/** A token that this service asks about all the time. */
-export interface Held extends Issued {
+/** A token that this service validates continuously. */
+export interface ProbedToken extends IssuedToken {
   readonly sinceMs: number;
-  /** True once memory has answered for it. */
+  /** True after the first cache hit. */
   isWarm: boolean;
   endedMs: number | undefined;
   nextMs: number;
-  isAsked: boolean;
-  record: Validated | undefined;
+  isInFlight: boolean;
+  record: ValidationRun | undefined;
 }
 
-/** The parts of a prober. */
-interface ProberOptions {
+interface ProberContext {
   readonly client: SessionClient;
   readonly history: HistoryWriter;
   readonly random: () => number;
   readonly onSuccess: () => void;
 }
 
-/** Validates every token that the service holds, without a pause where memory answers. */
+/** Validates every token that the service holds, without a pause after a cache hit. */
 export class Prober {
-  readonly #options: ProberOptions;
-  readonly #held = new Map<string, Held>();
+  readonly #context: ProberContext;
+  readonly #tokens = new Map<string, ProbedToken>();
 
-  constructor(options: ProberOptions) {
-    this.#options = options;
+  constructor(context: ProberContext) {
+    this.#context = context;
   }
 
-  add(issued: Issued): void {
-    this.#held.set(issued.ticket.id, {
+  add(issued: IssuedToken): void {
+    this.#tokens.set(issued.ticket.id, {
       ...issued,
       sinceMs: machineNowMs(),
       isWarm: false,
       endedMs: undefined,
       nextMs: 0,
-      isAsked: false,
+      isInFlight: false,
       record: undefined,
     });
   }
 
-  /** The tokens that nobody has ended, as far as this service knows. */
-  get living(): readonly Held[] {
-    return [...this.#held.values()].filter(({ endedMs }) => endedMs === undefined);
+  /** The tokens that this service has not yet seen rejected. */
+  get liveTokens(): readonly ProbedToken[] {
+    return [...this.#tokens.values()].filter(({ endedMs }) => endedMs === undefined);
   }
 
-  /** Asks once for an answer that knows of a revocation, which no memory of before can give. */
-  askSince({ ticket, revision, revokedMs }: Revoked): void {
-    const held = this.#held.get(ticket);
-    if (held === undefined) return;
-    const { client, history } = this.#options;
+  /** Validates once with a revocation's revision, which no older cache entry can satisfy. */
+  probeMinRevision({ ticket, revision, revokedMs }: RevokedToken): void {
+    const probed = this.#tokens.get(ticket);
+    if (probed === undefined) return;
+    const { client, history } = this.#context;
     const atMs = machineNowMs();
-    run(async () => {
-      const answer = await client.validate(held.token, { minRevision: revision });
-      history.write({ kind: "asked-since", ticket, revokedMs, atMs, answer: wordOf(answer) });
+    runInBackground(async () => {
+      const answer = await client.validate(probed.token, { minRevision: revision });
+      history.write({ kind: "asked-since", ticket, revokedMs, atMs, answer: outcomeOf(answer) });
     });
   }
 
-  /** Asks about every token whose turn it is. */
-  askAll(): void {
+  probeDueTokens(): void {
     const nowMs = machineNowMs();
-    for (const held of this.#held.values()) {
-      if (held.endedMs !== undefined && nowMs - held.endedMs > REMEMBERED_MS) {
-        this.#finish(held);
-        this.#held.delete(held.ticket.id);
-      } else if (!held.isAsked && nowMs >= held.nextMs) {
-        run(async () => {
-          await this.#ask(held);
+    for (const probed of this.#tokens.values()) {
+      if (probed.endedMs !== undefined && nowMs - probed.endedMs > RETENTION_MS) {
+        this.#flush(probed);
+        this.#tokens.delete(probed.ticket.id);
+      } else if (!probed.isInFlight && nowMs >= probed.nextMs) {
+        runInBackground(async () => {
+          await this.#probe(probed);
         });
-        if (this.#options.random() < TOO_MUCH_PART) this.#askTooMuch(held);
+        if (this.#context.random() < UNMET_FRACTION) this.#probeRequirement(probed);
       }
     }
   }
 
-  /** Writes what is still open. */
   finish(): void {
-    for (const held of this.#held.values()) this.#finish(held);
+    for (const probed of this.#tokens.values()) this.#flush(probed);
   }
 
-  #askTooMuch({ token, ticket: { id: ticket } }: Held): void {
-    const { client, history } = this.#options;
+  #probeRequirement({ token, ticket: { id: ticket } }: ProbedToken): void {
+    const { client, history } = this.#context;
     const atMs = machineNowMs();
-    run(async () => {
-      const answer = await client.validate(token, TOO_MUCH);
-      history.write({ kind: "asked-too-much", ticket, atMs, answer: wordOf(answer) });
+    runInBackground(async () => {
+      const answer = await client.validate(token, UNMET_REQUIREMENT);
+      history.write({ kind: "asked-too-much", ticket, atMs, answer: outcomeOf(answer) });
     });
   }
 
-  async #ask(held: Held): Promise<void> {
-    const { client, onSuccess } = this.#options;
-    held.isAsked = true;
-    const askedMs = machineNowMs();
-    // Two callers share the answer if the authority has to be asked.
-    const other = held.isWarm ? undefined : client.validate(held.token);
-    const answer = await client.validate(held.token);
+  async #probe(probed: ProbedToken): Promise<void> {
+    const { client, onSuccess } = this.#context;
+    probed.isInFlight = true;
+    const startedMs = machineNowMs();
+    // On a cache miss, two callers share one request.
+    const other = probed.isWarm ? undefined : client.validate(probed.token);
+    const answer = await client.validate(probed.token);
     if (other !== undefined) {
-      this.#note(held, await other, { askedMs, answeredMs: machineNowMs() });
+      this.#record(probed, await other, { startedMs, answeredMs: machineNowMs() });
     }
     const answeredMs = machineNowMs();
-    held.isAsked = false;
-    this.#note(held, answer, { askedMs, answeredMs });
+    probed.isInFlight = false;
+    this.#record(probed, answer, { startedMs, answeredMs });
     if (answer.kind === "valid") onSuccess();
     if (answer.kind === "valid" && answer.source === "cache") {
-      held.isWarm = true;
+      probed.isWarm = true;
       return;
     }
-    // An end that is taken back would be seen by the next answers.
-    if (answer.kind === "invalid") held.endedMs ??= answeredMs;
-    const againMs =
-      held.endedMs === undefined
-        ? ASKED_AGAIN_MS
-        : Math.max(ENDED_AGAIN_MS, (answeredMs - held.endedMs) * ENDED_AGAIN_PART);
-    held.nextMs = answeredMs + againMs;
+    // Keep validating, to detect a token that becomes valid again.
+    if (answer.kind === "invalid") probed.endedMs ??= answeredMs;
+    const pauseMs =
+      probed.endedMs === undefined
+        ? MISS_PAUSE_MS
+        : Math.max(ENDED_PAUSE_MS, (answeredMs - probed.endedMs) * ENDED_PAUSE_FRACTION);
+    probed.nextMs = answeredMs + pauseMs;
   }
 
-  #note(held: Held, answer: Validation, at: { askedMs: number; answeredMs: number }): void {
-    const said = wordOf(answer);
+  #record(
+    probed: ProbedToken,
+    answer: Validation,
+    at: { startedMs: number; answeredMs: number },
+  ): void {
+    const outcome = outcomeOf(answer);
     const source = answer.kind === "valid" ? answer.source : "authority";
-    const provenMs = answer.kind === "valid" ? at.askedMs - answer.ageMs : 0;
-    const { record } = held;
+    const provenMs = answer.kind === "valid" ? at.startedMs - answer.ageMs : 0;
+    const { record } = probed;
     if (
-      record?.answer === said &&
+      record?.answer === outcome &&
       record.source === source &&
-      at.askedMs - record.firstMs < RECORD_MS
+      at.startedMs - record.firstMs < RECORD_MS
     ) {
-      held.record = {
+      probed.record = {
         ...record,
         count: record.count + 1,
-        lastMs: at.askedMs,
+        lastMs: at.startedMs,
         provenMs: Math.max(record.provenMs, provenMs),
         answeredMs: at.answeredMs,
       };
       return;
     }
-    this.#finish(held);
-    held.record = {
+    this.#flush(probed);
+    probed.record = {
       kind: "validated",
-      ticket: held.ticket.id,
-      answer: said,
+      ticket: probed.ticket.id,
+      answer: outcome,
       source,
       count: 1,
-      firstMs: at.askedMs,
-      lastMs: at.askedMs,
+      firstMs: at.startedMs,
+      lastMs: at.startedMs,
       provenMs,
       answeredMs: at.answeredMs,
     };
   }
 
-  #finish(held: Held): void {
-    if (held.record !== undefined) this.#options.history.write(held.record);
-    held.record = undefined;
+  #flush(probed: ProbedToken): void {
+    if (probed.record !== undefined) this.#context.history.write(probed.record);
+    probed.record = undefined;
   }
 }
 
-function wordOf(answer: Validation): string {
+function outcomeOf(answer: Validation): string {
   return answer.kind === "invalid" ? answer.outcome : answer.kind;
 }
 
-/** Runs a question beside the others. One that throws ends the process. */
-function run(ask: () => Promise<void>): void {
-  ask().catch((error: unknown) => {
+/** An error crashes the process. */
+function runInBackground(probe: () => Promise<void>): void {
+  probe().catch((error: unknown) => {
     throw error;
   });
 }

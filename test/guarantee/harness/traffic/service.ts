@@ -6,23 +6,19 @@ import { createSessionClient } from "@coatcheck/client";
 import { seededRandom } from "../../../kit/random/seeded-random.js";
 import { HistoryWriter } from "../history.js";
 import { Caller } from "./caller.js";
-import type { ServiceNews, ServiceOptions, Order, Success } from "./messages.js";
+import type { ServiceMessage, ServiceOptions, Command, Success } from "./messages.js";
 import { Prober } from "./prober.js";
 import { tapValidations } from "./stream-tap.js";
 
 /*
- * A microservice that links the SDK, as a process of its own. It validates what it and the other
- * services hold without a pause, makes every other call in an order of chance, and writes down
- * what it saw.
+ * A service process with the SDK. It continuously validates its own and the other services' tokens,
+ * makes every other call in random order, and records the results.
  */
 
-/** The time between two rounds of validations, in ms. */
-const ROUND_MS = 8;
-/** The time between two reports to the harness, in ms. */
-const REPORT_MS = 25;
-/** The time between two records of how validations travelled, in ms. */
-const COUNT_MS = 500;
-/** The calls that a service makes side by side, and the pause after each, in ms. */
+const PROBE_INTERVAL_MS = 8;
+const REPORT_INTERVAL_MS = 25;
+const COUNT_INTERVAL_MS = 500;
+/** The number of concurrent callers, and the mean pause after each call. */
 const CALLS_AT_ONCE = 3;
 const PAUSE_MS = 250;
 
@@ -30,7 +26,7 @@ const options = JSON.parse(process.argv[2] ?? "{}") as ServiceOptions;
 const { name, target, watchTarget } = options;
 const random = seededRandom(options.seed);
 const history = new HistoryWriter(options.folder, name);
-const carried = tapValidations();
+const transportCounts = tapValidations();
 const client = createSessionClient({
   target,
   watchTarget,
@@ -53,72 +49,72 @@ const caller = new Caller({
   random,
   onIssued: (issued) => {
     prober.add(issued);
-    tell({ kind: "issued", issued });
+    send({ kind: "issued", issued });
   },
   onRevoked: (revoked) => {
-    tell({ kind: "revoked", revoked });
+    send({ kind: "revoked", revoked });
   },
   onSuccess: (operation) => succeeded.add(operation),
 });
-let isOver = false;
+let isStopping = false;
 
-function tell(news: ServiceNews): void {
-  process.send?.(news);
+function send(serviceMessage: ServiceMessage): void {
+  process.send?.(serviceMessage);
 }
 
 function report(): void {
   const { state, isStreaming } = client.status();
-  tell({
+  send({
     kind: "report",
     state,
     isStreaming,
     succeeded: [...succeeded],
     wallMs: Date.now(),
-    carried,
+    transportCounts,
   });
   succeeded.clear();
 }
 
 client.onRevoked(({ eventId, kind, target: about, cutoff, revision }) => {
-  const of =
+  const fields =
     about.kind === "session"
       ? { sessionId: about.sessionId }
       : about.kind === "subject"
         ? { subject: about.subject, except: about.except, cutoff: cutoff ?? revision }
         : {};
-  history.write({ kind: "heard", atMs: machineNowMs(), eventId, event: kind, ...of });
+  history.write({ kind: "heard", atMs: machineNowMs(), eventId, event: kind, ...fields });
 });
-process.on("message", (order: Order) => {
-  if (order.kind === "issued") prober.add(order.issued);
-  else if (order.kind === "revoked") prober.askSince(order.revoked);
-  else isOver = true;
+process.on("message", (command: Command) => {
+  if (command.kind === "issued") prober.add(command.issued);
+  else if (command.kind === "revoked") prober.probeMinRevision(command.revoked);
+  else isStopping = true;
 });
 // The harness is gone, however it ended.
 process.once("disconnect", () => process.exit(0));
 
 async function keepProbing(): Promise<void> {
-  while (!isOver) {
-    prober.askAll();
-    await sleep(ROUND_MS);
+  while (!isStopping) {
+    prober.probeDueTokens();
+    await sleep(PROBE_INTERVAL_MS);
   }
 }
 
 async function keepReporting(): Promise<void> {
-  while (!isOver) {
+  while (!isStopping) {
     report();
-    await sleep(REPORT_MS);
+    await sleep(REPORT_INTERVAL_MS);
   }
 }
 
 async function keepCounting(): Promise<void> {
-  while (!isOver) {
-    await sleep(COUNT_MS);
-    history.write({ kind: "carried", atMs: machineNowMs(), ...carried });
+  while (!isStopping) {
+    await sleep(COUNT_INTERVAL_MS);
+    history.write({ kind: "carried", atMs: machineNowMs(), ...transportCounts });
   }
 }
 
 async function keepCalling(): Promise<void> {
-  while (!isOver) {
+  while (!isStopping) {
     await caller.callOnce();
     await sleep(PAUSE_MS * 2 * random());
   }
@@ -131,7 +127,7 @@ await Promise.all([
   ...Array.from({ length: CALLS_AT_ONCE }, keepCalling),
 ]);
 prober.finish();
-// It ends the calls that still wait.
+// Closing fails the pending calls.
 await client.close();
 await caller.finish();
 history.close();

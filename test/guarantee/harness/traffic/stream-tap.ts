@@ -6,13 +6,13 @@ import {
 } from "@coatcheck/proto";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 
-import type { Carried } from "../history.js";
+import type { TransportCounts } from "../history.js";
 
 type Call = ClientDuplexStream<Buffer, StreamValidationsResponse>;
-type Counts = { -readonly [Name in keyof Carried]: number };
+type Counts = { -readonly [Name in keyof TransportCounts]: number };
 
 /** Counts how this process's validations travel, by observing the calls that the SDK makes. */
-export function tapValidations(): Carried {
+export function tapValidations(): TransportCounts {
   const counts: Counts = { streamed: 0, unary: 0, cut: 0, late: 0 };
   after(SessionServiceClient.prototype as object, "validateSession", () => {
     counts.unary += 1;
