@@ -1,5 +1,5 @@
-// The same applications run on a release's adapters and on the current ones. Each combination of a
-// visitor, an action and an ending must give the release's result. A later build may add to it.
+// The same applications run on a release's adapters and on the current ones. For each visitor and
+// action, whether the handler returns or throws, the current result must contain the release's.
 
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
@@ -38,7 +38,7 @@ const ACTIONS: Record<string, (coatcheck: RequestSession) => unknown> = {
 };
 
 /** The actions that each visitor tries, besides `read`. */
-const TRIES: Record<string, readonly string[]> = {
+const VISITOR_ACTIONS: Record<string, readonly string[]> = {
   "no cookie": ["ensure", "login", "recover"],
   anonymous: ["login"],
   user: Object.keys(ACTIONS),
@@ -56,7 +56,7 @@ const SESSION_ACTIONS: Record<string, (session: Request["session"]) => unknown> 
 
 /** Results that a later build corrected, as "<release> <adapter>: <case>". */
 const CORRECTED = [
-  // The version cookie kept the exception from the framework. ae8e04c9 has the right result.
+  // Writing the version cookie hid the exception from the framework. ae8e04c9 is correct.
   /^88e20c3d wrap: user, update and throw$/,
 ];
 
@@ -112,7 +112,7 @@ async function callService(build: Build): Promise<Results> {
   const { coatcheck, coatcheckOf, toStatus } = await build.loadAdapter<typeof ForGrpc>("grpc");
   const rules = { "/Shop/Open": "optional" } as const;
   const server = new grpc.Server({ interceptors: [coatcheck(client, { ...OPTIONS, rules })] });
-  const actions = new Map(endingEitherWay(ACTIONS));
+  const actions = new Map(withReturnAndThrow(ACTIONS));
   const handler: grpc.handleUnaryCall<string, string> = (call, respond) => {
     actions
       .get(call.request)?.(coatcheckOf(call))
@@ -171,7 +171,7 @@ async function callService(build: Build): Promise<Results> {
 async function useExpressSession(build: Build): Promise<Results> {
   const client = await connect(build);
   const { session } = await build.loadAdapter<typeof ForExpressSession>("express-session");
-  const actions = new Map(endingEitherWay(SESSION_ACTIONS));
+  const actions = new Map(withReturnAndThrow(SESSION_ACTIONS));
   const app = express()
     .set("etag", false)
     .use(session(client, { saveUninitialized: false, cookie: { maxAge: 3_600_000, secure: true } }))
@@ -224,12 +224,14 @@ function visitorsOf(
 }
 
 function actionsOf(visitor: string) {
-  const names = ["read", ...(TRIES[visitor] ?? [])];
-  return endingEitherWay(ACTIONS).filter(([title]) => names.some((name) => title.startsWith(name)));
+  const names = ["read", ...(VISITOR_ACTIONS[visitor] ?? [])];
+  return withReturnAndThrow(ACTIONS).filter(([title]) =>
+    names.some((name) => title.startsWith(name)),
+  );
 }
 
 /** Each action twice: followed by a return, and followed by an exception. */
-function endingEitherWay<Target>(actions: Record<string, (target: Target) => unknown>) {
+function withReturnAndThrow<Target>(actions: Record<string, (target: Target) => unknown>) {
   return Object.entries(actions).flatMap(([name, act]) =>
     ["return", "throw"].map((ending) => {
       async function run(target: Target): Promise<void> {

@@ -1,4 +1,4 @@
-// Released instances keep serving beside a current one that has aged the log down to nothing.
+// Released instances keep serving beside a current one that has trimmed every log event by age.
 
 import type { SessionClient } from "@coatcheck/client";
 import { Redis } from "ioredis";

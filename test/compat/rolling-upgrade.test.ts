@@ -32,8 +32,8 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
     const atOlder = connect(currentSdk, older.address);
     const atCurrent = connect(await release.loadSdk(), current.address);
 
-    await doAll(atOlder, atCurrent);
-    await doAll(atCurrent, atOlder);
+    await exerciseSessions(atOlder, atCurrent);
+    await exerciseSessions(atCurrent, atOlder);
     // Behind a load balancer, each call may reach either build.
     const atBoth = connect(currentSdk, `ipv4:${older.address},${current.address}`);
     for (let calls = 0; calls < 6; calls += 1) {
@@ -139,8 +139,8 @@ describe("an authority of release 12c9e9ef, which has no encryption (S-58)", () 
   });
 });
 
-/** Does what a service does with sessions, and has `other` revoke what `client` holds in memory. */
-async function doAll(client: SessionClient, other: SessionClient): Promise<void> {
+/** Makes a service's usual calls, and has `other` revoke sessions that `client` has cached. */
+async function exerciseSessions(client: SessionClient, other: SessionClient): Promise<void> {
   await client.ready({ signal: AbortSignal.timeout(60_000) });
   const { token, session } = await client.create({ subject: "ada", device: { id: "phone" } });
   const { sessionId } = session;

@@ -54,9 +54,9 @@ function packageOf(some: readonly Snippet[]): SnippetPackage {
 
 describe("a runnable example", () => {
   it("appears in the root, client and server READMEs and in the start-up banner", () => {
-    const homes = new Set(snippets.map(({ location }) => location.replace(/:\d+$/, "")));
+    const sources = new Set(snippets.map(({ location }) => location.replace(/:\d+$/, "")));
 
-    expect([...homes]).toEqual(
+    expect([...sources]).toEqual(
       expect.arrayContaining(["README.md", "client/README.md", "server/README.md", "the banner"]),
     );
     expect(snippets.filter(({ code }) => code.trim() === "")).toEqual([]);

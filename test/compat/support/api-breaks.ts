@@ -88,7 +88,7 @@ class Comparison {
     for (const type of old.types.filter(isPrimitive)) {
       const name = old.checker.typeToString(type);
       const widened = old.checker.typeToString(old.checker.getBaseTypeOfLiteralType(type));
-      // A result that is no longer absent breaks nothing.
+      // A result that can no longer be undefined breaks nothing.
       const isNeeded = flow === "input" || !isAbsent(type);
       if (isNeeded && !allowed.includes(name) && !allowed.includes(widened)) {
         this.breaks.push(`${path} no longer allows ${name}`);
@@ -100,7 +100,7 @@ class Comparison {
   }
 
   #compareMembers(old: Side, now: Side, { path, flow: given }: Position): void {
-    const flow = given === "input" && old.types.some(isMadeByUs) ? "output" : given;
+    const flow = given === "input" && old.types.some(isCreatedByPackage) ? "output" : given;
     const [before, after] = [membersOf(old), membersOf(now)];
     for (const [name, { types }] of before.members) {
       const counterpart = after.members.get(name);
@@ -110,7 +110,7 @@ class Comparison {
         this.compare({ ...old, types }, { ...now, types: counterpart.types }, position);
       }
     }
-    // An object form that is new may require anything.
+    // A newly accepted object type may have any required members.
     if (old.types.every(isPrimitive)) return;
     for (const name of after.required) {
       if (flowOf(name, flow) === "input" && !before.required.includes(name)) {
@@ -170,14 +170,14 @@ function alternativesOf({ checker, types }: Side): Side {
   return { checker, types: [...new Set(members)] };
 }
 
-/** A parameter flows against its function. */
+/** Parameters are contravariant. */
 function flowOf(member: string, parent: Flow): Flow {
   if (parent === "unknown" || !isParameter(member)) return parent;
   return parent === "input" ? "output" : "input";
 }
 
 /** A program obtains these from the packages, even if it passes them back, so they may grow. */
-function isMadeByUs(type: ts.Type): boolean {
+function isCreatedByPackage(type: ts.Type): boolean {
   return type.isClass() || type.getSymbol()?.name === "SessionClient";
 }
 

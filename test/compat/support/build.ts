@@ -39,7 +39,6 @@ export class Build {
     return (await import(join(this.root, "proto/dist/index.js"))) as typeof Proto;
   }
 
-  /** Starts `coatcheck`. */
   start(args: readonly string[], env: Environment = {}, input?: string): Child {
     return startProcess(process.execPath, [this.cli, ...args], { env, input });
   }

@@ -18,7 +18,7 @@ import type { Fixture } from "./fixture.js";
 import { fixtureFolder } from "./releases.js";
 import { connect, type Call } from "./wire.js";
 
-/** An authority writes the data, or reads it before or after the upgrade. */
+/** Whether the authority writes the data, or reads it before or after the upgrade. */
 export type Phase = "write" | "before" | "after";
 
 /** A running authority, and an administrator's access to it. */
@@ -99,7 +99,8 @@ export async function deploy(owner: Deployment, release: Build, fixture: Fixture
     work: (instance: Instance) => Promise<T>,
   ): Promise<T> {
     const environment = { ...shared, ...fixture.environment(folder, phase) };
-    if (build === CURRENT) environment.COATCHECK_CONFIG = withPatience(shared.COATCHECK_CONFIG);
+    if (build === CURRENT)
+      environment.COATCHECK_CONFIG = withLongRedisTimeout(shared.COATCHECK_CONFIG);
     const { child, port } = await build.serve(owner, environment);
     const address = `localhost:${port}`;
     const security = credentials.createSsl(ca.cert, key, cert);
@@ -134,7 +135,7 @@ export async function deploy(owner: Deployment, release: Build, fixture: Fixture
 }
 
 /** Copies a configuration file, and lets Redis take longer than the default on a busy machine. */
-function withPatience(path: string): string {
+function withLongRedisTimeout(path: string): string {
   const file = parseDocument(readFileSync(path, "utf8"));
   file.setIn(["limits", "store_wait_max"], "10s");
   writeFileSync(`${path}.patient`, file.toString());

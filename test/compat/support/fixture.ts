@@ -32,7 +32,7 @@ export async function loadFixture(release: string): Promise<Fixture> {
   return ((await import(path)) as { fixture: Fixture }).fixture;
 }
 
-/** Copies a result without the fields that depend on the time of the request or on chance. */
+/** Copies a result without its time-dependent and random fields. */
 export function without(names: readonly string[], value: unknown): unknown {
   if (Array.isArray(value)) return value.map((item) => without(names, item));
   if (!isPlainObject(value)) return value;

@@ -7,7 +7,7 @@ import {
   nodePrefix,
 } from "./programs.js";
 
-/** Installs before the tests begin, so that no two do it at once and none runs out of time. */
+/** Installs the programs up front, so that tests neither race to install them nor time out. */
 export function setup(): void {
   for (const find of [helm, etcd, kubeApiserver, nodePrefix]) find();
   for (const version of CONTROLLER_VERSIONS) kubeControllerManager(version);

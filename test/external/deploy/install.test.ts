@@ -100,7 +100,7 @@ it("upgrades to a release that sets the optional values", async () => {
   }
 });
 
-/** Uses given Secrets, because this cluster lacks cert-manager's resource definitions. */
+/** Uses existing Secrets, because this cluster lacks cert-manager's resource definitions. */
 async function upgrade(overrides: object = {}): Promise<string> {
   const flags = setFlags(overrides);
   const secrets = "--set=authority.tls.secretName=server,edge.tls.secretName=edge";

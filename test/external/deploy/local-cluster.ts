@@ -37,7 +37,7 @@ export class LocalCluster {
   readonly #volumes = new Map<string, Volume>();
   #resources: readonly Resource[] = [];
 
-  /** Issues all certificates anew, and updates the volumes of running pods. */
+  /** Reissues all certificates, and updates the volumes of running pods. */
   apply(resources: readonly Resource[]): void {
     this.#resources = resources;
     for (const { spec } of resources.filter(({ kind }) => kind === "Certificate")) {

@@ -17,7 +17,7 @@ import { outputOf } from "./output.js";
 
 const EDGE_HOST = "coatcheck-edge.auth.svc.cluster.local";
 
-interface Site {
+interface Installation {
   readonly cluster: LocalCluster;
   readonly redis: SampleNode;
   /** The overrides with which the chart was rendered. */
@@ -99,7 +99,7 @@ it("admits only the certificates of a separate proxy CA to the edge", async () =
   );
 });
 
-it("repeats a lost revocation in a restore pod, from the journal of a removed instance", async () => {
+it("replays a lost revocation in a restore pod, from the journal of a removed instance", async () => {
   const redis = await deployment.startRedis();
   const cluster = new LocalCluster();
   deployment.defer(() => cluster.stop());
@@ -157,7 +157,7 @@ it.each(["server", "dangerous-plaintext"])(
 );
 
 /** Starts a Redis with the sample ACL and mutual TLS, and applies the chart. */
-async function install(overrides: object = {}): Promise<Site> {
+async function install(overrides: object = {}): Promise<Installation> {
   const cluster = new LocalCluster();
   const samples = new SampleRedis();
   onTestFinished(async () => {
@@ -215,7 +215,7 @@ function asProxy({ ca }: LocalCluster): RequestOptions {
   return { ca: ca.cert, cert, key };
 }
 
-/** Asks the edge about a request on a new connection, as a proxy does. */
+/** Sends the edge an authorization check on a new connection, as a proxy does. */
 async function check(
   { ip }: LocalPod,
   token: string,

@@ -10,7 +10,7 @@ let browser: Browser;
 beforeAll(async () => {
   browser = await chromium.launch({
     executablePath: process.env["COATCHECK_TEST_CHROMIUM"] ?? "/usr/bin/chromium",
-    // The browsers of users have this cache, and Playwright turns it off.
+    // Real browsers have the back/forward cache, which Playwright disables by default.
     ignoreDefaultArgs: ["--disable-back-forward-cache"],
   });
 });
@@ -30,7 +30,7 @@ async function open(url: string): Promise<Page> {
   return tab;
 }
 
-async function openBeside(tab: Page, url: string): Promise<Page> {
+async function openSecondTab(tab: Page, url: string): Promise<Page> {
   const other = await tab.context().newPage();
   await other.goto(url);
   return other;
@@ -56,8 +56,8 @@ async function goBack(tab: Page): Promise<{ title: string; restored?: string }> 
   );
 }
 
-/** Saves pictures for a person to look at, and checks that nothing is wider than the screen. */
-async function photograph(tab: Page, name: string): Promise<void> {
+/** Saves screenshots, and checks that nothing is wider than the screen. */
+async function takeScreenshots(tab: Page, name: string): Promise<void> {
   for (const width of [390, 1280]) {
     await tab.setViewportSize({ width, height: 600 });
     await tab.screenshot({
@@ -74,21 +74,21 @@ describe("the shop, in Chromium", () => {
     const tab = await open(one);
     await press(tab, "Add Parka");
     await press(tab, "Add Raincoat");
-    await photograph(tab, "cart");
+    await takeScreenshots(tab, "cart");
     await press(tab, "Check out", "link");
-    await photograph(tab, "login");
+    await takeScreenshots(tab, "login");
     await logIn(tab);
-    await photograph(tab, "step-up");
+    await takeScreenshots(tab, "step-up");
     await tab.getByLabel("One-time code").fill(authenticator.generate());
     await press(tab, "Confirm");
     expect(await tab.innerText("main")).toContain("Total: €230");
-    await photograph(tab, "checkout");
+    await takeScreenshots(tab, "checkout");
     await press(tab, "Pay");
 
     expect(await tab.innerText("main")).toMatch(/Thank you.*Your cart is empty/s);
   });
 
-  it("keeps the cookie from scripts, and refuses the form of another origin", async () => {
+  it("hides the cookie from scripts, and refuses a form from another origin", async () => {
     const { one } = await startTwoShops();
     const tab = await logIn(await open(`${one}/login`));
     const cookie = (await tab.context().cookies()).find(({ name }) => name === "__Host-session");
@@ -109,21 +109,21 @@ describe("the shop, in Chromium", () => {
         `<form method="post" action="${one}/logout"><button name="_csrf" value="${csrf}">Win`,
       );
     });
-    // The second is the same site, so SameSite lets the cookie go along.
+    // The second origin is the same site, so SameSite allows the cookie.
     for (const host of ["127.0.0.1", "localhost"]) {
       await tab.goto(`http://${host}:${port}`);
       await press(tab, "Win");
       expect(await tab.getByRole("alert").innerText()).toBe("The request came from another site.");
     }
-    await photograph(tab, "forbidden");
+    await takeScreenshots(tab, "forbidden");
     expect((await tab.goto(`${one}/devices`))?.status()).toBe(200);
   });
 
-  it("keeps the feed through a new password in another tab, and ends it with a logout there", async () => {
+  it("keeps the feed after a password change in another tab, and ends it after a logout there", async () => {
     const { one, two } = await startTwoShops();
     const tab = await logIn(await open(`${one}/account`));
     await tab.getByText("clock says").waitFor();
-    const other = await openBeside(tab, `${two}/account`);
+    const other = await openSecondTab(tab, `${two}/account`);
 
     await other.getByLabel("Current password").fill(PASSWORD);
     await other.getByLabel("New password").fill("a longer and newer one");
@@ -132,12 +132,12 @@ describe("the shop, in Chromium", () => {
       press(other, "Change password"),
     ]);
     await tab.getByText("clock says").waitFor();
-    await photograph(other, "account");
+    await takeScreenshots(other, "account");
     await press(other, "Log out");
 
     await tab.getByText("The feed has ended").waitFor();
     expect(await tab.innerText("body")).not.toContain("ada");
-    await photograph(tab, "feed-ended");
+    await takeScreenshots(tab, "feed-ended");
     expect(await tab.context().cookies()).toEqual([]);
   });
 
@@ -145,7 +145,7 @@ describe("the shop, in Chromium", () => {
     const { one, two } = await startTwoShops();
     const tab = await open(one);
     await press(tab, "Log in", "link");
-    // This shows that the cache is at work.
+    // This proves that the back/forward cache is enabled.
     expect(await goBack(tab)).toEqual({ title: "Coats", restored: "/" });
     await tab.evaluate("sessionStorage.clear()");
     await press(tab, "Log in", "link");
@@ -153,7 +153,7 @@ describe("the shop, in Chromium", () => {
     await press(tab, "Devices", "link");
     await press(tab, "Coat shop", "link");
 
-    await press(await openBeside(tab, two), "Log out");
+    await press(await openSecondTab(tab, two), "Log out");
 
     expect(await goBack(tab)).toEqual({ title: "Log in", restored: undefined });
   });
@@ -163,7 +163,7 @@ describe("the shop, in Chromium", () => {
     const phone = await new Shopper().logIn(one);
     const tab = await logIn(await open(`${one}/login`));
     await press(tab, "Devices", "link");
-    await photograph(tab, "devices");
+    await takeScreenshots(tab, "devices");
     await press(tab, "Coat shop", "link");
 
     await phone.submit(`${one}/devices/end-others`);
@@ -171,7 +171,7 @@ describe("the shop, in Chromium", () => {
     expect((await goBack(tab)).title).toBe("Log in");
   });
 
-  it("says 503 in an outage, and the user is still logged in after it", async () => {
+  it("responds with 503 in an outage, and the user is still logged in after it", async () => {
     const { one, network } = await startTwoShops();
     const tab = await logIn(await open(`${one}/account`));
     const cookies = await tab.context().cookies();
@@ -179,7 +179,7 @@ describe("the shop, in Chromium", () => {
     network.cut();
     await eventually(async () => (await tab.reload())?.status() === 503, { intervalMs: 500 });
     expect(await tab.innerText("h1")).toBe("Back in a moment");
-    await photograph(tab, "outage");
+    await takeScreenshots(tab, "outage");
     network.heal();
 
     await eventually(async () => (await tab.reload())?.status() === 200, { intervalMs: 500 });

@@ -108,7 +108,7 @@ describe("the console", () => {
     expect([...tab.urls, tab.page.url()].join()).not.toContain(secret);
   });
 
-  it("shows users' text as text, and passes axe-core in every view during an incident", async () => {
+  it("escapes user-supplied text, and passes axe-core in every view during an incident", async () => {
     const backend = await startConsoleAuthority();
     const subject = `<img src=x onerror=alert(1)>&#${"w".repeat(200)}`;
     const userAgent = "<script>alert(1)</script>";
@@ -195,7 +195,7 @@ describe("the console", () => {
     await eventually(() => tab.page.evaluate<boolean>("document.activeElement.matches('h1')"));
   });
 
-  it("says that it cannot tell after a lost confirmation, and its retry revokes only once", async () => {
+  it("reports an unknown outcome after a lost confirmation, and its retry revokes only once", async () => {
     const intercept: Intercept = {};
     const backend = await startConsoleAuthority({ createStore: wrappedStore(intercept) });
     const shop = backend.service("shop");
@@ -304,15 +304,17 @@ describe("the console", () => {
     await api.revoke({ target: { $case: "token", value: (await api.create()).token } });
 
     await tab.go("Services");
-    const ofSpare = tab.page.getByRole("region", { name: `Instance ${spare.authority.address}` });
-    const ofFirst = tab.page.getByRole("region", { name: `Instance ${network.address}` });
-    await ofFirst.getByText("shop", { exact: true }).first().waitFor();
+    const sparePanel = tab.page.getByRole("region", {
+      name: `Instance ${spare.authority.address}`,
+    });
+    const firstPanel = tab.page.getByRole("region", { name: `Instance ${network.address}` });
+    await firstPanel.getByText("shop", { exact: true }).first().waitFor();
     await api.sync({ clientName: "laggard", instanceId: "1", position: heads, deploymentId });
-    await ofSpare.getByText("1 event behind").waitFor();
-    await ofSpare.getByText("Its stream is on another instance, or closed").waitFor();
+    await sparePanel.getByText("1 event behind").waitFor();
+    await sparePanel.getByText("Its stream is on another instance, or closed").waitFor();
     network.cut();
 
-    await ofFirst.getByText("Disconnected").waitFor();
+    await firstPanel.getByText("Disconnected").waitFor();
     await tab.go("Revocations");
     await tab.sees("Revocations may be missing here");
     await tab.page.getByRole("banner").getByText(spare.authority.address).waitFor();

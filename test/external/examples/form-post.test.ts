@@ -47,16 +47,16 @@ describe.for(Object.entries(CALLBACK_SERVERS))("a form_post callback in %s", ([,
     const provider = await startProvider(`http://localhost:${port}/callback?from=provider`);
     const tab = await browser.newPage();
     onTestFinished(() => tab.close());
-    async function comeBackAs(code: string): Promise<unknown> {
+    async function postCallback(code: string): Promise<unknown> {
       await tab.goto(`${provider}/${code}`);
       await tab.getByRole("button").click();
       return JSON.parse((await tab.getByText(/^done /).innerText()).slice("done ".length));
     }
-    await comeBackAs("visit");
+    await postCallback("visit");
 
-    expect(await comeBackAs("ada")).toEqual(["coat", STATE]);
+    expect(await postCallback("ada")).toEqual(["coat", STATE]);
     expect((await sessions.list("ada")).sessions).toHaveLength(1);
-    expect(await comeBackAs("bob")).toEqual([null, STATE]);
+    expect(await postCallback("bob")).toEqual([null, STATE]);
     expect((await sessions.list("ada")).sessions).toEqual([]);
     expect(tab.url()).toBe(`http://localhost:${port}/callback?from=provider`);
   });

@@ -8,13 +8,13 @@ import { startTwoShops } from "./two-shops.js";
 
 const NEW_PASSWORD = "a longer and newer one";
 
-/** Waits until an instance has heard that a token is dead. */
+/** Waits until an instance rejects the token. */
 async function loggedOut(shopper: Shopper, origin: string): Promise<void> {
   await eventually(async () => (await shopper.status(`${origin}/me`)) === 401);
 }
 
 describe("the shop, over two instances", () => {
-  it("logs in by a password, says who one is, and logs out at both", async () => {
+  it("logs in with a password, identifies the user, and logs out on both", async () => {
     const { one, two } = await startTwoShops();
     const ada = new Shopper();
     expect(await ada.status(`${one}/account`)).toBe(401);
@@ -28,12 +28,12 @@ describe("the shop, over two instances", () => {
     await ada.submit(`${one}/logout`);
 
     expect(await ada.jar.getCookies(one)).toEqual([]);
-    // The text is there only once the stream has ended.
+    // The body resolves only when the stream ends.
     expect(await feed.text()).toMatch(/^data: /);
     expect(await thief.status(`${two}/account`)).toBe(401);
   });
 
-  it("keeps a visitor's cart through the login, and loses none of the clicks at once", async () => {
+  it("keeps a visitor's cart through the login, and loses no concurrent update", async () => {
     const { one, two } = await startTwoShops();
     const ada = new Shopper();
     await ada.submit(`${one}/cart/parka`);
@@ -48,7 +48,7 @@ describe("the shop, over two instances", () => {
     await eventually(async () => (await ada.read(two)).includes("Total: €840"));
   });
 
-  it("ends a user's own device, and not a stranger's", async () => {
+  it("ends a user's own device, and not another user's", async () => {
     const { one, two, sessions } = await startTwoShops();
     const laptop = await new Shopper().logIn(one);
     const phone = await new Shopper().logIn(two);
@@ -84,7 +84,7 @@ describe("the shop, over two instances", () => {
     expect(await laptop.status(`${two}/me`)).toBe(200);
   });
 
-  it("changes a password only for the current one, and to a long one", async () => {
+  it("requires the current password and a long new one to change it", async () => {
     const { one, two } = await startTwoShops();
     const ada = await new Shopper().logIn(one);
     const url = `${one}/account`;
@@ -99,15 +99,15 @@ describe("the shop, over two instances", () => {
     await ada.logIn(two, NEW_PASSWORD);
   });
 
-  it("leaves no session to a login that a change of password overtook", async () => {
-    class Overtaken extends Users {
+  it("leaves no session if the password changes during a login", async () => {
+    class RacingUsers extends Users {
       override async checkPassword(name: string, password: string) {
         const credential = await super.checkPassword(name, password);
         await this.setPassword(name, NEW_PASSWORD);
         return credential;
       }
     }
-    const { one, sessions } = await startTwoShops(new Overtaken());
+    const { one, sessions } = await startTwoShops(new RacingUsers());
 
     await new Shopper().logIn(one);
 
@@ -136,7 +136,7 @@ describe("the shop, over two instances", () => {
     expect(clicks.map(({ status }) => status).sort()).toEqual([303, 409]);
   });
 
-  it("asks again for a second factor that is old, and stops guesses at it", async () => {
+  it("requires a recent second factor, and limits guesses", async () => {
     const { one, two, sessions, authenticator } = await startTwoShops();
     const authenticatedAtMs = Date.now() - 6 * 60_000;
     const { token } = await sessions.create({ subject: "ada", aal: 2, authenticatedAtMs });
@@ -153,7 +153,7 @@ describe("the shop, over two instances", () => {
     );
   });
 
-  it("refuses a form without its token, escapes texts, and redirects to no other site", async () => {
+  it("refuses a form without its token, escapes HTML, and redirects to no other site", async () => {
     const { one } = await startTwoShops();
     const ada = new Shopper();
 

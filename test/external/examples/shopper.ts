@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 
 import { CookieJar } from "tough-cookie";
 
-/** The password of ada. */
 export const PASSWORD = "correct horse battery";
 
 const USER_AGENT = "Mozilla/5.0 (Android 15; Mobile; rv:140.0) Gecko/140.0 Firefox/140.0";
@@ -52,7 +51,7 @@ export class Shopper {
     return this;
   }
 
-  /** Returns a thief who has the cookies of this moment. */
+  /** Returns a second client with a copy of the current cookies. */
   async copy(): Promise<Shopper> {
     return new Shopper(await this.jar.clone());
   }

@@ -14,13 +14,13 @@ import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { PASSWORD } from "./shopper.js";
 
 interface TwoShops {
-  /** The origins of the instances. Cookies know no ports, so both are sent the same. */
+  /** The origins of the instances. Cookies ignore ports, so both receive the same cookies. */
   readonly one: string;
   readonly two: string;
   readonly authenticator: TOTP;
-  /** The way from both instances to the authority. */
+  /** The proxy between both instances and the authority. */
   readonly network: TcpProxy;
-  /** A client beside the shops, which no outage reaches. */
+  /** A client that bypasses the proxy, so that outages do not affect it. */
   readonly sessions: SessionClient;
 }
 

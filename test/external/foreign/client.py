@@ -1,4 +1,4 @@
-"""A client in another language, with nothing of ours but the .proto files and the vectors.
+"""A client in another language, which uses only the .proto files and the vectors.
 
 Usage: client.py PROTO_DIR ADDRESS
 Generates its stubs from PROTO_DIR, checks the published vectors, then lives through a
@@ -37,7 +37,7 @@ def format_token(prefix, session_id, secret):
 
 
 def parse_token(token):
-    """(session id, secret), or None where the token is malformed."""
+    """(session id, secret), or None if the token is malformed."""
     if len(token) != 77 or not token.startswith("cc1_") or not token[4:].isalnum():
         return None
     session_id, secret = token[4:28], token[28:71]

@@ -9,8 +9,8 @@ import { freePort } from "../../kit/process/free-port.js";
 import { pythonWith } from "../../kit/reverse-proxies/programs.js";
 
 /*
- * Clients that have nothing of ours but the .proto files: Python's grpcio and
- * grpcurl. They live through a whole session life and read the stream.
+ * Python's grpcio and grpcurl use only the .proto files. Each runs a session's whole lifecycle and
+ * reads the revocation stream.
  */
 
 const run = promisify(execFile);

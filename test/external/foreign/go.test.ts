@@ -98,13 +98,13 @@ it("the Go example sends a service key from a file or a variable", async () => {
     await program.exited;
     return program.stdout + program.stderr;
   }
-  const answered = `${VALID}\n`;
+  const validOutput = `${VALID}\n`;
 
   expect(await outputWith({})).toMatch(/^unavailable: .*Unauthenticated/);
-  expect(await outputWith({ COATCHECK_SERVICE_KEY: key })).toBe(answered);
+  expect(await outputWith({ COATCHECK_SERVICE_KEY: key })).toBe(validOutput);
   expect(
     await outputWith({ COATCHECK_SERVICE_KEY_FILE: keyFile, COATCHECK_SERVICE_KEY: "other" }),
-  ).toBe(answered);
+  ).toBe(validOutput);
   expect(await outputWith({ COATCHECK_SERVICE_KEY_FILE: `${keyFile}.missing` })).toContain(
     "cannot read COATCHECK_SERVICE_KEY_FILE",
   );
@@ -115,44 +115,44 @@ it("the Go example sends a service key from a file or a variable", async () => {
 
 describe("the Go example with delayed responses", () => {
   it("rejects a revoked session at the bound, counted from sending", async () => {
-    const scene = await start({ boundMs: SHORT_BOUND_MS });
-    const { result } = await holdValidResponse(scene);
+    const setup = await start({ boundMs: SHORT_BOUND_MS });
+    const { result } = await holdValidResponse(setup);
 
-    await revoke(scene);
+    await revoke(setup);
     const boundPassed = sleep(SHORT_BOUND_MS);
     await sleep(SHORT_BOUND_MS / 4);
-    scene.proxy.heal();
+    setup.proxy.heal();
     expect(await result).toBe(VALID);
     await boundPassed;
 
-    expect(await scene.validate()).toBe(REVOKED);
+    expect(await setup.validate()).toBe(REVOKED);
   });
 
   it("does not accept a response that is older than the bound", async () => {
-    const scene = await start({ boundMs: SHORT_BOUND_MS });
-    const { result } = await holdValidResponse(scene);
+    const setup = await start({ boundMs: SHORT_BOUND_MS });
+    const { result } = await holdValidResponse(setup);
 
-    await revoke(scene);
+    await revoke(setup);
     await sleep(SHORT_BOUND_MS);
-    scene.proxy.heal();
+    setup.proxy.heal();
 
     expect(await result).toMatch(/^unavailable: .*staleness bound/);
-    expect(await scene.validate()).toBe(REVOKED);
+    expect(await setup.validate()).toBe(REVOKED);
   });
 
   it("does not let a late response undo an eviction", async () => {
-    const scene = await start({ watch: true });
-    const { result } = await holdValidResponse(scene);
-    const streamed = scene.watchProxy.bytes["server-to-client"];
+    const setup = await start({ watch: true });
+    const { result } = await holdValidResponse(setup);
+    const streamed = setup.watchProxy.bytes["server-to-client"];
 
-    await revoke(scene);
-    await eventually(() => scene.watchProxy.bytes["server-to-client"] > streamed);
+    await revoke(setup);
+    await eventually(() => setup.watchProxy.bytes["server-to-client"] > streamed);
     // Lets the event overtake the response. A correct client passes in either order.
     await sleep(200);
-    scene.proxy.heal();
+    setup.proxy.heal();
 
     expect(await result).toBe(VALID);
-    expect(await firstRejection(scene)).toBe(REVOKED);
+    expect(await firstRejection(setup)).toBe(REVOKED);
   });
 });
 
@@ -230,7 +230,7 @@ describe("the cache of the Go example", () => {
 });
 
 describe("the Go example with a watch stream", () => {
-  it.for<[string, (scene: Scene) => Promise<unknown>, string]>([
+  it.for<[string, (setup: GoClientSetup) => Promise<unknown>, string]>([
     ["a revocation", revoke, REVOKED],
     ["a bulk revocation", ({ api }) => api.revokeSubject(), REVOKED],
     [
@@ -239,19 +239,19 @@ describe("the Go example with a watch stream", () => {
       "invalid: VALIDATION_OUTCOME_ROTATED",
     ],
   ])("evicts before the bound after %s", async ([, endToken, rejection]) => {
-    const scene = await start({ watch: true });
-    const before = await scene.api.validCount();
-    expect([await scene.validate(), await scene.validate()]).toEqual([VALID, VALID]);
-    expect(await scene.api.validCount()).toBe(before + 1);
+    const setup = await start({ watch: true });
+    const before = await setup.api.validCount();
+    expect([await setup.validate(), await setup.validate()]).toEqual([VALID, VALID]);
+    expect(await setup.api.validCount()).toBe(before + 1);
 
-    await endToken(scene);
+    await endToken(setup);
 
-    expect(await firstRejection(scene)).toBe(rejection);
+    expect(await firstRejection(setup)).toBe(rejection);
   });
 });
 
 /** An authority with one session, and the Go program connected to it. */
-interface Scene {
+interface GoClientSetup {
   readonly api: SessionApi;
   /** Carries the program's validations. */
   readonly proxy: TcpProxy;
@@ -265,7 +265,7 @@ async function start({
   boundMs = LONG_BOUND_MS,
   watch = false,
   flags = [] as readonly string[],
-} = {}): Promise<Scene> {
+} = {}): Promise<GoClientSetup> {
   const authority = await deployment.startAuthority({
     maxStalenessMs: boundMs,
     policies: { brief: { idleTimeoutMs: 0, absoluteTimeoutMs: 2000 } },
@@ -297,19 +297,19 @@ async function start({
 }
 
 /** Starts a validation, and returns once the authority has sent VALID into the stalled proxy. */
-async function holdValidResponse(scene: Scene): Promise<{ result: Promise<string> }> {
-  const before = await scene.api.validCount();
-  scene.proxy.stall("server-to-client");
-  const result = scene.validate();
-  await eventually(async () => (await scene.api.validCount()) > before);
+async function holdValidResponse(setup: GoClientSetup): Promise<{ result: Promise<string> }> {
+  const before = await setup.api.validCount();
+  setup.proxy.stall("server-to-client");
+  const result = setup.validate();
+  await eventually(async () => (await setup.api.validCount()) > before);
   return { result };
 }
 
-async function revoke({ api, token }: Scene): Promise<void> {
+async function revoke({ api, token }: GoClientSetup): Promise<void> {
   await api.revoke({ target: { $case: "token", value: token } });
 }
 
-async function firstRejection({ validate }: Scene): Promise<string> {
+async function firstRejection({ validate }: GoClientSetup): Promise<string> {
   return await eventually(async () => {
     const result = await validate();
     return result !== VALID && result;

@@ -27,7 +27,6 @@ const VALIDATORS = 4;
 const USERS = 20;
 const ROUND_MS = 100;
 
-/** Starts the system and its load. */
 export async function startLoadedSystem(owner: Deployment): Promise<LoadedSystem> {
   const redis = await owner.startRedis({ config: { maxmemory: "16mb" } });
   const ca = owner.certificateAuthority();

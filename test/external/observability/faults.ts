@@ -12,7 +12,6 @@ interface Fault {
   readonly alertsAfter?: readonly string[];
 }
 
-/** Lists the faults in the order in which they are injected. */
 export function listFaults(): readonly Fault[] {
   return [
     {

@@ -7,7 +7,7 @@ import { freePort } from "../../kit/process/free-port.js";
 import { eventually } from "../../kit/time/eventually.js";
 
 /** One series of a query result: its labels, and its values by Unix time in seconds. */
-export interface Line {
+export interface Series {
   readonly metric: Readonly<Record<string, string>>;
   readonly values: readonly (readonly [number, string])[];
 }
@@ -17,7 +17,7 @@ export interface Prometheus extends AsyncDisposable {
   /**
    * Evaluates PromQL for each second from a given time until now. Rejects if the query is invalid.
    */
-  ask(query: string, sinceSeconds: number): Promise<readonly Line[]>;
+  query(promql: string, sinceSeconds: number): Promise<readonly Series[]>;
 }
 
 /** Starts the `prometheus` on the PATH, and waits until it has scraped the address of each job. */
@@ -36,19 +36,19 @@ export async function startPrometheus(jobs: Readonly<Record<string, string>>): P
     `--storage.tsdb.path=${folder}`,
     `--web.listen-address=${address}`,
   ]);
-  async function ask(query: string, sinceSeconds: number): Promise<readonly Line[]> {
+  async function query(promql: string, sinceSeconds: number): Promise<readonly Series[]> {
     const range = { start: String(sinceSeconds), end: String(nowSeconds()), step: "1" };
-    const body = new URLSearchParams({ query, ...range });
+    const body = new URLSearchParams({ query: promql, ...range });
     const response = await fetch(`http://${address}/api/v1/query_range`, { method: "POST", body });
     if (!response.ok)
-      throw new Error(`Prometheus rejected the query ${query}: ${await response.text()}`);
-    return ((await response.json()) as { data: { result: Line[] } }).data.result;
+      throw new Error(`Prometheus rejected the query ${promql}: ${await response.text()}`);
+    return ((await response.json()) as { data: { result: Series[] } }).data.result;
   }
-  await eventually(async () => (await ask("up == 1", nowSeconds())).length === scraped.length, {
+  await eventually(async () => (await query("up == 1", nowSeconds())).length === scraped.length, {
     intervalMs: 250,
   });
   return {
-    ask,
+    query,
     [Symbol.asyncDispose]: async () => {
       await child.kill();
       rmSync(folder, { recursive: true });
@@ -56,7 +56,6 @@ export async function startPrometheus(jobs: Readonly<Record<string, string>>): P
   };
 }
 
-/** Returns the Unix time in whole seconds. */
 export function nowSeconds(): number {
   return Math.floor(Date.now() / 1000);
 }

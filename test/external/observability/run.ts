@@ -1,7 +1,6 @@
-// `npm run test:observability` checks the alert rules with promtool, then tests them and the
-// dashboard against a real Prometheus that scrapes a run with faults. It needs `prometheus` and
-// `promtool`. `-- --picture docs/operations/dashboard.svg` writes the panels as they were in that
-// run.
+// Checks the alert rules with promtool, then tests them and the dashboard against a real Prometheus
+// that scrapes a run with faults. It needs `prometheus` and `promtool`.
+// `npm run suite -- observability --picture docs/operations/dashboard.svg` also draws the panels.
 
 import { ok } from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -20,7 +19,7 @@ import { eventually } from "../../kit/time/eventually.js";
 import { type LoadedSystem, startLoadedSystem } from "./deployment.js";
 import { drawPanels, type Episode, type Point } from "./draw-panels.js";
 import { listFaults } from "./faults.js";
-import { type Line, nowSeconds, type Prometheus, startPrometheus } from "./prometheus-server.js";
+import { type Series, nowSeconds, type Prometheus, startPrometheus } from "./prometheus-server.js";
 
 interface Rule {
   readonly alert: string;
@@ -36,7 +35,7 @@ interface Run {
 const FOLDER = `${ROOT}server/observability`;
 
 /** The healthy period before and after each fault, so that the picture shows both states. */
-const CALM_MS = 5000;
+const HEALTHY_MS = 5000;
 
 const { values: options } = parseArgs({ options: { picture: { type: "string" } } });
 const { groups } = parse(read(`${FOLDER}/alerts.yml`)) as { groups: { rules: Rule[] }[] };
@@ -70,7 +69,7 @@ async function checkRun(): Promise<void> {
   const system = await startLoadedSystem(owner);
   await using prometheus = await startPrometheus(system.jobs);
   const run = { prometheus, start: nowSeconds() };
-  const episodes = await playFaults(run, system);
+  const episodes = await injectFaults(run, system);
 
   const selectors = new Set(
     rules.flatMap(
@@ -78,18 +77,18 @@ async function checkRun(): Promise<void> {
     ),
   );
   for (const selector of selectors) {
-    ok((await prometheus.ask(selector, run.start)).length > 0, `${selector} was never scraped`);
+    ok((await prometheus.query(selector, run.start)).length > 0, `${selector} was never scraped`);
   }
   print(`ok  the ${selectors.size} selectors of the alerts match series that were scraped`);
 
   const panels = new Map<Panel, Point[]>();
-  for (const panel of Object.values(ROWS).flat()) panels.set(panel, await answer(run, panel));
+  for (const panel of Object.values(ROWS).flat()) panels.set(panel, await queryPanel(run, panel));
   const picture = await drawPanels(panels, episodes);
   if (options.picture !== undefined) writeFileSync(options.picture, `${picture}\n`);
   print(`ok  every query of the ${panels.size} panels returns data and is drawn`);
 }
 
-async function playFaults({ prometheus, start }: Run, system: LoadedSystem): Promise<Episode[]> {
+async function injectFaults({ prometheus, start }: Run, system: LoadedSystem): Promise<Episode[]> {
   async function untilMet(names: readonly string[], since: number): Promise<void> {
     for (const name of names) {
       const rule = rules.find(({ alert }) => alert === `Coatcheck${name}`);
@@ -97,7 +96,7 @@ async function playFaults({ prometheus, start }: Run, system: LoadedSystem): Pro
       await eventually(
         async () => {
           ok(
-            (await prometheus.ask(rule.expr, since)).length > 0,
+            (await prometheus.query(rule.expr, since)).length > 0,
             `The condition of ${rule.alert} was not met`,
           );
           return true;
@@ -107,7 +106,7 @@ async function playFaults({ prometheus, start }: Run, system: LoadedSystem): Pro
     }
   }
   const episodes: Episode[] = [];
-  await sleep(CALM_MS);
+  await sleep(HEALTHY_MS);
   for (const { title, prepare, begin, alerts, end, alertsAfter = [] } of listFaults()) {
     await eventually(system.isWarm, { intervalMs: 250 });
     await prepare?.(system);
@@ -116,21 +115,21 @@ async function playFaults({ prometheus, start }: Run, system: LoadedSystem): Pro
     await untilMet(alerts, since);
     await end?.(system);
     episodes.push({ title, from: since - start, to: nowSeconds() + 1 - start });
-    await Promise.all([untilMet(alertsAfter, since), sleep(CALM_MS)]);
+    await Promise.all([untilMet(alertsAfter, since), sleep(HEALTHY_MS)]);
     print(`ok  ${title}: ${[...alerts, ...alertsAfter].join(", ")}`);
   }
   return episodes;
 }
 
 /** Runs the queries of a panel, with the variables that Grafana would fill in. */
-async function answer({ prometheus, start }: Run, { title, queries }: Panel): Promise<Point[]> {
+async function queryPanel({ prometheus, start }: Run, { title, queries }: Panel): Promise<Point[]> {
   const points: Point[] = [];
-  for (const [legend, query] of Object.entries(queries)) {
-    const filled = query
+  for (const [legend, promql] of Object.entries(queries)) {
+    const filled = promql
       .replaceAll("$job", "coatcheck")
       .replaceAll("$service", "orders")
       .replaceAll("$__rate_interval", "4s");
-    const found = (await prometheus.ask(filled, start)).flatMap((line) =>
+    const found = (await prometheus.query(filled, start)).flatMap((line) =>
       pointsOf(line, legend, start),
     );
     ok(
@@ -142,7 +141,7 @@ async function answer({ prometheus, start }: Run, { title, queries }: Panel): Pr
   return points;
 }
 
-function pointsOf({ metric, values }: Line, legend: string, start: number): Point[] {
+function pointsOf({ metric, values }: Series, legend: string, start: number): Point[] {
   const line = legend.replaceAll(/\{\{(\w+)\}\}/g, (_all, label: string) => {
     const value = metric[label];
     ok(value !== undefined, `A query result has no label ${label} for its legend`);

@@ -1,12 +1,12 @@
 import type { Sandbox } from "./sandbox.js";
 
-/** One way to use the installed packages. */
+/** One cell of the test matrix: a way to install and use the packages. */
 export interface Cell {
   readonly name: string;
   /** True if `--core` and every `--part` run it. Its tools must pin their own dependencies. */
   readonly isCore?: boolean;
-  /** For a cell that cannot work: the message that it has to fail with. */
-  readonly refusal?: RegExp | undefined;
+  /** The expected error of a combination that is known not to work. */
+  readonly expectedError?: RegExp | undefined;
   /** Throws if it does not work. A string that it returns is printed. */
   readonly run: (sandbox: Sandbox) => Promise<unknown>;
 }
@@ -20,16 +20,20 @@ interface Verdict {
   readonly note: string;
 }
 
-/** Compares the end of a cell's run with the refusal that is expected of it, if any. */
-export async function verdictOf(running: Promise<unknown>, refusal?: RegExp): Promise<Verdict> {
+/** Compares a cell's outcome with its expected error, if any. */
+export async function verdictOf(
+  running: Promise<unknown>,
+  expectedError?: RegExp,
+): Promise<Verdict> {
   try {
     const note = await running;
-    if (refusal !== undefined) return { kind: "FAIL", note: "works now: update the documents" };
+    if (expectedError !== undefined)
+      return { kind: "FAIL", note: "works now: update the documents" };
     return { kind: "ok", note: typeof note === "string" ? note : "" };
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error);
     if (error instanceof RuntimeMissing) return { kind: "not run", note: message };
-    const said = refusal?.exec(message)?.[0];
-    return said === undefined ? { kind: "FAIL", note: message } : { kind: "cannot", note: said };
+    const match = expectedError?.exec(message)?.[0];
+    return match === undefined ? { kind: "FAIL", note: message } : { kind: "cannot", note: match };
   }
 }

@@ -20,7 +20,7 @@ const NOT_SHIPPED =
 const SDK = documentedLines("install the SDK");
 const SERVER = documentedLines("install the server");
 
-/** The cells about the files and the dependencies that an install brings. */
+/** These check the installed files and dependencies. */
 export const INSTALL_CELLS: readonly Cell[] = [
   { name: "install: files and links", isCore: true, run: filesAndLinks },
   { name: "install: the SDK alone", isCore: true, run: sdkAlone },

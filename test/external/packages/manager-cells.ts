@@ -10,9 +10,9 @@ const START_TIMEOUT_MS = 600_000;
 
 /** A package manager other than npm. */
 interface Manager {
-  /** Its package, from its makers. */
+  /** Its official npm package. */
   readonly tool: string;
-  /** The name of its lines in docs/install.md. */
+  /** The name of its code block in docs/install.md. */
   readonly lines: string;
   /** Environment variables that select npm's registry and keep its caches in the project. */
   readonly settings: string;
@@ -66,7 +66,11 @@ export const MANAGER_CELLS: readonly Cell[] = [
   { name: "from git: npm", isCore: true, run: fromGit },
   { name: "from git: npm 10, then ci --omit=dev", run: fromLockFile },
   { name: "from git: npx", run: withNpx },
-  { name: "from git: npm, global", refusal: /npm cannot install it globally/, run: globalFromGit },
+  {
+    name: "from git: npm, global",
+    expectedError: /npm cannot install it globally/,
+    run: globalFromGit,
+  },
 ];
 
 async function withNpm(sandbox: Sandbox): Promise<void> {

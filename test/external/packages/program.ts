@@ -4,7 +4,7 @@ import { readManifest, type Workspace, WORKSPACES } from "../../../scripts/relea
 import { ROOT } from "../../kit/process/child.js";
 import { shell } from "./sandbox.js";
 
-const LAST_WORDS = "created, cached, revoked";
+const SUCCESS_LINE = "created, cached, revoked";
 const TESTING = "@coatcheck/server/testing";
 
 /** Every module in the `exports` of the three packages. */
@@ -68,21 +68,21 @@ async function main() {
       if (answer.kind === "invalid" && answer.outcome === wanted) return;
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
-    throw new Error("No answer said " + wanted);
+    throw new Error("No validation returned " + wanted);
   }
   await until("cache");
   await login.revoke({ token }, { reason: "user-logout" });
   await until("revoked");
   await Promise.all([login.close(), orders.close()]);
   await authority.close();
-  console.log("${LAST_WORDS}");
+  console.log("${SUCCESS_LINE}");
 }
 ${start}
 `;
 }
 
-/** Runs shell lines that start a `program`. Throws unless it got to its end. */
+/** Runs shell commands that start a `program`. Throws unless the program completes. */
 export async function runProgram(...command: Parameters<typeof shell>): Promise<void> {
   const output = await shell(...command);
-  assert(output.includes(LAST_WORDS), `The program ended early: ${output}`);
+  assert(output.includes(SUCCESS_LINE), `The program ended early: ${output}`);
 }

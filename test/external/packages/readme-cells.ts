@@ -91,27 +91,27 @@ async function express(sandbox: Sandbox): Promise<void> {
   await runExpressExample(sandbox, project);
 }
 
-/** Starts the manual's Express example in a project, logs in and out. Throws at a wrong answer. */
+/** Starts the manual's Express example in a project, and checks a login and a logout. */
 export async function runExpressExample(sandbox: Sandbox, project: string): Promise<void> {
   const code = documentedProgram("express", await sandbox.authority(), "docs/sdk/web.md");
   const port = await freePort();
   const files = { "app.mjs": code.replace("listen(3000", `listen(${port}`) };
   const app = startProcess("node", [`${await sandbox.folderWith(files, project)}/app.mjs`]);
-  async function ask(method: string, path: string, cookie = ""): Promise<Response> {
+  async function request(method: string, path: string, cookie = ""): Promise<Response> {
     assert(!app.hasEnded, app.stderr);
     return await fetch(`http://127.0.0.1:${port}${path}`, { method, headers: { cookie } });
   }
   try {
-    assert.equal((await eventually(() => ask("GET", "/me"))).status, 401);
-    const login = await ask("POST", "/login");
+    assert.equal((await eventually(() => request("GET", "/me"))).status, 401);
+    const login = await request("POST", "/login");
     assert.equal(login.status, 204);
     const cookie = login.headers
       .getSetCookie()
       .map((line) => line.split(";")[0])
       .join("; ");
-    assert.equal(await (await ask("GET", "/me", cookie)).text(), '"ada"');
-    assert.equal((await ask("POST", "/logout", cookie)).status, 204);
-    assert.equal((await ask("GET", "/me", cookie)).status, 401);
+    assert.equal(await (await request("GET", "/me", cookie)).text(), '"ada"');
+    assert.equal((await request("POST", "/logout", cookie)).status, 204);
+    assert.equal((await request("GET", "/me", cookie)).status, 401);
   } finally {
     await app.kill();
   }

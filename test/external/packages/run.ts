@@ -1,5 +1,5 @@
-// `npm run test:packages`: packs the three packages, installs them outside the repository and uses
-// them there. docs/internals/testing.md has the options.
+// Packs the three packages, installs them outside the repository and uses them there.
+// docs/internals/testing.md has the options of `npm run suite -- packages`.
 
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
@@ -19,7 +19,7 @@ import { RUNTIME_CELLS } from "./runtime-cells.js";
 import { Sandbox, shell } from "./sandbox.js";
 import { TYPESCRIPT_CELLS } from "./typescript-cells.js";
 
-const { values, positionals: words } = parseArgs({
+const { values, positionals: filters } = parseArgs({
   allowPositionals: true,
   options: {
     core: { type: "boolean", default: false },
@@ -38,11 +38,11 @@ const cells = [
   ...TYPESCRIPT_CELLS,
 ]
   .filter(({ isCore }, index) => isCore === true || (!values.core && index % parts === part - 1))
-  .filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)));
-assert(cells.length > 0, `No cell has in its name: ${words.join(", ")}`);
+  .filter(({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)));
+assert(cells.length > 0, `No cell's name contains: ${filters.join(", ")}`);
 
 Object.assign(process.env, {
-  // `npm run` adds our own commands, which a user does not have.
+  // Remove this repository's executables, which `npm run` adds and a user does not have.
   PATH: process.env["PATH"]?.replaceAll(/[^:]*node_modules\/\.bin:/g, ""),
   // The full matrix installs versions that no lock file covers (S-52).
   npm_config_ignore_scripts: "true",
@@ -64,9 +64,9 @@ else cpSync(values.tarballs, sandbox.tarballs, { recursive: true });
 
 const counts = { ok: 0, cannot: 0, "not run": 0, FAIL: 0 };
 const width = Math.max(...cells.map(({ name }) => name.length));
-for (const { name, run, refusal } of cells) {
+for (const { name, run, expectedError } of cells) {
   const startedAtMs = performance.now();
-  const { kind, note } = await verdictOf(run(sandbox), refusal);
+  const { kind, note } = await verdictOf(run(sandbox), expectedError);
   const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(0);
   counts[kind] += 1;
   print(`${kind.padEnd(8)}${name.padEnd(width)} ${seconds.padStart(3)} s  ${note}`.trimEnd());

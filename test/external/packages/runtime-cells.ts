@@ -21,12 +21,11 @@ const JEST_TEST = 'test("a session", main, 180000);';
 const JEST_MANIFEST = JSON.stringify({ jest: { cacheDirectory: "cache" } });
 
 const NODES = ["Node 20", "Node 22", "Node 24", "Node 26"] as const;
-const ENDINGS = { import: "mjs", require: "cjs" } as const;
+const EXTENSIONS = { import: "mjs", require: "cjs" } as const;
 
 type Node = (typeof NODES)[number];
-type Loader = keyof typeof ENDINGS;
+type Loader = keyof typeof EXTENSIONS;
 
-/** The cells of runtimes, bundlers and Jest. */
 export const RUNTIME_CELLS: readonly Cell[] = [
   ...NODES.flatMap((node) => [onNode(node, "import"), onNode(node, "require")]),
   onOther("Deno", DENO),
@@ -42,7 +41,7 @@ export const RUNTIME_CELLS: readonly Cell[] = [
       ESBUILD,
       documentedLines("esbuild").replace(/--banner.*/, ""),
     ),
-    refusal: /Dynamic require of "[\w:]+" is not supported/,
+    expectedError: /Dynamic require of "[\w:]+" is not supported/,
   },
   bundled(
     "webpack",
@@ -50,7 +49,7 @@ export const RUNTIME_CELLS: readonly Cell[] = [
     "webpack ./app.mjs --mode production --target node -o . --output-filename bundle.cjs",
   ),
   inJest("Node 20", "import"),
-  { ...inJest("Node 20", "require"), refusal: /Must use import to load ES Module/ },
+  { ...inJest("Node 20", "require"), expectedError: /Must use import to load ES Module/ },
   inJest("Node 24", "require"),
   inJestWith("Babel"),
   inJestWith("ts-jest"),
@@ -61,7 +60,7 @@ function onNode(node: Node, loader: Loader): Cell {
     name: `${node}, ${loader}`,
     isCore: node === "Node 20",
     run: async (sandbox) => {
-      const file = `app.${ENDINGS[loader]}`;
+      const file = `app.${EXTENSIONS[loader]}`;
       const folder = await sandbox.folderWith({
         [file]: program({ entries: ALL_ENTRIES, loader }),
       });
@@ -125,7 +124,7 @@ function inJest(node: Node, loader: Loader): Cell {
     run: async (sandbox) => {
       const folder = await sandbox.folderWith({
         "package.json": JEST_MANIFEST,
-        [`app.test.${ENDINGS[loader]}`]: program({
+        [`app.test.${EXTENSIONS[loader]}`]: program({
           entries: ALL_ENTRIES,
           loader,
           start: JEST_TEST,

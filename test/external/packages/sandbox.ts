@@ -37,7 +37,7 @@ export async function shell(
 export class Sandbox {
   readonly #folder: string;
   readonly #installTool: string;
-  readonly #made = new Map<string, Promise<string>>();
+  readonly #cache = new Map<string, Promise<string>>();
 
   /**
    * @param toolRegistry The npm registry for tools and runtimes that are not in the root lock file.
@@ -141,9 +141,9 @@ export class Sandbox {
   }
 
   async #once(key: string, make: () => Promise<string>): Promise<string> {
-    const made = this.#made.get(key) ?? make();
-    this.#made.set(key, made);
-    return await made;
+    const cached = this.#cache.get(key) ?? make();
+    this.#cache.set(key, cached);
+    return await cached;
   }
 }
 

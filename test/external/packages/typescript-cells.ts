@@ -3,8 +3,8 @@ import { documentedProgram } from "./documents.js";
 import { ALL_ENTRIES, program, runProgram } from "./program.js";
 
 const VERSIONS = { "5.4": "5.4.5", "5.9": "5.9.3", "6": "6.0.3", "7": "7.1.2" };
-type Line = keyof typeof VERSIONS;
-const LINES = Object.keys(VERSIONS) as Line[];
+type Compiler = keyof typeof VERSIONS;
+const COMPILERS = Object.keys(VERSIONS) as Compiler[];
 
 const STRICTEST = ["nodenext", "nodenext", "module", "no skipLibCheck"] as const;
 
@@ -24,7 +24,7 @@ const SETTINGS = [
 
 type Setting = (typeof SETTINGS)[number];
 
-/** Compiles only if a client can be disposed and an answer's type has not decayed to `any`. */
+/** Compiles only if a client is disposable and a result's type is not `any`. */
 const TYPE_CHECKS = `
 async function typed(client: sdk.SessionClient) {
   await using sessions = client;
@@ -34,12 +34,12 @@ async function typed(client: sdk.SessionClient) {
 
 /** Each compiler with each setting. A cell compiles the program and runs the output. */
 export const TYPESCRIPT_CELLS: readonly Cell[] = [
-  ...LINES.flatMap((line) => SETTINGS.map((setting) => compiled(line, setting))),
+  ...COMPILERS.flatMap((compiler) => SETTINGS.map((setting) => compiled(compiler, setting))),
   { ...compiled("7", STRICTEST, "serviceFromGit"), name: "from git: types" },
 ];
 
 function compiled(
-  line: Line,
+  compiler: Compiler,
   setting: Setting,
   project: "service" | "serviceFromGit" = "service",
 ): Cell {
@@ -53,12 +53,14 @@ function compiled(
     strict: true,
     esModuleInterop: true,
     skipLibCheck: !checksLibraries,
-    ...(line === "6" && moduleResolution === "node10" ? { ignoreDeprecations: "6.0" } : {}),
+    ...(compiler === "6" && moduleResolution === "node10" ? { ignoreDeprecations: "6.0" } : {}),
   };
   return {
-    name: [`TypeScript ${line}`, moduleResolution, ...setting.slice(2)].join(", "),
-    isCore: (line === "5.4" && moduleResolution === "node10") || (line === "7" && checksLibraries),
-    refusal: refusalOf(line, setting),
+    name: [`TypeScript ${compiler}`, moduleResolution, ...setting.slice(2)].join(", "),
+    isCore:
+      (compiler === "5.4" && moduleResolution === "node10") ||
+      (compiler === "7" && checksLibraries),
+    expectedError: expectedErrorOf(compiler, setting),
     run: async (sandbox) => {
       const files = {
         "package.json": JSON.stringify({ type }),
@@ -68,15 +70,18 @@ function compiled(
         "web.ts": documentedProgram("express", "unused", "docs/sdk/web.md"),
       };
       const folder = await sandbox.folderWith(files, await sandbox[project]());
-      const tsc = await sandbox.tool(`typescript@${VERSIONS[line]}`);
+      const tsc = await sandbox.tool(`typescript@${VERSIONS[compiler]}`);
       await runProgram("tsc\nnode app.js", folder, [tsc]);
     },
   };
 }
 
-function refusalOf(line: string, [resolution, , type, libraries]: Setting): RegExp | undefined {
-  if (line === "5.4" && libraries !== undefined) return /(?<=@bufbuild.*)TS2315: .*/;
-  if (resolution === "node10") return line === "7" ? /TS5108: .*?removed\./ : undefined;
-  const canRequireModules = resolution === "nodenext" && line !== "5.4";
+function expectedErrorOf(
+  compiler: string,
+  [resolution, , type, libraries]: Setting,
+): RegExp | undefined {
+  if (compiler === "5.4" && libraries !== undefined) return /(?<=@bufbuild.*)TS2315: .*/;
+  if (resolution === "node10") return compiler === "7" ? /TS5108: .*?removed\./ : undefined;
+  const canRequireModules = resolution === "nodenext" && compiler !== "5.4";
   return type === "module" || canRequireModules ? undefined : /TS1479: .*?with 'require'\./;
 }

@@ -22,7 +22,7 @@ const ITEMS = 16_000;
  * The staleness bound and every timeout. A validation times out after half of the bound, so with
  * the default one, a pause of the machine for 1.5 s would fail all validations in flight.
  */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 const CONFIGURATIONS = {
   nginx: (port: number, upstreams: readonly number[]) => `
@@ -76,8 +76,8 @@ async function startInstance(url: string, port = 0): Promise<Authority> {
     listen: { host: HOST, port },
     metricsListen: { host: HOST, port: 0 },
     drainReconnectMs: 100,
-    maxStalenessMs: PATIENCE_MS,
-    redis: { url, commandTimeoutMs: PATIENCE_MS },
+    maxStalenessMs: TIMEOUT_MS,
+    redis: { url, commandTimeoutMs: TIMEOUT_MS },
   });
   await eventually(() => authority.isReady);
   return authority;
@@ -120,7 +120,7 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
   async function startLoad() {
     const redis = await deployment.startRedis();
     const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
-    const options = { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 };
+    const options = { deadlineMs: TIMEOUT_MS, cacheEntriesMax: 0 };
     const service = deployment.sdk(await startProxy(name, instances), options);
     const sessions = await Promise.all(
       Array.from({ length: CONCURRENCY }, (_, user) => service.create({ subject: `user-${user}` })),
@@ -177,14 +177,14 @@ describe.each(["nginx", "Envoy"] as const)("an SDK behind %s", (name) => {
   it("is served while one of two instances has lost Redis (P-118)", async () => {
     const redis = await deployment.startRedis();
     const path = await deployment.startProxy(redis);
-    const sick = await startInstance(`redis://${HOST}:${path.port}`);
-    const address = await startProxy(name, [sick, await startInstance(redis.url)]);
+    const cutOffInstance = await startInstance(`redis://${HOST}:${path.port}`);
+    const address = await startProxy(name, [cutOffInstance, await startInstance(redis.url)]);
     await path.close();
-    await eventually(() => !sick.isReady);
+    await eventually(() => !cutOffInstance.isReady);
 
     // Each client opens its own stream, so some of them start on the instance without Redis.
     for (let client = 0; client < 4; client += 1) {
-      const service = deployment.sdk(address, { deadlineMs: PATIENCE_MS, cacheEntriesMax: 0 });
+      const service = deployment.sdk(address, { deadlineMs: TIMEOUT_MS, cacheEntriesMax: 0 });
       for (let user = 0; user < 10; user += 1) {
         const { token } = await service.create({ subject: `user-${client}-${user}` });
         expect(await service.validate(token)).toMatchObject({ kind: "valid" });

@@ -31,34 +31,33 @@ import {
   type Scope,
 } from "../../kit/reverse-proxies/start-proxy.js";
 
-/** The proxies that can run on this machine. */
-export const ALL: readonly ProxyName[] =
+export const AVAILABLE_PROXIES: readonly ProxyName[] =
   traefik() === undefined ? PROXIES : [...PROXIES, "Traefik"];
-/** The bound L, which passes in real time here. */
+/** The staleness bound L. These tests wait for it in real time. */
 export const BOUND_MS = 4_000;
-/** The environment in which Python finds the shipped verifier, and writes nothing beside it. */
+/** Lets Python import the shipped verifier without writing bytecode next to it. */
 export const PYTHON_ENV = { PYTHONPATH: `${ROOT}server/edge`, PYTHONDONTWRITEBYTECODE: "1" };
 
 const SECRET = "a secret of at least thirty-two bytes";
 const SHIPPED_RULES = `${ROOT}server/edge/edge.yaml`;
 
-/** All that is behind a proxy: an authority, an edge whose line to it can be cut, and a service. */
-interface Site extends Scope {
+/** The servers behind a reverse proxy: an authority, an edge and a service. */
+interface Backend extends Scope {
   readonly ports: Ports;
-  readonly line: TcpProxy;
+  readonly authorityLink: TcpProxy;
   readonly sessions: SessionClient;
   readonly logIn: (options?: CreateOptions) => Promise<string>;
 }
 
-export async function startSite(owner: Deployment): Promise<Site> {
+export async function startBackend(owner: Deployment): Promise<Backend> {
   const [folder, defer] = [owner.folder(), owner.defer.bind(owner)];
   const authority = await owner.startAuthority({
     maxStalenessMs: BOUND_MS,
     policies: { bound: { binding: { ipAddress: "enforce", userAgent: "off", deviceId: "off" } } },
   });
-  const line = await owner.startProxy(authority);
+  const authorityLink = await owner.startProxy(authority);
   const sessions = owner.sdk(authority, { deadlineMs: 30_000, clientName: "login" });
-  const { http, grpc } = await startEdgeProcess({ defer, line }, writeRules(folder));
+  const { http, grpc } = await startEdgeProcess({ defer, authorityLink }, writeRules(folder));
   const keys = `http://127.0.0.1:${http}/.well-known/jwks.json`;
   const service = startProcess(python(), ["test/external/proxies/service.py", keys], {
     env: PYTHON_ENV,
@@ -67,16 +66,16 @@ export async function startSite(owner: Deployment): Promise<Site> {
   const [, port] = await service.waitForLine(/^listens on (\d+)/);
   let users = 0;
   return {
-    ...{ folder, defer, line, sessions },
+    ...{ folder, defer, authorityLink, sessions },
     ports: { http, grpc, service: Number(port) },
     logIn: async (options = { subject: `user-${++users}` }) =>
       (await sessions.create(options)).token.reveal(),
   };
 }
 
-/** Imports a session of express-session, and returns its cookie. The edge answers it with four. */
-export async function importedCookie({ line }: Site): Promise<string> {
-  const connection = connect({ target: line.address });
+/** Imports an express-session session and returns its cookie, for which the edge sets four. */
+export async function importedCookie({ authorityLink }: Backend): Promise<string> {
+  const connection = connect({ target: authorityLink.address });
   const foreignId = randomUUID();
   const items = [{ foreignId, session: { subject: randomUUID() } }];
   await call(
@@ -90,17 +89,17 @@ export async function importedCookie({ line }: Site): Promise<string> {
 
 /** Starts `coatcheck edge`, by default on the shipped file. */
 export async function startEdgeProcess(
-  { defer, line }: Pick<Site, "defer" | "line">,
+  { defer, authorityLink }: Pick<Backend, "defer" | "authorityLink">,
   file = SHIPPED_RULES,
 ): Promise<{ child: Child; http: number; grpc: number }> {
-  const args = ["edge", file, `--target=${line.address}`, "--http=0", "--grpc=0"];
+  const args = ["edge", file, `--target=${authorityLink.address}`, "--http=0", "--grpc=0"];
   const child = startChild("server/src/cli/coatcheck.ts", { args });
   defer(() => child.kill());
   const [, http, grpc] = await child.waitForLine(/listens: http \S+:(\d+), grpc \S+:(\d+)/);
   return { child, http: Number(http), grpc: Number(grpc) };
 }
 
-/** Writes the shipped rules, with assertions and with all that makes further cookies. */
+/** Writes the shipped rules, plus assertions and every option that sets another cookie. */
 function writeRules(folder: string): string {
   const { privateKey } = generateKeyPairSync("ed25519");
   writeFileSync(join(folder, "key.pem"), privateKey.export({ type: "pkcs8", format: "pem" }));
@@ -117,8 +116,8 @@ function writeRules(folder: string): string {
 }
 
 /** Starts a server that ends with the test, and returns its port. */
-export async function ownServer(answer: RequestListener): Promise<number> {
-  const server = createServer(answer);
+export async function startHttpServer(listener: RequestListener): Promise<number> {
+  const server = createServer(listener);
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => {
     server.close().closeAllConnections();
@@ -126,7 +125,7 @@ export async function ownServer(answer: RequestListener): Promise<number> {
   return listeningPort(server.address());
 }
 
-export interface Sent {
+export interface HttpRequest {
   readonly host?: string;
   readonly method?: string;
   /** A token for the cookie. */
@@ -136,26 +135,26 @@ export interface Sent {
   readonly trailers?: Record<string, string>;
 }
 
-export interface Answer {
+export interface HttpResponse {
   /** The status, and the code of a refusal: `200`, `401 revoked`. */
   readonly verdict: string;
   readonly headers: IncomingHttpHeaders;
-  /** The body. The service's has the request's headers by their names in WSGI. */
+  /** The body. The service returns the request's headers under their WSGI names. */
   readonly json: Readonly<Record<string, string>>;
 }
 
-/** Sends a request as it is given. `fetch` would mend its path and headers. */
+/** Sends a request verbatim. `fetch` would normalize its path and headers. */
 export async function send(
   port: number,
   path: string,
-  { host = "127.0.0.1", method, token, headers, body, trailers }: Sent = {},
-): Promise<Answer> {
+  { host = "127.0.0.1", method, token, headers, body, trailers }: HttpRequest = {},
+): Promise<HttpResponse> {
   const all = { ...(token !== undefined && { cookie: `__Host-session=${token}` }), ...headers };
   const sent = request({ host, port, path, method, headers: all, agent: false });
   if (trailers !== undefined) sent.addTrailers(trailers);
   const [response] = (await once(sent.end(body), "response")) as [IncomingMessage];
   const received = await text(response);
-  const json = (received.startsWith("{") ? JSON.parse(received) : {}) as Answer["json"];
+  const json = (received.startsWith("{") ? JSON.parse(received) : {}) as HttpResponse["json"];
   const verdict = [response.statusCode, json["code"]].join(" ").trim();
   return { verdict, headers: response.headers, json };
 }

@@ -5,7 +5,7 @@ import type { RequestListener } from "node:http";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { ALL, ownServer, send } from "./backend.js";
+import { AVAILABLE_PROXIES, startHttpServer, send } from "./backend.js";
 import { deploy } from "./deployment.js";
 
 let browser: Browser;
@@ -45,9 +45,9 @@ async function read(page: Page, url: string, init: object = {}): Promise<string>
   }, () => "blocked")`);
 }
 
-describe.each(ALL)("%s", (name) => {
+describe.each(AVAILABLE_PROXIES)("%s", (name) => {
   it("lets a page on a trusted origin read every response", async () => {
-    const appPort = await ownServer((_, response) => response.end("app"));
+    const appPort = await startHttpServer((_, response) => response.end("app"));
     const app = `http://localhost:${appPort}`;
     const preflights: unknown[] = [];
     const { port, logIn, line, edge } = await deploy(name, {

@@ -12,7 +12,7 @@ import { deploy, type Deployment } from "./deployment.js";
 
 const MANUAL = readFileSync(`${ROOT}docs/operations/edge-infrastructure.md`, "utf8");
 const OPTIONS = { strip_token: true, login: { url: "/login" } };
-const LIES = {
+const FORGED_HEADERS = {
   ...{ "x-forwarded-method": "GET", "x-original-method": "GET", "x-session-actor": "forged" },
   ...{ "x-forwarded-host": "evil.example", "x-original-url": "https://evil.example/" },
   ...{ "x-real-ip": "192.0.2.1", "x-envoy-external-address": "192.0.2.1" },
@@ -74,21 +74,21 @@ function matchers(names: readonly string[]): object {
 }
 
 function istioHttpService(): object {
-  const { envoyExtAuthzHttp: given } = recipe("Istio's HTTP provider") as {
+  const { envoyExtAuthzHttp: provider } = recipe("Istio's HTTP provider") as {
     envoyExtAuthzHttp: HttpProvider;
   };
-  const added = Object.entries(given.includeAdditionalHeadersInCheck);
+  const added = Object.entries(provider.includeAdditionalHeadersInCheck);
   return {
     server_uri: { uri: "http://edge", cluster: "edge_http", timeout: "5s" },
-    path_prefix: given.pathPrefix,
+    path_prefix: provider.pathPrefix,
     authorization_request: {
-      allowed_headers: matchers(given.includeRequestHeadersInCheck),
+      allowed_headers: matchers(provider.includeRequestHeadersInCheck),
       headers_to_add: added.map(([key, value]) => ({ key, value })),
     },
     authorization_response: {
-      allowed_upstream_headers: matchers(given.headersToUpstreamOnAllow),
-      allowed_client_headers: matchers(given.headersToDownstreamOnDeny),
-      allowed_client_headers_on_success: matchers(given.headersToDownstreamOnAllow),
+      allowed_upstream_headers: matchers(provider.headersToUpstreamOnAllow),
+      allowed_client_headers: matchers(provider.headersToDownstreamOnDeny),
+      allowed_client_headers_on_success: matchers(provider.headersToDownstreamOnAllow),
     },
   };
 }
@@ -153,12 +153,12 @@ describe.each(Object.entries(CONTROLLERS))("%s", (name, start) => {
       device: { ipAddress: "192.0.2.1" },
     });
     async function statusOf(sent: string, headers: object, method = "GET"): Promise<string> {
-      const all = { ...LIES, ...headers };
+      const all = { ...FORGED_HEADERS, ...headers };
       return (await send(port, "/", { method, token: sent, headers: all })).verdict.slice(0, 3);
     }
 
     const cookie = `a=1; __Host-session=${token}`;
-    const { json } = await send(port, "/public?a", { headers: { ...LIES, cookie } });
+    const { json } = await send(port, "/public?a", { headers: { ...FORGED_HEADERS, cookie } });
     expect(json).toMatchObject({ "x-session-subject": "ada", cookie: "a=1" });
     expect(json["x-session-actor"] ?? "").toBe("");
     const bearer = await send(port, "/", { token, headers: { authorization: `Bearer ${token}` } });
@@ -172,7 +172,7 @@ describe.each(Object.entries(CONTROLLERS))("%s", (name, start) => {
     expect(await statusOf(bound, {})).toBe("401");
 
     const navigation = await send(port, "/a?b", {
-      headers: { ...LIES, "sec-fetch-mode": "navigate" },
+      headers: { ...FORGED_HEADERS, "sec-fetch-mode": "navigate" },
     });
     expect([navigation.verdict.slice(0, 3), navigation.headers.location]).toEqual(
       name === "ingress-nginx" ? ["401", undefined] : ["302", "/login?return_to=%2Fa%3Fb"],

@@ -7,7 +7,7 @@ import { startWorld, type World } from "../../api/edge/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { type ProxyName, startProxy } from "../../kit/reverse-proxies/start-proxy.js";
-import { ownServer } from "./backend.js";
+import { startHttpServer } from "./backend.js";
 
 export const RULES = {
   public: { session: "optional" },
@@ -17,7 +17,6 @@ export const RULES = {
 
 /** An edge in this process, a proxy and a service. All end with the test. */
 export interface Deployment extends World {
-  /** The proxy's port. */
   readonly port: number;
 }
 
@@ -44,7 +43,7 @@ export async function deploy(
   const { port } = await startProxy({ folder: world.folder, defer }, name, {
     http: Number(http.split(":")[1]),
     grpc: Number(grpc.split(":")[1]),
-    service: await ownServer(service),
+    service: await startHttpServer(service),
     edit,
   });
   return { ...world, port };

@@ -11,7 +11,7 @@ import { describe, expect, it } from "vitest";
 
 import { releasesSince } from "../../compat/support/releases.js";
 import { PROXIES } from "../../kit/reverse-proxies/start-proxy.js";
-import { ALL, send, type Sent } from "./backend.js";
+import { AVAILABLE_PROXIES, send, type HttpRequest } from "./backend.js";
 import { deploy, type Deployment, releasedSample, RULES } from "./deployment.js";
 
 const HAS_IPV6 = Object.values(networkInterfaces())
@@ -19,7 +19,7 @@ const HAS_IPV6 = Object.values(networkInterfaces())
   .some((one) => one?.address === "::1");
 
 /** Every header in which a client could claim an address. */
-function claiming(address: string): Record<string, string> {
+function addressHeaders(address: string): Record<string, string> {
   const names = [
     "x-forwarded-for",
     "x-real-ip",
@@ -30,7 +30,7 @@ function claiming(address: string): Record<string, string> {
 }
 
 /** Returns the verdicts of a checked route and of /session/me for a session bound to an address. */
-async function verdictsFor({ port, logIn }: Deployment, ipAddress: string, sent: Sent) {
+async function verdictsFor({ port, logIn }: Deployment, ipAddress: string, sent: HttpRequest) {
   const token = await logIn({ subject: "ada", policy: "bound", device: { ipAddress } });
   const answers = [
     await send(port, "/", { token, ...sent }),
@@ -65,8 +65,8 @@ describe("the client's address", () => {
       ["2001:db8::1", "2001:db8:1::1"],
     ] as const) {
       // A load balancer appends its peer to the client's own X-Forwarded-For.
-      const own = { ...claiming(thief), "x-forwarded-for": `${thief}, ${user}` };
-      const stolen = { ...claiming(user), "x-forwarded-for": `${user}, ${thief}` };
+      const own = { ...addressHeaders(thief), "x-forwarded-for": `${thief}, ${user}` };
+      const stolen = { ...addressHeaders(user), "x-forwarded-for": `${user}, ${thief}` };
       expect(await verdictsFor(deployment, user, { headers: own })).toBe("200");
       expect(await verdictsFor(deployment, user, { headers: stolen })).toBe("401 binding-mismatch");
     }
@@ -79,23 +79,26 @@ describe("the client's address", () => {
     const deployment = await deploy(name, { edit: HAS_IPV6 ? withIpv6 : String });
 
     for (const host of HAS_IPV6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"]) {
-      const sent = { host, headers: claiming("192.0.2.1") };
+      const sent = { host, headers: addressHeaders("192.0.2.1") };
       expect(await verdictsFor(deployment, host, sent)).toBe("200");
       expect(await verdictsFor(deployment, "192.0.2.1", sent)).toBe("401 binding-mismatch");
     }
   });
 
-  it.for(ALL)("can come from a header of the load balancer, through %s", async (name) => {
-    const deployment = await deploy(name, {
-      keys: { proxy: { address_header: "True-Client-IP" } },
-    });
-    const headers = claiming("192.0.2.1");
+  it.for(AVAILABLE_PROXIES)(
+    "can come from a header of the load balancer, through %s",
+    async (name) => {
+      const deployment = await deploy(name, {
+        keys: { proxy: { address_header: "True-Client-IP" } },
+      });
+      const headers = addressHeaders("192.0.2.1");
 
-    expect(await verdictsFor(deployment, "192.0.2.1", { headers })).toBe("503 unavailable");
-    const sent = { headers: { ...headers, "true-client-ip": "2001:db8::1" } };
-    expect(await verdictsFor(deployment, "2001:db8::1", sent)).toBe("200");
-    expect(await verdictsFor(deployment, "192.0.2.1", sent)).toBe("401 binding-mismatch");
-  });
+      expect(await verdictsFor(deployment, "192.0.2.1", { headers })).toBe("503 unavailable");
+      const sent = { headers: { ...headers, "true-client-ip": "2001:db8::1" } };
+      expect(await verdictsFor(deployment, "2001:db8::1", sent)).toBe("200");
+      expect(await verdictsFor(deployment, "192.0.2.1", sent)).toBe("401 binding-mismatch");
+    },
+  );
 });
 
 /** Sends header lines as they are, and returns the credentials that the service received. */
@@ -114,7 +117,7 @@ async function received(port: number, path: string, lines: readonly string[]): P
   return [cookie === undefined ? cookie : Buffer.from(cookie, "latin1").toString(), authorization];
 }
 
-describe.each(ALL)("strip_token through %s", (name) => {
+describe.each(AVAILABLE_PROXIES)("strip_token through %s", (name) => {
   it("removes every token, and keeps all other credentials", async () => {
     const { port, logIn, configure } = await deploy(name, {});
     const token = await logIn();
@@ -143,7 +146,7 @@ describe.each(ALL)("strip_token through %s", (name) => {
 });
 
 describe.each(releasesSince("ae8e04c9"))("the files of release $name", (release) => {
-  it.each(ALL)(
+  it.each(AVAILABLE_PROXIES)(
     "for %s keep working with all options on, and let no client claim an address",
     async (name) => {
       const deployment = await deploy(name, {
@@ -154,7 +157,7 @@ describe.each(releasesSince("ae8e04c9"))("the files of release $name", (release)
         edit: () => releasedSample(name, release.commit),
       });
       const { port, logIn } = deployment;
-      const [token, sent] = [await logIn(), { headers: claiming("192.0.2.1") }];
+      const [token, sent] = [await logIn(), { headers: addressHeaders("192.0.2.1") }];
       const navigation = await send(port, "/", { headers: { "sec-fetch-mode": "navigate" } });
       const [cookie] = await received(port, "/", [`Cookie: a=1; __Host-session=${token}`]);
 
@@ -172,7 +175,7 @@ describe.each(releasesSince("ae8e04c9"))("the files of release $name", (release)
 it("every proxy delivers server-sent events at once, and for longer than 15 s", async () => {
   const streams: ServerResponse[] = [];
   const readers: AsyncIterator<string>[] = [];
-  for (const name of ALL) {
+  for (const name of AVAILABLE_PROXIES) {
     const { port, logIn } = await deploy(name, {
       service({ url }, response) {
         // An HTTP/1.0 server ends a response by closing the connection.

@@ -1,14 +1,13 @@
-// One table for the shipped configurations, each on its real proxy in front of a Python service.
+// Runs the same tests on each shipped configuration, with its real proxy and a Python service.
 
 import { once } from "node:events";
 import { createServer, type IncomingMessage, request } from "node:http";
 
 import { identityHeaders } from "#server/edge/identity.js";
-import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
-import { startTcpProxy } from "../../kit/network/tcp-proxy.js";
 import { listeningPort } from "../../kit/process/free-port.js";
 import { print } from "../../kit/process/print.js";
 import {
@@ -19,15 +18,15 @@ import {
 } from "../../kit/reverse-proxies/start-proxy.js";
 import { eventually } from "../../kit/time/eventually.js";
 import {
-  ALL,
-  type Answer,
+  AVAILABLE_PROXIES,
+  type HttpResponse,
   BOUND_MS,
   importedCookie,
-  ownServer,
+  startHttpServer,
   send,
-  type Sent,
+  type HttpRequest,
   startEdgeProcess,
-  startSite,
+  startBackend,
 } from "./backend.js";
 
 const IDENTITY = Object.keys(identityHeaders());
@@ -38,27 +37,26 @@ const COOKIES = [
   "__Secure-session-recovery",
   "connect.sid",
 ];
-const EVIL = "https://evil.example";
-/** A port on which nothing listens. */
-const DEAD = 1;
+const EVIL_ORIGIN = "https://evil.example";
+const CLOSED_PORT = 1;
 
-const site = await startSite(suiteDeployment());
+const backend = await startBackend(suiteDeployment());
 beforeEach(async () => {
-  site.line.heal();
-  const token = await site.logIn();
+  backend.authorityLink.heal();
+  const token = await backend.logIn();
   await eventually(
-    async () => (await send(site.ports.http, "/v1/me/user", { token })).verdict === "200",
+    async () => (await send(backend.ports.http, "/v1/me/user", { token })).verdict === "200",
   );
 });
 
 /** Starts a proxy that ends with the test, and returns its port. */
-async function ownProxy(name: ProxyName, ports: Partial<Ports> = {}): Promise<number> {
-  const { port, child } = await startProxy(site, name, { ...site.ports, ...ports });
+async function startTestProxy(name: ProxyName, ports: Partial<Ports> = {}): Promise<number> {
+  const { port, child } = await startProxy(backend, name, { ...backend.ports, ...ports });
   deployment.adopt(child);
   return port;
 }
 
-function cookiesIn({ headers }: Answer): string[] {
+function cookiesIn({ headers }: HttpResponse): string[] {
   return (headers["set-cookie"] ?? []).map((cookie) => cookie.replace(/=.*/, "")).sort();
 }
 
@@ -66,7 +64,7 @@ function bearer(token: string): { authorization: string } {
   return { authorization: `Bearer ${token}` };
 }
 
-function expectRefusal({ verdict, headers, json }: Answer, expected: string): void {
+function expectRefusal({ verdict, headers, json }: HttpResponse, expected: string): void {
   expect(verdict).toBe(expected);
   expect(json["message"]).toMatch(/\w/);
   expect(headers).toMatchObject({
@@ -77,21 +75,21 @@ function expectRefusal({ verdict, headers, json }: Answer, expected: string): vo
   });
 }
 
-describe.each(ALL)("%s", (name) => {
-  // It cannot do all that the others do: docs/operations/edge.md has the list.
+describe.each(AVAILABLE_PROXIES)("%s", (name) => {
+  // docs/operations/edge.md lists Traefik's limitations.
   const isTraefik = name === "Traefik";
   let port: number;
   beforeAll(async () => {
-    ({ port } = await startProxy(site, name, site.ports));
+    ({ port } = await startProxy(backend, name, backend.ports));
   });
 
-  async function verdictOf(path: string, sent?: Sent): Promise<string> {
-    return (await send(port, path, sent)).verdict;
+  async function verdictOf(path: string, options?: HttpRequest): Promise<string> {
+    return (await send(port, path, options)).verdict;
   }
 
-  it("tells the service all of a large session, and passes the body", async () => {
+  it("forwards every field of a large session, and the request body", async () => {
     const [note, body] = ["ä".repeat(2_000), "x".repeat(200_000)];
-    const token = await site.logIn({
+    const token = await backend.logIn({
       ...{
         subject: "{env.HOME}$host",
         clientId: "web",
@@ -119,13 +117,18 @@ describe.each(ALL)("%s", (name) => {
     });
   });
 
-  it("keeps no checked request waiting for a body that is held back", async () => {
+  it("forwards an authorized request without waiting for its body", async () => {
     const arrived: IncomingMessage[] = [];
-    const own = await ownProxy(name, { service: await ownServer((got) => arrived.push(got)) });
-    const user = bearer(await site.logIn());
+    const proxyPort = await startTestProxy(name, {
+      service: await startHttpServer((incoming) => arrived.push(incoming)),
+    });
+    const user = bearer(await backend.logIn());
 
     for (const framing of [{ "content-length": 1 }, { "transfer-encoding": "chunked" }]) {
-      request(`http://127.0.0.1:${own}/`, { method: "POST", headers: { ...user, ...framing } })
+      request(`http://127.0.0.1:${proxyPort}/`, {
+        method: "POST",
+        headers: { ...user, ...framing },
+      })
         .on("error", () => undefined)
         .flushHeaders();
     }
@@ -134,23 +137,26 @@ describe.each(ALL)("%s", (name) => {
     expect(arrived.map(({ headers }) => headers["x-session-tenant"])).toEqual(["acme", "acme"]);
   });
 
-  it("logs no token and no assertion where the service breaks off", async () => {
-    const service = await ownServer(({ url, socket }, response) => {
+  it("logs no token and no assertion if the service drops the connection", async () => {
+    const service = await startHttpServer(({ url, socket }, response) => {
       if (url === "/late") response.write("a", () => socket.destroy());
       else socket.destroy();
     });
-    const { port: own, child } = await startProxy(site, name, { ...site.ports, service });
-    const token = await site.logIn();
+    const { port: proxyPort, child } = await startProxy(backend, name, {
+      ...backend.ports,
+      service,
+    });
+    const token = await backend.logIn();
 
-    await expect(send(own, "/late", { token })).rejects.toThrow();
-    expect((await send(own, "/", { token })).verdict).toMatch(/^50[023]$/);
+    await expect(send(proxyPort, "/late", { token })).rejects.toThrow();
+    expect((await send(proxyPort, "/", { token })).verdict).toMatch(/^50[023]$/);
 
     await child.kill();
     expect(child.stdout + child.stderr).not.toMatch(/cc1_|eyJ/);
   });
 
-  it("is closed by default, and keeps 401 and 403 apart", async () => {
-    const token = await site.logIn();
+  it("denies by default, and distinguishes 401 from 403", async () => {
+    const token = await backend.logIn();
 
     for (const path of ["/", "/a.html", "/publicity", "/PUBLIC/", "/login/a", "/?/public/"]) {
       expectRefusal(await send(port, path), "401 no-token");
@@ -160,7 +166,7 @@ describe.each(ALL)("%s", (name) => {
   });
 
   it("passes no forged identity on any route, in any spelling (S-62)", async () => {
-    const token = await site.logIn({ subject: "ada", aal: 2, authenticatedAtMs: Date.now() });
+    const token = await backend.logIn({ subject: "ada", aal: 2, authenticatedAtMs: Date.now() });
     const spellings = IDENTITY.flatMap((header) => [
       header.toUpperCase(),
       header.replaceAll("-", "_"),
@@ -170,7 +176,7 @@ describe.each(ALL)("%s", (name) => {
     const headers = Object.fromEntries(spellings.map((header) => [header, ["forged", "forged"]]));
 
     for (const path of ROUTES) {
-      const [user, nobody] = [
+      const [user, anonymous] = [
         await send(port, path, { token, headers }),
         await send(port, path, { headers }),
       ];
@@ -178,13 +184,13 @@ describe.each(ALL)("%s", (name) => {
       expect(user.verdict).toBe("200");
       expect(user.json["X_SESSION_SUBJECT"]).toBe(path === "/login" ? undefined : "ada");
       expect(JSON.stringify(user.json)).not.toContain("forged");
-      expect(nobody.verdict).toBe(/public|login/.test(path) ? "200" : "401 no-token");
-      expect(JSON.stringify(nobody.json)).not.toMatch(/X.SESSION/);
+      expect(anonymous.verdict).toBe(/public|login/.test(path) ? "200" : "401 no-token");
+      expect(JSON.stringify(anonymous.json)).not.toMatch(/X.SESSION/);
     }
   });
 
   it("lets no client drop a header by Connection, or add one as a trailer", async () => {
-    const token = await site.logIn({ subject: "ada", actor: "help" });
+    const token = await backend.logIn({ subject: "ada", actor: "help" });
     const headers = {
       ...bearer(token),
       connection: "close, X-Session-Actor,x-session-subject",
@@ -203,10 +209,10 @@ describe.each(ALL)("%s", (name) => {
     expect(json["body"]).not.toContain("forged");
   });
 
-  it("says itself what the method, the host and the address are", async () => {
+  it("ignores a forged method, host and address in X-Forwarded headers", async () => {
     const bound = { subject: "bob", policy: "bound" };
-    const token = await site.logIn({ ...bound, device: { ipAddress: "127.0.0.1" } });
-    const lies = {
+    const token = await backend.logIn({ ...bound, device: { ipAddress: "127.0.0.1" } });
+    const forged = {
       "x-forwarded-method": "GET",
       "x-forwarded-host": "evil.example",
       "x-forwarded-for": "192.0.2.1",
@@ -215,26 +221,28 @@ describe.each(ALL)("%s", (name) => {
     for (const path of ["/", "/session/logout"]) {
       const post = { method: "POST", token };
       const origin = `http://127.0.0.1:${port}`;
-      expect(await verdictOf(path, { ...post, headers: { ...lies, origin: EVIL } })).toBe(
+      expect(await verdictOf(path, { ...post, headers: { ...forged, origin: EVIL_ORIGIN } })).toBe(
         "403 cross-origin",
       );
-      expect(await verdictOf(path, { ...post, headers: { ...lies, origin } })).toBe(
+      expect(await verdictOf(path, { ...post, headers: { ...forged, origin } })).toBe(
         "403 csrf-token",
       );
     }
     for (const path of ["/", "/session/me"]) {
-      const stolen = await site.logIn({ ...bound, device: { ipAddress: "192.0.2.1" } });
-      expect(await verdictOf(path, { token: stolen, headers: lies })).toBe("401 binding-mismatch");
+      const stolen = await backend.logIn({ ...bound, device: { ipAddress: "192.0.2.1" } });
+      expect(await verdictOf(path, { token: stolen, headers: forged })).toBe(
+        "401 binding-mismatch",
+      );
     }
-    expect((await send(port, "/", { token, headers: lies })).json).toMatchObject({
+    expect((await send(port, "/", { token, headers: forged })).json).toMatchObject({
       X_FORWARDED_FOR: "127.0.0.1",
       X_FORWARDED_HOST: `127.0.0.1:${port}`,
     });
   });
 
-  it("gives no spelling of a path a weaker rule", async () => {
-    const token = await site.logIn();
-    const tricks = String.raw`/public/../payment /public/%2e%2E/payment /public/.%2e/payment
+  it("applies a path's rule however the path is encoded", async () => {
+    const token = await backend.logIn();
+    const obfuscatedPaths = String.raw`/public/../payment /public/%2e%2E/payment /public/.%2e/payment
       /public/..%2fpayment /public%2f..%2fpayment /public/..;/payment /public/..\payment
       /public/%252e%252e/payment /public/.%09./payment /payment/../public/ /payment/..%2fpublic/
       //payment /./payment /;a/payment /payment;a /%70ayment /pay%4Dent /PAYMENT /payment.json
@@ -242,9 +250,9 @@ describe.each(ALL)("%s", (name) => {
       http://127.0.0.1:${port}/public/../payment x:http://a/payment http:payment`;
     const headers = { "x-forwarded-uri": "/", connection: "close, x-forwarded-uri" };
 
-    for (const path of tricks.split(/\s+/)) {
+    for (const path of obfuscatedPaths.split(/\s+/)) {
       const { verdict, json } = await send(port, path, { token, headers });
-      // Traefik mends some paths, and the service gets the one that was matched.
+      // Traefik normalizes some paths, and forwards the path that it matched.
       if (isTraefik && verdict === "200") expect(["/", "/public/"], path).toContain(json["path"]);
       else
         expect(["400", "400 bad-request", "418", "403 insufficient-aal"], path).toContain(verdict);
@@ -252,36 +260,36 @@ describe.each(ALL)("%s", (name) => {
     expect(await verdictOf("/public/.a/b%20%C3%A4%40.c?to=http://a/../%2f;")).toBe("200");
   });
 
-  it("hands on every cookie with no-store, whatever the answer is", async () => {
-    const own = "set-cookie=own%3D1&cache-control=max-age%3D60&cdn-cache-control=max-age%3D60";
+  it("forwards every Set-Cookie with no-store, whatever the status", async () => {
+    const query = "set-cookie=own%3D1&cache-control=max-age%3D60&cdn-cache-control=max-age%3D60";
     const rows = [
       [port, "/payment", /^403 insufficient-aal/, COOKIES],
-      [port, `/public/?${own}`, /^200/, [...COOKIES, "own"]],
-      [port, `/public/?${own}&status=500`, /^500/, [...COOKIES, "own"]],
-      [await ownProxy(name, { service: DEAD }), "/public/", /^50[23]$/, COOKIES],
+      [port, `/public/?${query}`, /^200/, [...COOKIES, "own"]],
+      [port, `/public/?${query}&status=500`, /^500/, [...COOKIES, "own"]],
+      [await startTestProxy(name, { service: CLOSED_PORT }), "/public/", /^50[23]$/, COOKIES],
     ] as const;
 
     for (const [to, path, verdict, cookies] of rows) {
-      const answer = await send(to, path, { headers: { cookie: await importedCookie(site) } });
+      const response = await send(to, path, { headers: { cookie: await importedCookie(backend) } });
 
-      expect(answer.verdict).toMatch(verdict);
-      expect(cookiesIn(answer), path).toEqual(cookies);
-      expect(answer.headers["cache-control"], path).toContain("no-store");
-      if (path.includes(own)) expect(answer.headers["cdn-cache-control"]).toContain("no-store");
-      expect(Object.keys(answer.headers).join()).not.toMatch(/x-coatcheck|x-session/);
+      expect(response.verdict).toMatch(verdict);
+      expect(cookiesIn(response), path).toEqual(cookies);
+      expect(response.headers["cache-control"], path).toContain("no-store");
+      if (path.includes(query)) expect(response.headers["cdn-cache-control"]).toContain("no-store");
+      expect(Object.keys(response.headers).join()).not.toMatch(/x-coatcheck|x-session/);
     }
     const login = await send(port, "/login?set-cookie=__Host-session%3Dnew", {
-      headers: { cookie: await importedCookie(site) },
+      headers: { cookie: await importedCookie(backend) },
     });
     expect(login.headers["set-cookie"]).toEqual(["__Host-session=new"]);
   });
 
-  it("leaves the service its statuses, and its caching if it names any", async () => {
-    const headers = bearer(await site.logIn());
+  it("preserves the service's status, and its Cache-Control if it sets one", async () => {
+    const headers = bearer(await backend.logIn());
 
     for (const status of ["200", "401", "403", "404", "500", "502", "503"]) {
-      const answer = await send(port, `/?status=${status}&cache-control=private`, { headers });
-      expect(answer).toMatchObject({
+      const response = await send(port, `/?status=${status}&cache-control=private`, { headers });
+      expect(response).toMatchObject({
         verdict: status,
         headers: { "cache-control": isTraefik ? "no-store" : "private" },
         json: { X_SESSION_TENANT: "acme" },
@@ -294,7 +302,7 @@ describe.each(ALL)("%s", (name) => {
   });
 
   it("passes a user's WebSocket, none from another site, and no other upgrade", async () => {
-    const cookie = `__Host-session=${await site.logIn({ subject: "ada" })}`;
+    const cookie = `__Host-session=${await backend.logIn({ subject: "ada" })}`;
     async function firstMessage(headers: Record<string, string>): Promise<string> {
       const socket = new WebSocket(`ws://127.0.0.1:${port}/`, { headers });
       const message = String((await once(socket, "message"))[0]);
@@ -303,7 +311,7 @@ describe.each(ALL)("%s", (name) => {
     }
 
     expect(await firstMessage({ cookie, "x-session-subject": "forged" })).toBe("ada");
-    await expect(firstMessage({ cookie, origin: EVIL })).rejects.toThrow("403");
+    await expect(firstMessage({ cookie, origin: EVIL_ORIGIN })).rejects.toThrow("403");
     await expect(firstMessage({})).rejects.toThrow("401");
     for (const upgrade of ["h2c", ["h2c", "websocket"]]) {
       const { json } = await send(port, "/public/", {
@@ -313,8 +321,8 @@ describe.each(ALL)("%s", (name) => {
     }
   });
 
-  it("serves me, logout and the keys, and nothing else of the edge", async () => {
-    const token = await site.logIn({ subject: "ada" });
+  it("exposes only the edge's /session/me, /session/logout and JWKS", async () => {
+    const token = await backend.logIn({ subject: "ada" });
     const post = { method: "POST", headers: bearer(token), body: JSON.stringify({ token }) };
     expect((await send(port, "/session/me?a", { token })).json).toMatchObject({
       session: { sub: "ada" },
@@ -334,51 +342,52 @@ describe.each(ALL)("%s", (name) => {
     expect(cookiesIn(after)).toEqual(["__Host-session", "__Host-session-csrf"]);
   });
 
-  it("keeps its connection to the edge, through refusals too", async () => {
+  it("reuses its connection to the edge, even after refusals", async () => {
     const protocol = name === "Envoy" ? "grpc" : "http";
-    const counted = await startTcpProxy({ targetPort: site.ports[protocol] });
-    onTestFinished(() => counted.close());
-    const own = await ownProxy(name, { [protocol]: counted.port });
+    const edgeLink = await deployment.startProxy({ port: backend.ports[protocol] });
+    const proxyPort = await startTestProxy(name, { [protocol]: edgeLink.port });
 
     for (let round = 0; round < 10; round += 1) {
-      expect((await send(own, "/public/", { method: "POST", body: "a" })).verdict).toBe("200");
-      expect((await send(own, "/")).verdict).toBe("401 no-token");
+      expect((await send(proxyPort, "/public/", { method: "POST", body: "a" })).verdict).toBe(
+        "200",
+      );
+      expect((await send(proxyPort, "/")).verdict).toBe("401 no-token");
     }
 
-    // A request may come just before the last one's connection is free again.
-    expect(counted.acceptedCount).toBeLessThanOrEqual(2);
+    // A request may arrive just before the previous one releases its connection.
+    expect(edgeLink.acceptedCount).toBeLessThanOrEqual(2);
   });
 
-  it("lets nothing pass where the edge says what is no verdict", async () => {
+  it("fails closed on an unexpected response from the edge", async () => {
     let status = 0;
-    const wrong = createServer((_, response) => response.writeHead(status).end());
-    await once(wrong.listen(0, "127.0.0.1"), "listening");
-    site.defer(() => wrong.close());
+    const brokenEdge = createServer((_, response) => response.writeHead(status).end());
+    await once(brokenEdge.listen(0, "127.0.0.1"), "listening");
+    backend.defer(() => brokenEdge.close());
     // The authority speaks gRPC, but has no such method.
-    const own = await ownProxy(name, {
-      http: listeningPort(wrong.address()),
-      grpc: site.line.port,
+    const proxyPort = await startTestProxy(name, {
+      http: listeningPort(brokenEdge.address()),
+      grpc: backend.authorityLink.port,
     });
 
     for (status of [302, 400, 404, 431, 500]) {
-      const answer = await send(own, "/public/");
-      if (isTraefik) expect(answer.verdict).toBe(String(status));
-      else expectRefusal(answer, "503 unavailable");
+      const response = await send(proxyPort, "/public/");
+      if (isTraefik) expect(response.verdict).toBe(String(status));
+      else expectRefusal(response, "503 unavailable");
     }
-    wrong.close().closeAllConnections();
-    expect((await send(own, "/public/")).verdict).toBe(isTraefik ? "500" : "503 unavailable");
+    brokenEdge.close().closeAllConnections();
+    expect((await send(proxyPort, "/public/")).verdict).toBe(isTraefik ? "500" : "503 unavailable");
   });
 
-  it("refuses a revoked session as soon as the edge has heard", async () => {
+  it("refuses a revoked session as soon as the edge receives the event", async () => {
     const times = [];
     for (let round = 0; round < 9; round += 1) {
-      const token = await site.logIn({ subject: name });
+      const token = await backend.logIn({ subject: name });
       expect(await verdictOf("/", { token })).toBe("200");
 
-      await site.sessions.revokeSubject(name);
-      const { answer, afterMs } = await firstRefusal(port, token, performance.now());
+      await backend.sessions.revokeSubject(name);
+      const { response, afterMs } = await firstRefusal(port, token, performance.now());
 
-      expectRefusal(answer, "401 revoked");
+      expectRefusal(response, "401 revoked");
       times.push(Math.ceil(afterMs));
     }
     // Without the stream each round would wait for the next Sync, a third of L.
@@ -387,14 +396,14 @@ describe.each(ALL)("%s", (name) => {
   });
 });
 
-/** Asks until it is refused. No request that was sent after the bound may pass. */
+/** Repeats a request until it is refused. No request sent after the bound may pass. */
 async function firstRefusal(
   port: number,
   token: string,
   revokedAtMs: number,
-): Promise<{ answer: Answer; afterMs: number; lastPassedMs: number }> {
+): Promise<{ response: HttpResponse; afterMs: number; lastPassedMs: number }> {
   let lastPassedMs = 0;
-  const answer = await eventually(async () => {
+  const response = await eventually(async () => {
     const sentMs = performance.now() - revokedAtMs;
     const next = await send(port, "/", { token });
     if (next.verdict !== "200") return next;
@@ -402,70 +411,70 @@ async function firstRefusal(
     return false;
   });
   expect(lastPassedMs).toBeLessThan(BOUND_MS);
-  return { answer, afterMs: performance.now() - revokedAtMs, lastPassedMs };
+  return { response, afterMs: performance.now() - revokedAtMs, lastPassedMs };
 }
 
 describe("every proxy", () => {
-  it("refuses a revoked session within the bound while the edge hears nothing", async () => {
+  it("refuses a revoked session within the bound while the edge is cut off", async () => {
     const proxies = await Promise.all(
-      ALL.map(async (name) => ({ name, port: await ownProxy(name) })),
+      AVAILABLE_PROXIES.map(async (name) => ({ name, port: await startTestProxy(name) })),
     );
-    const token = await site.logIn({ subject: "cut" });
+    const token = await backend.logIn({ subject: "cut" });
     for (const { port } of proxies) expect((await send(port, "/", { token })).verdict).toBe("200");
 
-    site.line.blackhole();
-    await site.sessions.revokeSubject("cut");
+    backend.authorityLink.blackhole();
+    await backend.sessions.revokeSubject("cut");
 
     const revokedAtMs = performance.now();
     await Promise.all(
       proxies.map(async ({ name, port }) => {
-        const { answer, lastPassedMs } = await firstRefusal(port, token, revokedAtMs);
-        expectRefusal(answer, "503 unavailable");
-        expect(cookiesIn(answer)).not.toContain("__Host-session");
+        const { response, lastPassedMs } = await firstRefusal(port, token, revokedAtMs);
+        expectRefusal(response, "503 unavailable");
+        expect(cookiesIn(response)).not.toContain("__Host-session");
         print(`${name}, cut off: last passed after ${Math.ceil(lastPassedMs)} of ${BOUND_MS} ms`);
       }),
     );
   });
 
-  it("but Traefik answers 503 while the edge is frozen, and when it is killed", async () => {
-    const edge = await startEdgeProcess(site);
-    const ports = await Promise.all(PROXIES.map((name) => ownProxy(name, edge)));
-    const token = await site.logIn({ subject: "ada", aal: 2, authenticatedAtMs: Date.now() });
+  it("except Traefik responds with 503 while the edge is frozen, and when it is killed", async () => {
+    const edge = await startEdgeProcess(backend);
+    const ports = await Promise.all(PROXIES.map((name) => startTestProxy(name, edge)));
+    const token = await backend.logIn({ subject: "ada", aal: 2, authenticatedAtMs: Date.now() });
     const paths = ["/", "/public/", "/payment", "/session/me", "/.well-known/jwks.json"];
-    async function askAll(): Promise<Answer[]> {
+    async function requestAll(): Promise<HttpResponse[]> {
       return await Promise.all(
         ports.flatMap((port) => paths.map((path) => send(port, path, { token }))),
       );
     }
     async function allPass(): Promise<boolean> {
-      return (await askAll()).every(({ verdict }) => verdict === "200");
+      return (await requestAll()).every(({ verdict }) => verdict === "200");
     }
     await eventually(allPass);
 
     edge.child.pause();
-    const frozen = await askAll();
+    const frozen = await requestAll();
     edge.child.resume();
     await eventually(allPass);
     edge.child.pause();
-    const underWay = askAll();
+    const inFlight = requestAll();
     await Promise.all(ports.map((port) => send(port, "/login")));
     await edge.child.kill();
 
-    for (const answer of [...frozen, ...(await underWay), ...(await askAll())]) {
-      expectRefusal(answer, "503 unavailable");
+    for (const response of [...frozen, ...(await inFlight), ...(await requestAll())]) {
+      expectRefusal(response, "503 unavailable");
     }
   });
 });
 
-describe("a Python service that is reached past the proxy", () => {
-  /** Returns a function that shows the service an assertion, which it has just accepted. */
+describe("a Python service that is called without the proxy", () => {
+  /** Returns a function that resends an assertion that the service has just accepted. */
   async function replayFor(subject: string): Promise<() => Promise<string | undefined>> {
-    const [port, token] = [await ownProxy("nginx"), await site.logIn({ subject })];
+    const [port, token] = [await startTestProxy("nginx"), await backend.logIn({ subject })];
     return await eventually(async () => {
       const { json } = await send(port, "/", { token });
       const headers = { "x-session-assertion": json["X_SESSION_ASSERTION"] };
       async function replay(): Promise<string | undefined> {
-        return (await send(site.ports.service, "/", { headers })).json["verdict"];
+        return (await send(backend.ports.service, "/", { headers })).json["verdict"];
       }
       return (await replay()) === `valid for ${subject}` && replay;
     });
@@ -474,7 +483,7 @@ describe("a Python service that is reached past the proxy", () => {
   it("refuses the assertion of a revoked session after L (S-63)", async () => {
     const replay = await replayFor("eve");
 
-    await site.sessions.revokeSubject("eve");
+    await backend.sessions.revokeSubject("eve");
 
     const endsAtMs = performance.now() + BOUND_MS;
     await eventually(async () => performance.now() >= endsAtMs || (await replay()) === "expired");
@@ -484,7 +493,7 @@ describe("a Python service that is reached past the proxy", () => {
   it("refuses it once EVERYWHERE has returned", async () => {
     const replay = await replayFor("mallory");
 
-    await site.sessions.revokeSubject("mallory", { propagation: "everywhere" });
+    await backend.sessions.revokeSubject("mallory", { propagation: "everywhere" });
 
     expect(await replay()).toBe("expired");
   });

@@ -7,7 +7,7 @@ import { ROOT, startProcess } from "../../kit/process/child.js";
 import { python } from "../../kit/reverse-proxies/programs.js";
 import { PYTHON_ENV } from "./backend.js";
 
-const ANY = { host: "127.0.0.1", port: 0 };
+const ANY_PORT = { host: "127.0.0.1", port: 0 };
 
 async function run(command: string, ...args: string[]): Promise<string> {
   const child = startProcess(command, args, { env: PYTHON_ENV });
@@ -28,7 +28,7 @@ function header(key: string, value: string, appendAction = "OVERWRITE_IF_EXISTS_
 }
 
 describe("a client from Envoy's own definitions", () => {
-  it("has every field of ours under the same name, number and type", async () => {
+  it("has each of the edge's fields with the same name, number and type", async () => {
     const ours = join((await startWorld()).folder, "ours.binpb");
     const config = JSON.stringify({ version: "v2", modules: [{ path: "server/edge/proto" }] });
 
@@ -37,8 +37,8 @@ describe("a client from Envoy's own definitions", () => {
     expect(await envoyClient("compare", ours)).toEqual({ compared: 43, different: [] });
   });
 
-  it("is understood, and understands each kind of answer", async () => {
-    const { edge, logIn } = await startWorld({}, { listen: { grpc: ANY, metrics: ANY } });
+  it("can call the edge and decode each kind of response", async () => {
+    const { edge, logIn } = await startWorld({}, { listen: { grpc: ANY_PORT, metrics: ANY_PORT } });
     const token = await logIn({
       subject: "ada",
       policy: "bound",
@@ -84,7 +84,7 @@ describe("a client from Envoy's own definitions", () => {
 });
 
 describe("the Python verifier", () => {
-  it("has the rules of the TypeScript one", async () => {
+  it("applies the same rules as the TypeScript verifier", async () => {
     await run(python(), "test/external/proxies/verifier_rules.py");
   });
 });

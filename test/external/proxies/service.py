@@ -1,4 +1,4 @@
-"""A WSGI service that answers with what it was told. Its argument is the URL of the edge's keys.
+"""A WSGI service that echoes each request. Its argument is the URL of the edge's keys.
 
 It runs on wsgiref because that is the worst case: it reads x_session_id as x-session-id.
 """
@@ -17,7 +17,7 @@ verifier = Verifier(sys.argv[1], "https://shop.example", "shop")
 
 
 def application(environ, start_response):
-    """The query names the status and the headers of the answer."""
+    """The query names the status and the headers of the response."""
     wanted = dict(parse_qsl(environ["QUERY_STRING"]))
     answer = verifier.verify(environ.get("HTTP_X_SESSION_ASSERTION"))
     told = {name[5:]: value for name, value in environ.items() if name.startswith("HTTP_") and value}
@@ -38,7 +38,7 @@ def read_body(environ):
 
 class Handler(WSGIRequestHandler):
     def parse_request(self):
-        """Takes WebSockets, which WSGI has not, and sends each the subject."""
+        """Accepts WebSockets, which WSGI lacks, and sends each the subject."""
         if not super().parse_request():
             return False
         if self.headers["upgrade"] != "websocket":

@@ -1,9 +1,8 @@
-// `npm run test:servers`: the tests of `contract` and `redis` on each server in binaries.ts, one
-// after the other, and a table of the results.
+// Runs the test projects `contract` and `redis` on each server in binaries.ts, and prints a table.
 //
-//   npm run test:servers -- valkey-9                         on one of them
-//   npm run test:servers -- valkey-9 redis/sentinel          only the files with that in their path
-//   npm run --silent test:servers -- --path valkey-9         installs it and prints where it is
+//   npm run suite -- servers valkey-9                   on one server
+//   npm run suite -- servers valkey-9 redis/sentinel    only the files with that in their path
+//   npm run --silent suite -- servers --path valkey-9   installs it and prints its path
 
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -33,7 +32,7 @@ const { values, positionals } = parseArgs({
 process.exitCode = values.path === undefined ? testAll(positionals) : printPath(values.path);
 
 function printPath(name: string): number {
-  const path = installed(name);
+  const path = tryInstall(name);
   if (path !== undefined) print(path);
   return path === undefined ? 1 : 0;
 }
@@ -44,22 +43,22 @@ function testAll(words: readonly string[]): number {
   const rows = (chosen.length === 0 ? Object.keys(SERVERS) : chosen).map((name) =>
     testOn(name, files),
   );
-  print(`\n${[COLUMNS, ...rows.map(({ cells }) => cells)].map(line).join("\n")}`);
-  return rows.every(({ isGreen }) => isGreen) ? 0 : 1;
+  print(`\n${[COLUMNS, ...rows.map(({ cells }) => cells)].map(formatRow).join("\n")}`);
+  return rows.every(({ hasPassed }) => hasPassed) ? 0 : 1;
 }
 
 /** Runs the tests on one server. A server that cannot be installed fails the run. */
-function testOn(name: string, files: readonly string[]): { isGreen: boolean; cells: string[] } {
-  const server = installed(name);
+function testOn(name: string, files: readonly string[]): { hasPassed: boolean; cells: string[] } {
+  const server = tryInstall(name);
   const product = server === undefined ? undefined : productOfProgram(server);
   if (server === undefined || product === undefined) {
-    return { isGreen: false, cells: [name, "could not be installed"] };
+    return { hasPassed: false, cells: [name, "could not be installed"] };
   }
   const { success, ...counts } = runTests(server, files);
   const cells = [counts.numPassedTests, counts.numFailedTests, counts.numPendingTests].map(String);
-  // Red without a failed test: a file did not load, or an error was thrown outside of the tests.
+  // A file did not load, or an error was thrown outside the tests.
   if (!success && counts.numFailedTests === 0) cells.push("and an error outside of them");
-  return { isGreen: success, cells: [product.name, product.version, ...cells] };
+  return { hasPassed: success, cells: [product.name, product.version, ...cells] };
 }
 
 function runTests(server: string, files: readonly string[]): VitestReport {
@@ -89,7 +88,7 @@ function runTests(server: string, files: readonly string[]): VitestReport {
   }
 }
 
-function installed(name: string): string | undefined {
+function tryInstall(name: string): string | undefined {
   const server = SERVERS[name];
   if (server === undefined) {
     process.stderr.write(`There is no ${name}: ${Object.keys(SERVERS).join(", ")}\n`);
@@ -104,7 +103,7 @@ function installed(name: string): string | undefined {
   }
 }
 
-function line(cells: readonly string[]): string {
+function formatRow(cells: readonly string[]): string {
   return cells
     .map((cell) => cell.padEnd(9))
     .join(" ")

@@ -16,7 +16,7 @@ let addresses: readonly string[];
 let lookups: number;
 let metricsPort: number;
 let service: Child;
-let onWorked: (streamsOpened: unknown) => void;
+let onWorkDone: (streamsOpened: unknown) => void;
 
 /** Builds the response to a DNS query with one question (RFC 1035, section 4.1). */
 function respond(query: Buffer): Buffer {
@@ -58,7 +58,7 @@ beforeEach(async () => {
     // Without this, grpc-js ignores the target's DNS server and asks the system's.
     env: { GRPC_NODE_USE_ALTERNATIVE_RESOLVER: "true" },
     onMessage: (message) => {
-      onWorked(message);
+      onWorkDone(message);
     },
   });
   await service.waitForLine(/^started$/);
@@ -67,7 +67,7 @@ beforeEach(async () => {
 /** Lets the service work for `seconds` on its clock. Returns its number of opened watch streams. */
 async function work(seconds: number): Promise<unknown> {
   return await new Promise((resolve, reject) => {
-    onWorked = resolve;
+    onWorkDone = resolve;
     service.exited.then(() => {
       reject(new Error(service.stderr));
     }, reject);

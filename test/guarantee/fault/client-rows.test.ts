@@ -58,9 +58,9 @@ describe("a delayed reply", () => {
   it("does not revive a session whose revocation overtook it (F-08, J-14)", async () => {
     const { token, session } = await issuer.create({ subject: "ada" });
     const held = await holdResponse(token);
-    const heard = nextRevocation();
+    const revocationReceived = nextRevocation();
     await issuer.revoke({ sessionId: session.sessionId });
-    await heard;
+    await revocationReceived;
     calls.heal();
 
     expect(await held.response).toMatchObject({ kind: "invalid", outcome: "revoked" });
@@ -86,9 +86,9 @@ describe("a delayed reply", () => {
   it("is rejected if its subject was revoked, even a subject that the cache has never seen (F-09)", async () => {
     const { token } = await issuer.create({ subject: "ada" });
     const held = await holdResponse(token);
-    const heard = nextRevocation();
+    const revocationReceived = nextRevocation();
     await issuer.revokeSubject("ada");
-    await heard;
+    await revocationReceived;
     calls.heal();
 
     expect(await held.response).toMatchObject({ kind: "invalid", outcome: "revoked" });
@@ -111,11 +111,11 @@ describe("a login right after the subject was logged out everywhere", () => {
     const before = await issuer.create({ subject: "ada" });
     await warmCache(service, before.token.reveal());
     for (let logins = 0; logins < 20; logins += 1) {
-      const heard = nextRevocation();
+      const revocationReceived = nextRevocation();
       await issuer.revokeSubject("ada");
       const after = await issuer.create({ subject: "ada" });
       expect(await validationOutcome(service, after.token.reveal())).toBe("valid");
-      await heard;
+      await revocationReceived;
       await warmCache(service, after.token.reveal());
       expect(await validationOutcome(service, before.token.reveal())).toBe("revoked");
     }

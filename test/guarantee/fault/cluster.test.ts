@@ -14,7 +14,7 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const L_MS = 1_000;
 /** The time that a call may take on a busy machine, in ms. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 /** Enough subjects that every node of the cluster has sessions. */
 const SUBJECTS = 40;
 /** Partitions up to the first number are on the first node, and those from the second are not. */
@@ -31,10 +31,10 @@ beforeEach(async () => {
   const config = { "cluster-node-timeout": "600000" };
   cluster = await deployment.startRedis({ topology: "cluster", config });
   // Pub/Sub notifications would hide an event that a pull misses.
-  const redis = { url: cluster.url, commandTimeoutMs: PATIENCE_MS, pubSub: false };
+  const redis = { url: cluster.url, commandTimeoutMs: TIMEOUT_MS, pubSub: false };
   async function start(): Promise<SessionClient> {
     const authority = await deployment.startAuthority({ maxStalenessMs: L_MS, redis });
-    return deployment.sdk(authority, { deadlineMs: PATIENCE_MS });
+    return deployment.sdk(authority, { deadlineMs: TIMEOUT_MS });
   }
   services = await Promise.all([start(), start()]);
   deployment.defer(() => {

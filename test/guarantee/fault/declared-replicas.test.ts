@@ -9,8 +9,8 @@ import { deployment } from "../../kit/deployment/vitest.js";
 import { withLeastPrivilege } from "../../kit/redis/acl.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
 
-const PATIENT = { deadlineMs: 60_000 };
-const EVERYWHERE = { ...PATIENT, propagation: "everywhere" } as const;
+const LONG_DEADLINE = { deadlineMs: 60_000 };
+const EVERYWHERE = { ...LONG_DEADLINE, propagation: "everywhere" } as const;
 
 async function startAuthority(
   server: RedisServer,
@@ -41,11 +41,11 @@ it("with declared replicas, a cut-off primary is no longer served when EVERYWHER
     startAuthority(primary, env),
     startAuthority(successor, env),
   ]);
-  const beside = await connect(stranded);
-  const { token, session } = await beside.create({ subject: "ada", ...PATIENT });
+  const cutOffClient = await connect(stranded);
+  const { token, session } = await cutOffClient.create({ subject: "ada", ...LONG_DEADLINE });
   await primary.admin.set("marker", "all");
   await primary.admin.wait(1, 0);
-  await warmCache(beside, token.reveal());
+  await warmCache(cutOffClient, token.reveal());
 
   link.blackhole();
   await successor.admin.replicaof("NO", "ONE");
@@ -53,7 +53,7 @@ it("with declared replicas, a cut-off primary is no longer served when EVERYWHER
   await warmCache(other, token.reveal());
   const revoked = await other.revoke({ sessionId: session.sessionId }, EVERYWHERE);
 
-  expect((await beside.validate(token)).kind).toBe("unavailable");
+  expect((await cutOffClient.validate(token)).kind).toBe("unavailable");
   expect(revoked).toMatchObject({ achieved: "everywhere", effectiveWithinMs: 0 });
   // Redis itself has not noticed anything.
   expect(await primary.admin.set("still", "a primary")).toBe("OK");
@@ -65,7 +65,7 @@ it("without a bound, EVERYWHERE still does not return while a cut-off cache acce
   const authority = await startAuthority(primary, { COATCHECK_MAX_STALENESS: "2s" });
   const link = await deployment.startProxy(authority);
   const [cutOff, other] = await Promise.all([connect(link), connect(authority)]);
-  const { token, session } = await other.create({ subject: "ada", ...PATIENT });
+  const { token, session } = await other.create({ subject: "ada", ...LONG_DEADLINE });
   await warmCache(cutOff, token.reveal());
 
   link.blackhole();

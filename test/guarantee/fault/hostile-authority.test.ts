@@ -15,7 +15,7 @@ import { GarblingAuthority } from "./garbling-authority.js";
 
 const L_MS = 1_000;
 /** The time that a call may take on a busy machine, in ms. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const ROUNDS = 300;
 const ENTRIES_MAX = 20;
 
@@ -26,10 +26,10 @@ let service: SessionClient;
 beforeEach(async () => {
   const authority = await deployment.startAuthority({
     maxStalenessMs: L_MS,
-    redis: { url: inject("redisUrl"), commandTimeoutMs: PATIENCE_MS },
+    redis: { url: inject("redisUrl"), commandTimeoutMs: TIMEOUT_MS },
   });
   proxy = deployment.use(await GarblingAuthority.start(authority.address, SEED));
-  issuer = deployment.sdk(authority, { deadlineMs: PATIENCE_MS });
+  issuer = deployment.sdk(authority, { deadlineMs: TIMEOUT_MS });
   service = deployment.sdk(proxy, { cacheEntriesMax: ENTRIES_MAX });
   await service.ready({ signal: AbortSignal.timeout(60_000) });
 });

@@ -22,14 +22,14 @@ import { eventually } from "../../kit/time/eventually.js";
 
 let proxy: TcpProxy;
 /** Sends the first attempt, through the proxy. */
-let shaky: SessionApi;
+let proxiedApi: SessionApi;
 /** Sends the retry, directly to the instance. */
 let steady: SessionApi;
 
 beforeEach(async () => {
   const instance = await deployment.startAuthorityProcess({ redisUrl: inject("redisUrl") });
   proxy = await deployment.startProxy(instance);
-  shaky = deployment.api(proxy);
+  proxiedApi = deployment.api(proxy);
   steady = instance.api;
 });
 
@@ -104,9 +104,9 @@ describe.each(MUTATIONS)("$name", ({ eventCount, prepare }) => {
   it("has one effect and one result when the reply is lost and the call repeated", async () => {
     const send = await prepare();
     const before = await steady.sync();
-    await shaky.validate("warms the connection up");
+    await proxiedApi.validate("warms the connection up");
     proxy.stall("server-to-client");
-    const first = failure(send(shaky));
+    const first = failure(send(proxiedApi));
     // The attempt has been applied when its reply hangs in the proxy.
     await eventually(async () => await hasBeenApplied(before, eventCount));
     proxy.resetAll();
@@ -123,9 +123,9 @@ describe.each(MUTATIONS)("$name", ({ eventCount, prepare }) => {
   it("has one effect and one result when the first attempt arrives after the retry", async () => {
     const send = await prepare();
     const before = await steady.sync();
-    await shaky.validate("warms the connection up");
+    await proxiedApi.validate("warms the connection up");
     proxy.stall("client-to-server");
-    const first = send(shaky);
+    const first = send(proxiedApi);
 
     const retried = await send(steady);
     proxy.heal();

@@ -14,9 +14,9 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const NAME = "authority.test";
 /** A loopback address at which nothing listens. */
-const DEAD = "127.0.0.2";
+const DEAD_ADDRESS = "127.0.0.2";
 /** Far above the interval at which the name may be looked up, far below the 30 s of grpc-js. */
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 let authority: Instance;
 /** The address that the name resolves to, or undefined if the lookup fails. */
@@ -25,7 +25,7 @@ let lookups: number;
 
 beforeEach(async () => {
   authority = await deployment.startAuthority();
-  address = DEAD;
+  address = DEAD_ADDRESS;
   lookups = 0;
   vi.spyOn(dns, "lookup").mockImplementation((async (name: string): Promise<LookupAddress[]> => {
     expect(name).toBe(NAME);
@@ -51,7 +51,7 @@ describe("a name that resolves to a new address", () => {
     address = "127.0.0.1";
 
     await eventually(async () => (await validationOutcome(service, token)) === "valid", {
-      timeoutMs: PATIENCE_MS,
+      timeoutMs: TIMEOUT_MS,
     });
     expect(lookups).toBeGreaterThan(lookupsBefore);
   });

@@ -24,7 +24,7 @@ let service: SessionClient;
 
 beforeEach(async () => {
   redis = await deployment.startRedis({ config: { appendonly: "yes", appendfsync: "always" } });
-  const instance = await startImpatient();
+  const instance = await startWithShortTimeout();
   api = instance.api;
   health = healthOf(instance);
   service = deployment.sdk(instance);
@@ -32,7 +32,7 @@ beforeEach(async () => {
 });
 
 /** Starts an instance with the default store_wait_max. */
-async function startImpatient(): Promise<AuthorityProcess> {
+async function startWithShortTimeout(): Promise<AuthorityProcess> {
   const env = { COATCHECK_CONFIG: undefined };
   return await deployment.startAuthorityProcess({ redisUrl: redis.url, env });
 }
@@ -91,7 +91,7 @@ describe.each([
 
   it("starts without Redis: alive, not ready, and serves once Redis is there", async () => {
     await leave();
-    const lateHealth = healthOf(await startImpatient());
+    const lateHealth = healthOf(await startWithShortTimeout());
 
     expect(await lateHealth.check("liveness")).toBe("SERVING");
     expect(await lateHealth.check("")).toBe("NOT_SERVING");

@@ -24,9 +24,9 @@ it("services at a replaced primary accept no session after effective_within", as
   const successor = await deployment.startRedis({ config, replicaOf: primary, via: link });
   // The successor needs a replica too.
   await deployment.startRedis({ config, replicaOf: successor });
-  const beside = await connect(primary);
-  const { token, session } = await beside.create({ subject: "ada" });
-  await warmCache(beside, token.reveal());
+  const cutOffClient = await connect(primary);
+  const { token, session } = await cutOffClient.create({ subject: "ada" });
+  await warmCache(cutOffClient, token.reveal());
   await primary.admin.set("marker", "all");
   await primary.admin.wait(1, 0);
   await primary.failSaving();
@@ -40,6 +40,6 @@ it("services at a replaced primary accept no session after effective_within", as
 
   expect(effectiveWithinMs).toBe(6_001);
   for (let attempt = 0; attempt < 20; attempt += 1) {
-    expect((await beside.validate(token)).kind).toBe("unavailable");
+    expect((await cutOffClient.validate(token)).kind).toBe("unavailable");
   }
 });

@@ -30,14 +30,14 @@ beforeEach(async () => {
 describe("two instances behind one target", () => {
   it("share the calls; kill -9 of one under load fails no validate and resets nothing", async () => {
     const tokens = await createTokens();
-    const answered = { valid: 0, other: [] as string[] };
+    const results = { valid: 0, other: [] as string[] };
     let stopping = false;
     // No cache, so that each validation goes to one of the two. The stream moves as it is replaced.
     const load = Array.from({ length: SESSIONS }, async (_none, worker) => {
       for (let turn = worker; !stopping; turn += 1) {
         const answer = await service.validate(tokens[turn % SESSIONS]);
-        if (answer.kind === "valid") answered.valid += 1;
-        else answered.other.push(JSON.stringify(answer));
+        if (answer.kind === "valid") results.valid += 1;
+        else results.other.push(JSON.stringify(answer));
       }
     });
 
@@ -49,13 +49,13 @@ describe("two instances behind one target", () => {
     const resetsBefore = service.status().counters.resets;
     const victim = await serving(tokens[0] ?? "");
     await victim.child.kill("SIGKILL");
-    const afterKill = answered.valid;
-    await eventually(() => answered.valid > afterKill + 1_000);
+    const afterKill = results.valid;
+    await eventually(() => results.valid > afterKill + 1_000);
     await eventually(() => service.status().state === "fresh" && service.status().isStreaming);
     stopping = true;
     await Promise.all(load);
 
-    expect(answered.other).toEqual([]);
+    expect(results.other).toEqual([]);
     expect(service.status().counters.resets).toEqual(resetsBefore);
   });
 

@@ -29,7 +29,7 @@ const redis = await suite.startRedis({ config: { appendonly: "yes" } });
 const folder = suite.folder();
 /** The running instances and their clients. */
 const running = suiteDeployment();
-let kept: string;
+let liveToken: string;
 const ended: string[] = [];
 
 /** Returns the shell block of the guide that contains `text`. */
@@ -85,7 +85,7 @@ beforeAll(async () => {
   const sessions = await Promise.all(
     Array.from({ length: 11 }, (_, index) => a.service.create({ subject: `user-${index}` })),
   );
-  kept = sessions.pop()?.token.reveal() ?? "";
+  liveToken = sessions.pop()?.token.reveal() ?? "";
   ended.push(...sessions.map(({ token }) => token.reveal()));
   shell("--rdb", folder);
   for (const token of ended.slice(0, 4)) await a.service.revoke({ token });
@@ -125,7 +125,7 @@ describe("after a restore", () => {
     ]);
     const { service } = await startAuthority();
     expect(await outcomes(service, ended)).toEqual(["revoked"]);
-    expect(await validationOutcome(service, kept)).toBe("valid");
+    expect(await validationOutcome(service, liveToken)).toBe("valid");
   });
 
   it("a cache drops a subject's session when another instance replays its journal", async () => {
@@ -139,7 +139,7 @@ describe("after a restore", () => {
     await eventually(() => service.peek(token)?.kind !== "valid");
     expect([
       await validationOutcome(service, token),
-      await validationOutcome(service, kept),
+      await validationOutcome(service, liveToken),
     ]).toEqual(["revoked", "valid"]);
   });
 
@@ -158,7 +158,7 @@ describe("after a restore", () => {
       code: 0,
     });
     const { service } = await startAuthority();
-    expect(await outcomes(service, [...ended, kept])).toEqual(["revoked"]);
+    expect(await outcomes(service, [...ended, liveToken])).toEqual(["revoked"]);
   });
 
   it("the command ignores a loss from before the backup", async () => {

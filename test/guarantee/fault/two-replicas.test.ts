@@ -60,7 +60,7 @@ describe.each([
     const stolen = created.token.reveal();
     await warmCache(service, stolen);
     const taken = await service.rotate(stolen, { trigger: "periodic" });
-    const takenToken = revealed(taken);
+    const takenToken = tokenOf(taken);
     await warmCache(service, takenToken);
 
     const rotated = await issuer.rotate(takenToken, { trigger: "login", aal: 2 });
@@ -71,7 +71,7 @@ describe.each([
       const again = await service.rotate(old, { trigger: "periodic" });
       expect(again).toMatchObject({ kind: "invalid", outcome: "rotated" });
     }
-    expect(await validationOutcome(service, revealed(rotated))).toBe("valid");
+    expect(await validationOutcome(service, tokenOf(rotated))).toBe("valid");
   });
 
   it("a subject's revocation exempts the current session, in B's SDK too", async () => {
@@ -94,7 +94,7 @@ describe.each([
   });
 });
 
-function revealed(rotation: Rotation): string {
+function tokenOf(rotation: Rotation): string {
   if (rotation.kind !== "rotated") throw new Error(`Not rotated: ${rotation.outcome}`);
   return rotation.token.reveal();
 }

@@ -8,6 +8,7 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 
 import { ROOT } from "../../kit/process/child.js";
+import { print } from "../../kit/process/print.js";
 import { SEED } from "../../kit/random/seed.js";
 import type { Batch, BatchResult } from "./batch.js";
 import { type Feature, FEATURES } from "./features.js";
@@ -116,8 +117,8 @@ class Run {
   }
 
   #share(feature: Feature): number {
-    const had = this.#results.reduce((sum, { tally }) => sum + tally[feature], 0);
-    return (100 * had) / Math.max(1, this.#completed);
+    const count = this.#results.reduce((sum, { tally }) => sum + tally[feature], 0);
+    return (100 * count) / Math.max(1, this.#completed);
   }
 }
 
@@ -161,10 +162,6 @@ function readPlan(): Plan {
     minutes: read("minutes"),
     workers: read("workers"),
   };
-}
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
 }
 
 process.exitCode = await new Run(readPlan()).run();
