@@ -2,51 +2,23 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
-import { parseArgs } from "node:util";
 
 import ora from "ora";
 
+import { formatSelection, helpText, parseArguments } from "./runner/arguments.js";
 import { runCommand } from "./runner/command.js";
 import { compare } from "./runner/report/compare.js";
 import { formatFigure, formatVerdict } from "./runner/report/format.js";
 import { summarizeProfiles } from "./runner/report/profile.js";
 import { circumstances, readResults, recordResult, type Result } from "./runner/report/results.js";
 import { reportPath, writeReport } from "./runner/report/write-report.js";
-import { findScenarios, loadScenario } from "./runner/run-scenario.js";
-import type { Order, Word } from "./runner/scenario-process.js";
-
-const USAGE = `Usage: npm run bench -- [scenario or group]... [options]
-
-Runs the named scenarios, or all of them, and writes results.json, a report and plots.
-
-Options:
-  --quick          only check that the scenarios work; the figures are not meaningful
-  --profile        write a CPU profile and a text summary for each authority instance
-  --out DIR        directory for the results (default: bench/results/full, or
-                   bench/results/quick with --quick, or bench/results/profiled with --profile)
-  --report         regenerate the report and plots from saved results, without running anything
-  --compare A B    list the figures that changed between the results in directories A and B,
-                   and fail on a regression
-
-Scenarios:`;
+import { findScenarios } from "./runner/run-scenario.js";
+import type { RunRequest, RunUpdate } from "./runner/scenario-process.js";
 
 await runCommand(async () => {
-  const flag = { type: "boolean", default: false } as const;
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: {
-      quick: flag,
-      profile: flag,
-      report: flag,
-      compare: flag,
-      help: flag,
-      out: { type: "string" },
-    },
-  });
+  const { values, positionals, selection } = await parseArguments(process.argv.slice(2));
   if (values.help) {
-    console.log(USAGE);
-    for (const name of findScenarios([]))
-      console.log(`  ${name.padEnd(22)} ${(await loadScenario(name)).question}`);
+    console.log(await helpText(findScenarios(positionals)));
     return true;
   }
   if (values.compare) {
@@ -71,12 +43,12 @@ await runCommand(async () => {
   const failed: string[] = [];
   for (const [index, name] of names.entries()) {
     const profileFolder = profile ? resolve(folder, "profiles", name) : undefined;
-    const result = await attempt(
-      { name, quick, profileFolder },
+    const result = await runInChildProcess(
+      { ...selection, name, quick, profileFolder },
       mode,
       `[${index + 1}/${names.length}] ${name}`,
     );
-    if (result.failure !== undefined) failed.push(name);
+    if ((result.failure ?? result.violations?.[0]) !== undefined) failed.push(name);
     await writeReport(folder, recordResult(folder, name, result));
   }
   if (values.report) await writeReport(folder, readResults(folder));
@@ -105,25 +77,31 @@ function prepareFolder(folder: string, mode: Result["mode"]): void {
 /**
  * Runs a scenario in a child process, so that its heap or a crash cannot affect other scenarios.
  */
-async function attempt(order: Order, mode: Result["mode"], title: string): Promise<Result> {
-  const { profileFolder } = order;
+async function runInChildProcess(
+  request: RunRequest,
+  mode: Result["mode"],
+  title: string,
+): Promise<Result> {
+  const { profileFolder } = request;
   if (profileFolder !== undefined) {
     rmSync(profileFolder, { recursive: true, force: true });
     mkdirSync(profileFolder, { recursive: true });
   }
   const startMs = performance.now();
   let result: Result = { question: "", mode, ...circumstances(), seconds: 0, figures: [] };
+  const args = formatSelection(request);
+  if (args !== "") result = { ...result, args };
   const spinner = ora({ text: title, interval: 500, discardStdin: false }).start();
   const child = fork(
     new URL("runner/scenario-process.ts", import.meta.url),
-    [JSON.stringify(order)],
+    [JSON.stringify(request)],
     { serialization: "advanced" },
   );
-  child.on("message", ({ progress, ...rest }: Word) => {
+  child.on("message", ({ progress, ...rest }: RunUpdate) => {
     result = { ...result, ...rest };
     if (progress === undefined || spinner.text === `${title}: ${progress}`) return;
     spinner.text = `${title}: ${progress}`;
-    if (!spinner.isSpinning && !order.quick) console.error(spinner.text);
+    if (!spinner.isSpinning && !request.quick) console.error(spinner.text);
   });
   await once(child, "close");
   const seconds = Math.round((performance.now() - startMs) / 1000);
@@ -131,15 +109,18 @@ async function attempt(order: Order, mode: Result["mode"], title: string): Promi
     const failure =
       result.failure ??
       `The scenario's process ended with ${child.signalCode ?? `exit code ${String(child.exitCode)}`}`;
+    process.exitCode = child.exitCode ?? 1;
     spinner.fail(`${title}: ${failure}`);
     return { ...result, seconds, failure };
   }
-  spinner.succeed(`${title}, ${seconds} s`);
-  for (const figure of order.quick ? [] : result.figures) {
+  const { violations = [] } = result;
+  spinner[violations.length === 0 ? "succeed" : "fail"](`${title}, ${seconds} s`);
+  for (const figure of request.quick ? [] : result.figures) {
     console.log(
       `  ${figure.name}: ${formatFigure(figure)}  ${mode === "full" ? formatVerdict(figure) : ""}`.trimEnd(),
     );
   }
+  for (const violation of violations) console.log(`  FAILED: ${violation}`);
   if (profileFolder !== undefined) console.log(summarizeProfiles(profileFolder).join("\n"));
   return { ...result, seconds };
 }

@@ -16,7 +16,9 @@ export function findScenarios(words: readonly string[]): string[] {
   const named = words.flatMap((word) => {
     const found = all.filter((name) => name === word || name.split("/").includes(word));
     if (found.length === 0)
-      throw new Error(`Unknown scenario or group "${word}". Valid scenarios: ${all.join(", ")}`);
+      throw new Error(
+        `Unknown scenario or group "${word}". Valid scenarios: ${all.join(", ")}. --help lists their parts`,
+      );
     return found;
   });
   return words.length === 0 ? all : [...new Set(named)];

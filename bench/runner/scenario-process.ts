@@ -1,14 +1,15 @@
+import type { Selection } from "./arguments.js";
 import { messageOf, runCommand } from "./command.js";
 import { loadScenario, runScenario } from "./run-scenario.js";
 import type { Bench, Findings } from "./scenario.js";
 
-/** The argument of this process, as JSON: the scenario that it runs. */
-export interface Order extends Pick<Bench, "quick" | "profileFolder"> {
+/** The argument of this process, as JSON. */
+export interface RunRequest extends Selection, Pick<Bench, "quick" | "profileFolder"> {
   readonly name: string;
 }
 
 /** A message to `bench/run.ts`. */
-export interface Word extends Partial<Findings> {
+export interface RunUpdate extends Partial<Findings> {
   readonly question?: string;
   readonly progress?: string;
   readonly failure?: string;
@@ -17,23 +18,28 @@ export interface Word extends Partial<Findings> {
 process.on("disconnect", () => process.exit(130));
 
 await runCommand(async () => {
-  const order = JSON.parse(process.argv[2] ?? "") as Order;
+  const request = JSON.parse(process.argv[2] ?? "") as RunRequest;
   try {
-    const scenario = await loadScenario(order.name);
-    await say({ question: scenario.question });
-    await say(
+    const scenario = await loadScenario(request.name);
+    await send({ question: scenario.question });
+    const options = Object.entries(scenario.options ?? {}).map(
+      ([flag, option]) => [flag, request.options[flag] ?? option.default] as const,
+    );
+    await send(
       await runScenario(scenario, {
-        ...order,
+        ...request,
+        parts: request.parts.length > 0 ? request.parts : (scenario.parts ?? []),
+        options: Object.fromEntries(options),
         progress: (progress) => process.send?.({ progress }),
       }),
     );
     return true;
   } catch (error) {
-    await say({ failure: messageOf(error) });
+    await send({ failure: messageOf(error) });
     return false;
   }
 });
 
-async function say(word: Word): Promise<void> {
-  await new Promise((resolve) => process.send?.(word, undefined, undefined, resolve));
+async function send(update: RunUpdate): Promise<void> {
+  await new Promise((resolve) => process.send?.(update, undefined, undefined, resolve));
 }

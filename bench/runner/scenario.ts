@@ -8,7 +8,19 @@ export interface Scenario {
   readonly question: string;
   /** The figures that the report shows, besides those with a `target`. */
   readonly tables: readonly Table[];
+  /** The scenario's own command-line flags, by name without the dashes. */
+  readonly options?: Readonly<Record<string, Option>>;
+  /** The parts that positional arguments can select. */
+  readonly parts?: readonly string[];
   run(bench: Bench): Promise<Findings>;
+}
+
+interface Option {
+  readonly type: "string" | "boolean";
+  readonly description: string;
+  readonly default?: string | boolean;
+  /** The value of a string flag that is given without a value. */
+  readonly implied?: string;
 }
 
 /** A table in the report. Each cell shows the median of one figure. */
@@ -27,6 +39,10 @@ export interface Table {
 export interface Bench {
   /** True if the run lasts a few seconds and only checks that the scenario works. */
   readonly quick: boolean;
+  /** The values of `Scenario.options`, with their defaults applied. */
+  readonly options: Readonly<Record<string, string | boolean | undefined>>;
+  /** The selected parts, in the order of `Scenario.parts`. All parts if the user named none. */
+  readonly parts: readonly string[];
   /** A temporary directory that is removed after the run. */
   readonly folder: string;
   /** The directory for CPU profiles of the authority instances, if `--profile` was given. */
@@ -43,6 +59,8 @@ export interface Findings {
   readonly plots?: readonly Plot[];
   /** Paragraphs for the report that describe the method, the sizes and the checks. */
   readonly notes?: readonly string[];
+  /** The checks that failed. The figures are still printed and recorded, but the command fails. */
+  readonly violations?: readonly string[];
 }
 
 /** A measured quantity, or a ratio of two. It is reported as the median of its samples. */
@@ -53,6 +71,8 @@ export interface Figure {
   readonly better: "higher" | "lower";
   /** One value for each round. */
   readonly samples: readonly number[];
+  /** Shown in place of the rounded median. See `count` and `text` in statistics.ts. */
+  readonly text?: string;
   /** If set, the report lists the figure by name, and `--compare` fails if it gets worse. */
   readonly target?: Target;
 }

@@ -79,6 +79,16 @@ export function cost(name: string, unit: string, samples: readonly number[]): Fi
   return { name, unit, better: "lower", samples };
 }
 
+/** A count, which is shown exactly instead of with three significant digits. */
+export function count(name: string, value: number, better: Figure["better"] = "lower"): Figure {
+  return { name, unit: "", better, samples: [value], text: value.toLocaleString("en-US") };
+}
+
+/** A result that is not a number. */
+export function text(name: string, value: string): Figure {
+  return { ...cost(name, "", [0]), text: value };
+}
+
 /** A percentile of each round's times, which are in ms. */
 export function latency(
   name: string,

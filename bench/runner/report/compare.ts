@@ -39,7 +39,8 @@ export function compare(before: Results, after: Results): { lines: string[]; reg
   }
   for (const name of Object.keys({ ...before, ...after })) {
     const [old, now] = [before[name], after[name]];
-    if (now?.failure !== undefined) say(`${name}: the scenario failed`, true);
+    if ((now?.failure ?? now?.violations?.[0]) !== undefined)
+      say(`${name}: the scenario failed`, true);
     else if (old?.mode === "full" && now?.mode === "full") compareScenario(name, old, now);
     else say(`${name}: not compared, because one directory has no full run of it`);
   }

@@ -9,7 +9,8 @@ export function formatNumber(value: number): string {
 }
 
 /** Writes a figure's median with its unit, and its least and greatest value if it has several. */
-export function formatFigure({ samples, unit }: Figure): string {
+export function formatFigure({ samples, unit, text }: Figure): string {
+  if (text !== undefined) return text;
   const middle = `${formatNumber(median(samples))} ${unit}`.trim();
   if (samples.length < 2) return middle;
   return `${middle} (${formatNumber(Math.min(...samples))} to ${formatNumber(Math.max(...samples))})`;

@@ -22,6 +22,8 @@ export interface Result extends Findings, Circumstances {
   /** Only the figures of a full run mean anything. */
   readonly mode: "full" | "quick" | "profiled";
   readonly seconds: number;
+  /** The parts and options on the command line, if any. */
+  readonly args?: string;
   /** Why the latest attempt failed. The other fields then describe the previous run, if any. */
   readonly failure?: string;
 }

@@ -16,7 +16,7 @@ import { markdownTable, rowsOf } from "./tables.js";
 export const RECORDED = join(ROOT, "bench/results/recorded");
 
 /** The order of the scenario groups in the report. Any other group comes last. */
-const GROUPS = ["sdk", "ghz", "server", "store", "fleet", "long"];
+const GROUPS = ["sdk", "ghz", "server", "store", "fleet", "durability", "compare", "long"];
 
 interface Section {
   readonly name: string;
@@ -98,10 +98,10 @@ function settingOf({ date, machine }: Result): string {
 }
 
 function describe({ name, scenario, result }: Section, hasOwnSetting: boolean): string[] {
-  const { failure, mode, notes = [] } = result;
+  const { args, failure, mode, notes = [], violations = [] } = result;
   return [
     `**${scenario.question}**`,
-    `Command: \`npm run bench -- ${name}\`${hasOwnSetting ? `, run ${settingOf(result)}` : ""}`,
+    `Command: \`npm run bench -- ${args === undefined ? name : `${name} ${args}`}\`${hasOwnSetting ? `, run ${settingOf(result)}` : ""}`,
     ...(mode === "full" ? [] : [`This was a ${mode} run, so its figures are not representative.`]),
     ...(failure === undefined
       ? []
@@ -109,6 +109,7 @@ function describe({ name, scenario, result }: Section, hasOwnSetting: boolean): 
           "The latest run failed with this error. Any figures below are from an earlier run.",
           failure.replaceAll(/^/gm, "    "),
         ]),
+    ...violations.map((violation) => `**Failed check:** ${violation}`),
     ...notes,
   ];
 }
@@ -121,6 +122,7 @@ function figureTable(table: Table, figures: readonly Figure[]): string[] {
 
 function formatCell(figure: Figure | undefined): string {
   if (figure === undefined) return "–";
+  if (figure.text !== undefined) return figure.text;
   // The median of a success rate can hide a round in which nearly every call failed.
   if (figure.unit === "%") return formatFigure(figure);
   const value = formatNumber(median(figure.samples));

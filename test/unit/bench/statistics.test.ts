@@ -37,6 +37,8 @@ describe("the statistics of benchmarks", () => {
     const bench: Bench = {
       quick: false,
       folder: "",
+      options: {},
+      parts: [],
       profileFolder: undefined,
       progress: () => undefined,
       defer: () => undefined,
