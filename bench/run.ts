@@ -5,13 +5,14 @@ import { resolve } from "node:path";
 
 import ora from "ora";
 
-import { formatSelection, helpText, parseArguments } from "./runner/arguments.js";
+import { formatSelection, helpText, parseArguments, selectionFor } from "./runner/arguments.js";
 import { runCommand } from "./runner/command.js";
+import { CAPACITY_PAGE, PAGES, writePage } from "./runner/manual/pages.js";
 import { compare } from "./runner/report/compare.js";
 import { formatFigure, formatVerdict } from "./runner/report/format.js";
 import { summarizeProfiles } from "./runner/report/profile.js";
 import { circumstances, readResults, recordResult, type Result } from "./runner/report/results.js";
-import { reportPath, writeReport } from "./runner/report/write-report.js";
+import { RECORDED, reportPath, writeReport } from "./runner/report/write-report.js";
 import { findScenarios } from "./runner/run-scenario.js";
 import type { RunRequest, RunUpdate } from "./runner/scenario-process.js";
 
@@ -19,6 +20,10 @@ await runCommand(async () => {
   const { values, positionals, selection } = await parseArguments(process.argv.slice(2));
   if (values.help) {
     console.log(await helpText(findScenarios(positionals)));
+    return true;
+  }
+  if (values.capacity) {
+    await writePage(CAPACITY_PAGE, readResults(positionals[0] ?? "bench/results/full"));
     return true;
   }
   if (values.compare) {
@@ -44,7 +49,7 @@ await runCommand(async () => {
   for (const [index, name] of names.entries()) {
     const profileFolder = profile ? resolve(folder, "profiles", name) : undefined;
     const result = await runInChildProcess(
-      { ...selection, name, quick, profileFolder },
+      { ...(await selectionFor(name, selection)), name, quick, profileFolder },
       mode,
       `[${index + 1}/${names.length}] ${name}`,
     );
@@ -54,6 +59,9 @@ await runCommand(async () => {
   if (values.report) await writeReport(folder, readResults(folder));
   console.log(`Wrote the report to ${reportPath(folder)}`);
   if (failed.length > 0) console.log(`These scenarios failed: ${failed.join(", ")}`);
+  if (resolve(folder) === RECORDED) {
+    for (const page of PAGES) await writePage(page, readResults(folder));
+  }
   return failed.length === 0;
 });
 

@@ -18,7 +18,7 @@ const PARTS: ReadonlyMap<string, string> = new Map([
   ["members", "npx knip --config scripts/knip.jsonc --include classMembers"],
   ["leaks", "npm run suite -- leaks"],
   ["bench", "npm run bench -- --quick"],
-  ["restores", "npm run bench:journal -- restores && npm run bench:failover"],
+  ["restores", "npm run bench -- journal restores && npm run bench -- failover"],
   ["faults", "npm run suite -- faults --seconds 600"],
   ["crowd", "npm run suite -- crowd"],
   ["stores", "npm run suite -- stores"],

@@ -3,7 +3,6 @@ import { join } from "node:path";
 
 import { connect } from "#server/cli/common/connection.js";
 
-import type { AuthorityProcess } from "../../test/kit/deployment/authority-process.js";
 import type { Site } from "../ghz/seed-load.js";
 import type { Bench } from "../runner/scenario.js";
 import { type Seeded, seedSessions, TENANT } from "../runner/seed.js";
@@ -15,7 +14,7 @@ import {
 } from "../runner/servers.js";
 
 /** An authority instance and its Redis, ready for either load generator. */
-export interface Stage extends Site, AuthorityProcess {
+export interface Stage extends Site, Awaited<ReturnType<typeof startAuthority>> {
   readonly redis: BenchRedis;
   readonly processes: { readonly server: number; readonly Redis: number };
 }
@@ -28,25 +27,25 @@ interface StageOptions extends AuthorityOptions {
 }
 
 /** Starts an authority instance and connects to it. */
-export async function startStage(bench: Bench, given: StageOptions = {}): Promise<Stage> {
-  const redis = given.redis ?? (await startRedis(bench));
-  const replica = await startAuthority(bench, redis, { name: "server", ...given });
+export async function startStage(bench: Bench, settings: StageOptions = {}): Promise<Stage> {
+  const redis = settings.redis ?? (await startRedis(bench));
+  const authority = await startAuthority(bench, redis, { name: "server", ...settings });
   const options =
-    given.ca === undefined
-      ? { target: replica.address }
-      : { target: `localhost:${replica.port}`, ca: given.ca };
+    settings.ca === undefined
+      ? { target: authority.address }
+      : { target: `localhost:${authority.port}`, ca: settings.ca };
   const connection = connect(options);
   bench.defer(() => {
     connection.close();
   });
   return {
-    ...replica,
+    ...authority,
     redis,
     options,
     connection,
     tenantId: TENANT,
     folder: mkdtempSync(join(bench.folder, "ghz-")),
-    processes: { server: replica.child.pid, Redis: redis.pid },
+    processes: { server: authority.child.pid, Redis: redis.pid },
   };
 }
 

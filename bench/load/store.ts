@@ -1,39 +1,82 @@
-import type { AuthorityOptions } from "#server/authority/create-authority.js";
+import { randomBytes } from "node:crypto";
+
+import { systemClock } from "#server/base/clock.js";
+import { subjectPartition } from "#server/session/partition.js";
+import { DEFAULT_POLICY } from "#server/session/policy.js";
+import { mintSessionId } from "#server/session/token.js";
+import type { ListCursor } from "#server/store/commands/read-sessions.js";
 import { createRedisStore } from "#server/store/redis/redis-store.js";
-import { Redis } from "ioredis";
+import type { Store } from "#server/store/store.js";
 
-import { startRedis } from "../../test/kit/redis/start-redis.js";
+import type { SessionApi } from "../../test/kit/clients/session-api.js";
+import { Deployment } from "../../test/kit/deployment/deployment.js";
+import { keyedConfiguration } from "../../test/kit/deployment/encryption-keys.js";
+import type { Bench } from "../runner/scenario.js";
+import { TENANT } from "../runner/seed.js";
+import { type BenchRedis, startRedis } from "../runner/servers.js";
+import { createTokenDigest, creationOf, type Made } from "./store-commands.js";
 
-/** A Redis that nobody else uses, and the maker of a store on it whose reaper is off. */
-export interface OwnRedis {
-  readonly admin: Redis;
-  readonly createStore: NonNullable<AuthorityOptions["createStore"]>;
+/** The reaper is off, so that its scripts are not measured. */
+const STORE_OPTIONS = { namespace: "cc:", reapIntervalMs: 0, commandTimeoutMs: 10_000 };
+
+export const AUDIT = { method: "CreateSession", caller: "bench" };
+
+export interface BenchStore extends Pick<BenchRedis, "admin"> {
+  readonly store: Store;
 }
 
-/** Runs a measurement on a Redis of its own. */
-export async function withOwnRedis(measure: (redis: OwnRedis) => Promise<void>): Promise<void> {
-  const server = await startRedis({ config: { appendonly: "no" } });
-  const admin = new Redis(server.url);
-  const own = {
-    url: server.url,
-    reapIntervalMs: 0,
-    commandTimeoutMs: 10_000,
+/** Starts a Redis and a store on it, without an authority instance. */
+export async function startStore(bench: Bench, { pubSub = true } = {}): Promise<BenchStore> {
+  const { url, admin } = await startRedis(bench);
+  const store = createRedisStore({
+    ...STORE_OPTIONS,
+    url,
+    pubSub,
+    clock: systemClock,
+    maxStalenessMs: 3_000,
+    logRetention: 10_000,
     dangerousRedis: true,
-  };
-  try {
-    await measure({ admin, createStore: (options) => createRedisStore({ ...options, ...own }) });
-  } finally {
-    admin.disconnect();
-    await server.close();
-  }
+  });
+  bench.defer(() => store.close());
+  await store.start();
+  return { store, admin };
 }
 
-/** The middle one of some values. */
-export function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
+/** Creates an audited session, without a limit on the subject's sessions. */
+export async function createInStore(
+  store: Store,
+  subject: string,
+  dataBytes = 200,
+): Promise<Made & { readonly cursor: ListCursor }> {
+  const sessionId = mintSessionId(subjectPartition(TENANT, subject));
+  const session = { subject, sessionId, tokenDigest: createTokenDigest() };
+  const result = await store.sessions.create({
+    ...creationOf(session),
+    data: randomBytes(dataBytes),
+    audit: AUDIT,
+    policy: { ...DEFAULT_POLICY, maxSessionsPerSubject: 0 },
+  });
+  if (result.kind !== "created") throw new Error(`Cannot create a session: ${result.kind}`);
+  return { ...session, cursor: result.record };
 }
 
-/** A device as a browser shows it. */
+/** Starts an authority instance in this process. It encrypts sessions if `keyId` is set. */
+export async function startWithKey(
+  bench: Bench,
+  { url }: BenchRedis,
+  keyId: string | undefined,
+): Promise<SessionApi> {
+  const deployment = new Deployment();
+  bench.defer(() => deployment.stop());
+  const keys = { ids: keyId === undefined ? [] : [keyId], write: keyId };
+  const { api } = await deployment.startAuthority({
+    configuration: keyedConfiguration(deployment, keys),
+    redis: { ...STORE_OPTIONS, url },
+  });
+  return api;
+}
+
+/** A typical browser. */
 export const DEVICE = {
   id: "4f6c2a0e-8d1b-4c57-9e3a-7b5d1f0c9a21",
   name: "",
@@ -41,13 +84,8 @@ export const DEVICE = {
   userAgent: "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0",
 };
 
-/** Attributes of so many bytes, keys and values together, in four entries. */
+/** Returns four attributes whose keys and values add up to `bytes`. */
 export function attributesOf(bytes: number, letter = "x"): Map<string, string> {
   const keys = bytes === 0 ? [] : ["ui_state/a", "ui_state/b", "ui_state/c", "ui_state/d"];
   return new Map(keys.map((key) => [key, letter.repeat(bytes / 4 - key.length)]));
-}
-
-/** Prints a row of a table: its name, and its figures to the right. */
-export function printRow(name: string, ...cells: readonly (string | number)[]): void {
-  console.log(name.padEnd(28) + cells.map((cell) => String(cell).padStart(11)).join(""));
 }

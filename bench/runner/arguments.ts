@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 
 import { findScenarios, loadScenario } from "./run-scenario.js";
-import type { Bench, Scenario } from "./scenario.js";
+import type { Bench } from "./scenario.js";
 
 const FLAG = { type: "boolean", default: false } as const;
 const RUNNER_OPTIONS = {
@@ -9,6 +9,7 @@ const RUNNER_OPTIONS = {
   profile: FLAG,
   report: FLAG,
   compare: FLAG,
+  capacity: FLAG,
   help: FLAG,
   out: { type: "string" },
 } as const;
@@ -26,6 +27,8 @@ Options:
   --report         regenerate the report and plots from saved results, without running anything
   --compare A B    list the figures that changed between the results in directories A and B,
                    and fail on a regression
+  --capacity [DIR] write the tables of docs/operations/capacity.md from the results in DIR
+                   (default: bench/results/full)
 
 Scenarios:`;
 
@@ -39,15 +42,17 @@ interface Arguments {
   readonly selection: Selection;
 }
 
-/** Parses the command line. A scenario accepts its own parts and options only if it runs alone. */
+/** Parses the command line. Parts and scenario options need a single scenario or group. */
 export async function parseArguments(args: string[]): Promise<Arguments> {
   const firstPass = parseArgs({ args, options: RUNNER_OPTIONS, strict: false });
-  const takesDirectories = firstPass.values.compare === true;
-  const [name, ...others] = findScenarios(
-    takesDirectories ? [] : firstPass.positionals.slice(0, 1),
+  const [first] = firstPass.positionals;
+  const takesDirectories = firstPass.values.compare === true || firstPass.values.capacity === true;
+  const names = first === undefined || takesDirectories ? [] : findScenarios([first]);
+  const scenarios = await Promise.all(names.map(loadScenario));
+  const options = Object.fromEntries(
+    scenarios.flatMap((each) => Object.entries(each.options ?? {})),
   );
-  const { options = {}, parts = [] }: Partial<Scenario> =
-    name !== undefined && others.length === 0 ? await loadScenario(name) : {};
+  const parts = scenarios.flatMap((each) => each.parts ?? []);
 
   const types = Object.entries(options).map(([flag, { type }]) => [flag, { type }] as const);
   const { values, positionals } = parseArgs({
@@ -70,6 +75,16 @@ export async function parseArguments(args: string[]): Promise<Arguments> {
     );
   }
   return { values, positionals: words, selection };
+}
+
+/** Narrows the selection for a group to the parts and options of one of its scenarios. */
+export async function selectionFor(name: string, selection: Selection): Promise<Selection> {
+  const { parts = [], options = {} } = await loadScenario(name);
+  const flags = Object.entries(selection.options).filter(([flag]) => flag in options);
+  return {
+    parts: selection.parts.filter((part) => parts.includes(part)),
+    options: Object.fromEntries(flags),
+  };
 }
 
 /** Formats a selection as command-line arguments. */

@@ -1,14 +1,14 @@
 import type { Figure } from "../scenario.js";
 import { median } from "../statistics.js";
 
-/** Writes a number with three significant digits. */
+/** Formats a number with three significant digits. */
 export function formatNumber(value: number): string {
   return Number.isFinite(value)
     ? value.toLocaleString("en-US", { maximumSignificantDigits: 3 })
     : "–";
 }
 
-/** Writes a figure's median with its unit, and its least and greatest value if it has several. */
+/** Formats a figure's median with its unit, and its range if it has several samples. */
 export function formatFigure({ samples, unit, text }: Figure): string {
   if (text !== undefined) return text;
   const middle = `${formatNumber(median(samples))} ${unit}`.trim();

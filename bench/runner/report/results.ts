@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { ROOT } from "../../../test/kit/process/child.js";
 import { REDIS_PROGRAM } from "../../../test/kit/redis/program.js";
 import type { Findings } from "../scenario.js";
+import { median } from "../statistics.js";
 
 /** The circumstances of a run. Each scenario has its own, because each can be run again alone. */
 interface Circumstances {
@@ -52,6 +53,21 @@ export function recordResult(folder: string, name: string, result: Result): Resu
   writeFileSync(`${path}.new`, `${JSON.stringify(results, undefined, 1)}\n`);
   renameSync(`${path}.new`, path);
   return results;
+}
+
+/** Returns a reader of a scenario's medians. Throws unless its full run succeeded. */
+export function mediansOf(results: Results, scenario: string): (name: string) => number {
+  const result = results[scenario];
+  if (result?.mode !== "full" || result.failure !== undefined) {
+    throw new Error(
+      `The results have no successful full run of ${scenario}. Run: npm run bench -- ${scenario}`,
+    );
+  }
+  return (name) => {
+    const figure = result.figures.find((each) => each.name === name);
+    if (figure === undefined) throw new Error(`${scenario} has no figure "${name}"`);
+    return median(figure.samples);
+  };
 }
 
 /** Describes this moment, checkout and machine. */

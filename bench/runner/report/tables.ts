@@ -1,3 +1,6 @@
+import { format, resolveConfig } from "prettier";
+
+import { ROOT } from "../../../test/kit/process/child.js";
 import type { Figure, Table } from "../scenario.js";
 
 /**
@@ -20,7 +23,10 @@ export function rowsOf({ rows, columns }: Table, figures: readonly Figure[]): Ro
     .filter(({ cells }) => cells.some((figure) => figure !== undefined));
 }
 
-/** Formats a Markdown table. */
+export async function formatMarkdown(text: string): Promise<string> {
+  return await format(text, { ...(await resolveConfig(`${ROOT}README.md`)), parser: "markdown" });
+}
+
 export function markdownTable(
   head: readonly string[],
   rows: readonly (readonly string[])[],

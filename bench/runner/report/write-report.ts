@@ -1,8 +1,6 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
-import { format, resolveConfig } from "prettier";
-
 import { ROOT } from "../../../test/kit/process/child.js";
 import { findScenarios, loadScenario } from "../run-scenario.js";
 import type { Figure, Scenario, Table } from "../scenario.js";
@@ -10,7 +8,7 @@ import { median } from "../statistics.js";
 import { chartsOf, draw } from "./charts.js";
 import { formatFigure, formatNumber, formatVerdict } from "./format.js";
 import type { Result, Results } from "./results.js";
-import { markdownTable, rowsOf } from "./tables.js";
+import { formatMarkdown, markdownTable, rowsOf } from "./tables.js";
 
 /** The directory of the published results. Their report is a page of the manual. */
 export const RECORDED = join(ROOT, "bench/results/recorded");
@@ -68,8 +66,7 @@ export async function renderReport(folder: string, results: Results): Promise<st
       ),
     ]),
   ];
-  const style = { ...(await resolveConfig(join(ROOT, "README.md"))), parser: "markdown" };
-  return await format(blocks.join("\n\n"), style);
+  return await formatMarkdown(blocks.join("\n\n"));
 }
 
 /** Pairs each result with its scenario. Results of a scenario that was deleted are left out. */

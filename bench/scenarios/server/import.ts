@@ -1,24 +1,41 @@
-// `npm run bench:import`: 100,000 foreign sessions, with a kill -9 in the middle. Fails unless each
-// is imported exactly once.
-
 import {
   killAndResume,
   startImportDeployment,
 } from "../../../test/kit/deployment/killed-import.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { cost, count } from "../../runner/statistics.js";
 
-const SESSIONS = 100_000;
-
-const world = await startImportDeployment();
-try {
-  const startedMs = performance.now();
-  const { atKill, records, exchanged, report } = await killAndResume(world, SESSIONS);
-  console.log(
-    `The importer was killed after ${atKill} of ${SESSIONS} sessions. Output of the second run:\n${report}`,
-  );
-  console.log(
-    `${records} records, one for each subject; ${exchanged} cookies, each exchanged once`,
-  );
-  console.log(`${Math.round((performance.now() - startedMs) / 1000)} s in total`);
-} finally {
-  await world.close();
-}
+export const scenario: Scenario = {
+  title: "An interrupted import",
+  question: "Is each session imported exactly once if the importer is killed and run again?",
+  tables: [
+    {
+      heading: "Measurement",
+      rows: {
+        "sessions at the kill": "Sessions imported before the kill",
+        sessions: "Sessions after the second run, one for each subject",
+        cookies: "Sampled cookies, each exchanged exactly once",
+        duration: "Total time, including the setup and the checks",
+      },
+      columns: { Result: "*" },
+    },
+  ],
+  async run(bench) {
+    const sessions = bench.quick ? 600 : 100_000;
+    const deployment = await startImportDeployment();
+    bench.defer(() => deployment.close());
+    const startMs = performance.now();
+    const { atKill, records, exchanged } = await killAndResume(deployment, sessions);
+    return {
+      figures: [
+        count("sessions at the kill", atKill),
+        count("sessions", records),
+        count("cookies", exchanged),
+        cost("duration", "s", [(performance.now() - startMs) / 1000]),
+      ],
+      notes: [
+        `\`coatcheck import\` reads ${sessions.toLocaleString("en-US")} sessions of connect-redis. It is killed with \`SIGKILL\` halfway, and then resumes from its checkpoint. The authority instance runs in the scenario's process.`,
+      ],
+    };
+  },
+};

@@ -1,118 +1,130 @@
 import { randomBytes } from "node:crypto";
 
-import { systemClock } from "#server/base/clock.js";
 import { subjectPartition } from "#server/session/partition.js";
-import { DEFAULT_POLICY } from "#server/session/policy.js";
-import { mintSessionId } from "#server/session/token.js";
 import type { ListCursor } from "#server/store/commands/read-sessions.js";
-import type { SessionStore } from "#server/store/session-store.js";
-import type { Redis } from "ioredis";
 
-import { median, printRow, withOwnRedis } from "../../load/store.js";
+import { revocationOf } from "../../load/store-commands.js";
+import { AUDIT, type BenchStore, createInStore, startStore } from "../../load/store.js";
+import type { Figure, Scenario } from "../../runner/scenario.js";
+import { TENANT } from "../../runner/seed.js";
+import { cost, count, median } from "../../runner/statistics.js";
 
-/*
- * Measures whether the calls about a subject grow with its sessions: the time of their scripts in
- * Redis, by INFO commandstats. Each round has new subjects, because a revocation uses one up. It
- * fails where a bound is missed.
- */
-
-const SIZES = [3, 100, 10_000];
-const ROUNDS = 7;
-const CALLS_A_ROUND = 9;
-const PAGE = 50;
+const CALLS_PER_ROUND = 9;
+const PAGE_SIZE = 50;
 const RATIO_MAX = 2;
-const tenantId = "acme";
-const audit = { method: "Bench", caller: "bench" };
-const cause = {
-  reason: "admin",
-  initiatingEntity: "admin",
-  reasonAdmin: "",
-  reasonUser: "",
-} as const;
 
-/** The size that each call is compared with: 3 fill no page, and no step of a revocation. */
+/** The size that each operation is compared with. Three sessions fill no page or revocation step. */
 const BASELINES = {
-  create: 3,
-  "list, first page": 100,
-  "list, last page": 100,
-  "revoke-subject": 100,
+  Create: 3,
+  "List the first page": 100,
+  "List the last page": 100,
+  "Revoke all sessions": 100,
 };
 
-const samples: { call: string; size: number; scripts: number; us: number }[] = [];
-
-async function create(store: SessionStore, subject: string): Promise<ListCursor> {
-  const sessionId = mintSessionId(subjectPartition(tenantId, subject));
-  const result = await store.create({
-    ...{ sessionId, tenantId, subject, audit },
-    tokenDigest: randomBytes(32).toString("hex"),
-    clientId: "web",
-    device: { id: "laptop", ipAddress: "192.0.2.7", userAgent: "Firefox" },
-    authentication: { aal: 0, amr: [], authenticationAgeMs: undefined },
-    data: Buffer.alloc(200),
-    nonce: "",
-    recoveryDigest: undefined,
-    request: undefined,
-    eventId: sessionId,
-    policy: { ...DEFAULT_POLICY, maxSessionsPerSubject: 0 },
-  });
-  if (result.kind !== "created") throw new Error(`Cannot create a session: ${result.kind}`);
-  return result.record;
+interface Sample {
+  readonly operation: keyof typeof BASELINES;
+  readonly size: number;
+  readonly scripts: number;
+  readonly us: number;
 }
 
-async function measure(admin: Redis, store: SessionStore, size: number): Promise<void> {
-  async function timed<Answer>(call: keyof typeof BASELINES, run: () => Promise<Answer>) {
+export const scenario: Scenario = {
+  title: "Subjects with many sessions",
+  question: "Do the operations on a subject take longer if it has many sessions?",
+  tables: [
+    {
+      heading: "Operation",
+      rows: Object.fromEntries(Object.keys(BASELINES).map((name) => [name, name])),
+      columns: {
+        "3 sessions": "*: 3 sessions",
+        "100 sessions": "*: 100 sessions",
+        "10,000 sessions": "*: 10000 sessions",
+        "Relative to the baseline": "*: ratio",
+        Scripts: "*: scripts",
+      },
+    },
+  ],
+  async run(bench) {
+    const [rounds, largest] = bench.quick ? [2, 300] : [7, 10_000];
+    const sizes = [3, 100, largest];
+    const store = await startStore(bench);
+    const samples: Sample[] = [];
+    for (let round = 1; round <= rounds; round += 1) {
+      bench.progress(`round ${round} of ${rounds}`);
+      for (const size of sizes) samples.push(...(await measureSubject(store, size)));
+    }
+    const figures: Figure[] = [];
+    const violations: string[] = [];
+    for (const [operation, baseline] of Object.entries(BASELINES)) {
+      function medianAt(size: number, field: "us" | "scripts"): number {
+        const matching = samples.filter(
+          (each) => each.operation === operation && each.size === size,
+        );
+        return median(matching.map((each) => each[field]));
+      }
+      const ratio = medianAt(largest, "us") / medianAt(baseline, "us");
+      const scripts = medianAt(largest, "scripts");
+      figures.push(
+        ...sizes.map((size) =>
+          cost(`${operation}: ${size} sessions`, "µs", [medianAt(size, "us")]),
+        ),
+        cost(`${operation}: ratio`, "×", [ratio]),
+        count(`${operation}: scripts`, scripts),
+      );
+      const comparison = `with ${largest} sessions than with ${baseline}`;
+      if (ratio > RATIO_MAX && !bench.quick)
+        violations.push(`${operation}: over ${RATIO_MAX} times slower ${comparison}`);
+      if (scripts !== medianAt(baseline, "scripts"))
+        violations.push(`${operation}: a different number of scripts ${comparison}`);
+    }
+    return {
+      figures,
+      violations,
+      notes: [
+        `The scenario calls the store directly. Each time is the median that Redis spent in the operation's scripts, from \`INFO commandstats\`, over ${rounds} subjects of each size. A page has ${PAGE_SIZE} sessions. The baseline is 3 sessions for a creation, and 100 for the other operations.`,
+      ],
+    };
+  },
+};
+
+/** Creates a subject with `size` sessions, and times each operation on it. */
+async function measureSubject({ admin, store }: BenchStore, size: number): Promise<Sample[]> {
+  const samples: Sample[] = [];
+  async function timed<Result>(operation: Sample["operation"], run: () => Promise<Result>) {
     await admin.config("RESETSTAT");
-    const answer = await run();
+    const result = await run();
     const stats = await admin.info("commandstats");
     const [, scripts, us] = /cmdstat_evalsha:calls=(\d+),usec=(\d+)/.exec(stats) ?? [];
-    // The first call of a script sends its text, and is not counted.
-    if (us !== undefined) samples.push({ call, size, scripts: Number(scripts), us: Number(us) });
-    return answer;
+    // The first call of a script sends its source with EVAL, and is not counted.
+    if (us !== undefined)
+      samples.push({ operation, size, scripts: Number(scripts), us: Number(us) });
+    return result;
   }
   const subject = randomBytes(8).toString("hex");
-  const made: ListCursor[] = [];
-  while (made.length < size) {
-    const length = Math.min(PAGE, size - made.length);
-    made.push(...(await Promise.all(Array.from({ length }, () => create(store, subject)))));
+  const cursors: ListCursor[] = [];
+  while (cursors.length < size) {
+    const length = Math.min(PAGE_SIZE, size - cursors.length);
+    const page = await Promise.all(Array.from({ length }, () => createInStore(store, subject)));
+    cursors.push(...page.map(({ cursor }) => cursor));
   }
-  const query = { tenantId, subject, limit: PAGE };
-  const ending = { cause, audit, request: undefined, eventId: subject };
-  for (let call = 0; call < CALLS_A_ROUND; call += 1) {
-    await timed("list, first page", () => store.list({ ...query, after: undefined }));
-    await timed("list, last page", () => store.list({ ...query, after: made.at(-PAGE - 1) }));
-    const { sessionId } = await timed("create", () => create(store, subject));
-    await store.revoke({ ...ending, sessionId, presentedDigest: undefined });
+  const { sessions } = store;
+  const query = { tenantId: TENANT, subject, limit: PAGE_SIZE };
+  for (let call = 0; call < CALLS_PER_ROUND; call += 1) {
+    await timed("List the first page", () => sessions.list({ ...query, after: undefined }));
+    await timed("List the last page", () =>
+      sessions.list({ ...query, after: cursors.at(-PAGE_SIZE - 1) }),
+    );
+    await sessions.revoke(revocationOf(await timed("Create", () => createInStore(store, subject))));
   }
-  const scope = { kind: "subject", tenantId, subject, exceptSessionId: undefined } as const;
-  const partition = subjectPartition(tenantId, subject);
-  await timed("revoke-subject", () => store.revokeScope({ ...ending, partition, scope }));
-}
-
-function medianOf(call: string, size: number, figure: "us" | "scripts"): number {
-  return median(
-    samples.filter((each) => each.call === call && each.size === size).map((each) => each[figure]),
+  await timed("Revoke all sessions", () =>
+    sessions.revokeScope({
+      scope: { kind: "subject", tenantId: TENANT, subject, exceptSessionId: undefined },
+      partition: subjectPartition(TENANT, subject),
+      cause: { reason: "admin", initiatingEntity: "admin", reasonAdmin: "", reasonUser: "" },
+      audit: AUDIT,
+      request: undefined,
+      eventId: subject,
+    }),
   );
-}
-
-await withOwnRedis(async ({ admin, createStore }) => {
-  const store = createStore({ clock: systemClock, maxStalenessMs: 3_000, logRetention: 10_000 });
-  await store.start();
-  try {
-    for (let round = 0; round < ROUNDS; round += 1) {
-      for (const size of SIZES) await measure(admin, store.sessions, size);
-    }
-  } finally {
-    await store.close();
-  }
-});
-
-printRow("median µs, by sessions", ...SIZES, "scripts", "ratio", "baseline");
-for (const [call, baseline] of Object.entries(BASELINES)) {
-  const largest = Math.max(...SIZES);
-  const scripts = medianOf(call, largest, "scripts");
-  const ratio = medianOf(call, largest, "us") / medianOf(call, baseline, "us");
-  const isMet = ratio <= RATIO_MAX && scripts === medianOf(call, baseline, "scripts");
-  const times = SIZES.map((size) => medianOf(call, size, "us"));
-  printRow(call, ...times, scripts, ratio.toFixed(2), baseline, ...(isMet ? [] : ["MISSED"]));
-  if (!isMet) process.exitCode = 1;
+  return samples;
 }

@@ -7,22 +7,21 @@ import { createRedisStore } from "#server/store/redis/redis-store.js";
 import { Redis } from "ioredis";
 
 import { exchange } from "../clients/migration.js";
-import { SessionApi } from "../clients/session-api.js";
-import { type Child, startChild } from "../process/child.js";
+import type { SessionApi } from "../clients/session-api.js";
+import type { Child } from "../process/child.js";
 import { scanKeys } from "../redis/harness.js";
-import { startRedis } from "../redis/start-redis.js";
 import { boundStore } from "../store/wrapped-store.js";
-import { createAuthority } from "./authority.js";
+import { Deployment } from "./deployment.js";
 
-/** An old store and an authority, in two databases of a Redis of their own. */
+/** A source store and an authority instance, in two databases of a dedicated Redis. */
 export interface ImportDeployment {
   readonly source: Redis;
   readonly target: Redis;
   readonly api: SessionApi;
   readonly folder: string;
-  /** The URL of the old store. */
+  /** The URL of the source store. */
   readonly from: string;
-  /** Runs after each creation, before the authority goes on. */
+  /** Runs after each creation, before the authority responds. */
   afterCreate?: () => Promise<void>;
   /** Starts `coatcheck import` with these arguments and a heap of 512 MB. */
   start(...args: string[]): Child;
@@ -38,11 +37,12 @@ interface KilledImport {
   readonly report: string;
 }
 
-/** Starts them. No limit hides a second session of a subject, and no grace a second exchange. */
+/** Disables the session limit and the rotation grace period, which would hide duplicates. */
 export async function startImportDeployment(): Promise<ImportDeployment> {
-  const server = await startRedis();
+  const resources = new Deployment();
+  const server = await resources.startRedis();
   const from = `${server.url}/1`;
-  const authority = await createAuthority({
+  const authority = await resources.startAuthority({
     policies: { default: { rotationGraceMs: 0, maxSessionsPerSubject: 0 } },
     limits: {
       createsPerTenantMax: 0,
@@ -57,7 +57,7 @@ export async function startImportDeployment(): Promise<ImportDeployment> {
       });
       const create: typeof store.sessions.create = async (...call) => {
         const result = await store.sessions.create(...call);
-        await world.afterCreate?.();
+        await deployment.afterCreate?.();
         return result;
       };
       return { ...boundStore(store), sessions: { ...store.sessions, create } };
@@ -73,36 +73,37 @@ export async function startImportDeployment(): Promise<ImportDeployment> {
     "--rate",
     "100000",
   ];
-  const world: ImportDeployment = {
+  const deployment: ImportDeployment = {
     source: new Redis(from),
     target: new Redis(server.url),
-    api: new SessionApi(authority.address),
+    api: authority.api,
     folder: server.folder,
     from,
     start: (...args) =>
-      startChild("server/src/cli/coatcheck.ts", {
+      resources.startChild("server/src/cli/coatcheck.ts", {
         args: [...command, ...args],
         nodeArgs: ["--max-old-space-size=512"],
       }),
     close: async () => {
-      world.api.close();
-      world.source.disconnect();
-      world.target.disconnect();
-      await authority.close();
-      await server.close();
+      deployment.source.disconnect();
+      deployment.target.disconnect();
+      await resources.stop();
     },
   };
-  return world;
+  return deployment;
 }
 
 /**
- * Imports sessions of connect-redis into an empty world, kills the command with SIGKILL in the call
- * that reaches the half, and runs it again. Throws unless each subject has one record, and each
- * hundredth cookie buys its own session for one of two calls.
+ * Imports sessions of connect-redis into an empty deployment, kills the command with SIGKILL
+ * halfway, and runs it again. Throws unless each subject has one record and, for every hundredth
+ * cookie, exactly one of two concurrent exchanges returns its session.
  */
-export async function killAndResume(world: ImportDeployment, size: number): Promise<KilledImport> {
+export async function killAndResume(
+  deployment: ImportDeployment,
+  size: number,
+): Promise<KilledImport> {
   const ids = Array.from({ length: size }, () => randomUUID());
-  const seeding = world.source.pipeline();
+  const seeding = deployment.source.pipeline();
   for (const [user, id] of ids.entries()) {
     seeding.set(
       `sess:${id}`,
@@ -112,41 +113,41 @@ export async function killAndResume(world: ImportDeployment, size: number): Prom
     );
   }
   await seeding.exec();
-  const checkpoint = join(world.folder, "checkpoint.json");
+  const checkpoint = join(deployment.folder, "checkpoint.json");
   const args = ["acme", "--format", "connect-redis", "--checkpoint", checkpoint];
 
-  const first = world.start(...args);
+  const first = deployment.start(...args);
   let created = 0;
-  world.afterCreate = async () => {
+  deployment.afterCreate = async () => {
     created += 1;
     if (created === Math.floor(size / 2)) await first.kill("SIGKILL");
   };
   equal((await first.exited).signal, "SIGKILL", first.stderr);
   const atKill = created;
   ok(existsSync(checkpoint));
-  const second = world.start(...args);
+  const second = deployment.start(...args);
   equal((await second.exited).code, 0, second.stderr);
   ok(!existsSync(checkpoint));
 
-  const keys = await scanKeys(world.target, "cc:{??}:s:");
-  const subjects = await world.target
+  const keys = await scanKeys(deployment.target, "cc:{??}:s:");
+  const subjects = await deployment.target
     .pipeline(keys.map((key) => ["hget", key, "subject_id"]))
     .exec();
   deepEqual(
     subjects?.map(([, subject]) => Number(subject)).sort((a, b) => a - b),
     [...ids.keys()],
   );
-  equal((await scanKeys(world.target, "cc:{??}:t:")).length, 2 * size);
+  equal((await scanKeys(deployment.target, "cc:{??}:t:")).length, 2 * size);
   const sample = [...ids.entries()].filter(([user]) => user % 100 === 0);
   for (const [user, foreignId] of sample) {
-    const answers = await Promise.all(
-      [0, 1].map(() => exchange(world.api, { tenantId: "acme", foreignId })),
+    const responses = await Promise.all(
+      [0, 1].map(() => exchange(deployment.api, { tenantId: "acme", foreignId })),
     );
-    const [token = "", ...more] = answers
-      .map((answer) => answer.token)
+    const [token = "", ...more] = responses
+      .map((response) => response.token)
       .filter((text) => text !== "");
     equal(more.length, 0);
-    equal((await world.api.validate(token)).session?.subject, String(user));
+    equal((await deployment.api.validate(token)).session?.subject, String(user));
   }
   return { atKill, records: keys.length, exchanged: sample.length, report: second.stdout };
 }

@@ -2,10 +2,13 @@ import { readFileSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
+import { PAGES, renderPage } from "../../../bench/runner/manual/pages.js";
 import { readResults } from "../../../bench/runner/report/results.js";
 import { rowsOf } from "../../../bench/runner/report/tables.js";
 import { RECORDED, renderReport, reportPath } from "../../../bench/runner/report/write-report.js";
 import { findScenarios, loadScenario } from "../../../bench/runner/run-scenario.js";
+import { count, text } from "../../../bench/runner/statistics.js";
+import { ROOT } from "../../kit/process/child.js";
 
 const RESULTS = readResults(RECORDED);
 const CACHED = RESULTS["sdk/cached"] ?? expect.unreachable();
@@ -18,6 +21,24 @@ const SCENARIOS = await Promise.all(
 describe("the benchmark report", () => {
   it("is up to date (npm run bench -- --report --out bench/results/recorded)", async () => {
     expect(readFileSync(reportPath(RECORDED), "utf8")).toBe(await renderReport(RECORDED, RESULTS));
+  });
+
+  it.each(PAGES)("has the same figures as %s, which the same command updates", async (page) => {
+    const content = readFileSync(ROOT + page, "utf8");
+
+    expect(content).toContain("<!-- /measured -->");
+    expect(content).toBe(await renderPage(page, RESULTS));
+  });
+
+  it("shows a run's arguments, exact counts, text cells and failed checks", async () => {
+    const figures = [count("validate", 57_467), text("peek", "Never")];
+    const report = await renderReport("elsewhere", {
+      "sdk/cached": { ...CACHED, figures, args: "--kills 5", violations: ["a write was lost"] },
+    });
+
+    expect(report).toMatch(/sdk\/cached --kills 5`.*Failed check:\*\* a write was lost/s);
+    expect(report).toContain("| 57,467 ");
+    expect(report).toContain("| Never ");
   });
 
   it.each(SCENARIOS)(

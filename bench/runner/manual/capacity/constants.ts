@@ -1,5 +1,4 @@
-import type { Results } from "../../report/results.js";
-import { median } from "../../statistics.js";
+import { mediansOf, type Results } from "../../report/results.js";
 
 /** The scenarios that the capacity page is made from. */
 export const SOURCES = [
@@ -39,25 +38,6 @@ export const SYMBOLS = {
 
 export type Constants = Readonly<Record<keyof typeof SYMBOLS, number>>;
 
-/** Returns a reader of a scenario's medians. Throws unless its full run succeeded. */
-export function mediansOf(
-  results: Results,
-  scenario: (typeof SOURCES)[number],
-): (name: string) => number {
-  const result = results[scenario];
-  if (result?.mode !== "full" || result.failure !== undefined) {
-    throw new Error(
-      `The results have no successful full run of ${scenario}. Run: npm run bench -- ${scenario}`,
-    );
-  }
-  return (name) => {
-    const figure = result.figures.find((each) => each.name === name);
-    if (figure === undefined) throw new Error(`${scenario} has no figure "${name}"`);
-    return median(figure.samples);
-  };
-}
-
-/** Reads the constants from a run's results. */
 export function readConstants(results: Results): Constants {
   const calls = mediansOf(results, "ghz/calls");
   const fanOut = mediansOf(results, "fleet/fan-out");

@@ -1,8 +1,8 @@
 import { formatNumber } from "../../report/format.js";
-import type { Results } from "../../report/results.js";
+import { mediansOf, type Results } from "../../report/results.js";
 import { markdownTable } from "../../report/tables.js";
 import { percentile } from "../../statistics.js";
-import { type Constants, mediansOf, readConstants, SOURCES, SYMBOLS } from "./constants.js";
+import { type Constants, readConstants, SOURCES, SYMBOLS } from "./constants.js";
 import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
 import { type Costs, simulate, type Tree } from "./simulate.js";
 
