@@ -11,7 +11,7 @@ import { CAPACITY_PAGE, PAGES, writePage } from "./runner/manual/pages.js";
 import { compare } from "./runner/report/compare.js";
 import { formatFigure, formatVerdict } from "./runner/report/format.js";
 import { summarizeProfiles } from "./runner/report/profile.js";
-import { circumstances, readResults, recordResult, type Result } from "./runner/report/results.js";
+import { readResults, recordResult, type Result, runMetadata } from "./runner/report/results.js";
 import { RECORDED, reportPath, writeReport } from "./runner/report/write-report.js";
 import { findScenarios } from "./runner/run-scenario.js";
 import type { RunRequest, RunUpdate } from "./runner/scenario-process.js";
@@ -96,7 +96,7 @@ async function runInChildProcess(
     mkdirSync(profileFolder, { recursive: true });
   }
   const startMs = performance.now();
-  let result: Result = { question: "", mode, ...circumstances(), seconds: 0, figures: [] };
+  let result: Result = { question: "", mode, ...runMetadata(), seconds: 0, figures: [] };
   const args = formatSelection(request);
   if (args !== "") result = { ...result, args };
   const spinner = ora({ text: title, interval: 500, discardStdin: false }).start();

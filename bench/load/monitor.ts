@@ -5,7 +5,7 @@ import { eventually } from "../../test/kit/time/eventually.js";
 import type { BenchRedis } from "../runner/servers.js";
 
 /** A command as a client sent it. Each character of a word is one byte. */
-export interface Sent {
+export interface RedisCommand {
   readonly words: readonly string[];
   /** The commands that it ran, if it is a script. */
   readonly inner: (readonly string[])[];
@@ -13,11 +13,11 @@ export interface Sent {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
 
-/** Lists the commands that Redis gets during some work. ioredis's own MONITOR leaves bytes escaped. */
+/** Lists the commands that Redis receives during `work`. ioredis's own MONITOR leaves bytes escaped. */
 export async function commandsDuring(
   redis: BenchRedis,
   work: () => Promise<unknown>,
-): Promise<Sent[]> {
+): Promise<RedisCommand[]> {
   const socket = connect(redis.port, "127.0.0.1").setEncoding("latin1");
   let text = "";
   socket.on("data", (chunk: string) => (text += chunk)).on("error", console.error);
@@ -30,13 +30,13 @@ export async function commandsDuring(
   } finally {
     socket.destroy();
   }
-  const sent: Sent[] = [];
+  const commands: RedisCommand[] = [];
   for (const line of text.split("\r\n")) {
     const words = (line.match(/"(?:[^"\\]|\\.)*"/g) ?? []).map(unquote);
-    if (/^\S+ \[\d+ lua\]/.test(line)) sent.at(-1)?.inner.push(words);
-    else sent.push({ words, inner: [] });
+    if (/^\S+ \[\d+ lua\]/.test(line)) commands.at(-1)?.inner.push(words);
+    else commands.push({ words, inner: [] });
   }
-  return sent;
+  return commands;
 }
 
 function unquote(word: string): string {

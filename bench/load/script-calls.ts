@@ -7,7 +7,7 @@ import { BatchValidateSessionsRequest } from "@coatcheck/proto";
 import type { Seeded } from "../runner/seed.js";
 import type { BenchRedis } from "../runner/servers.js";
 import type { Stage } from "./instance.js";
-import { commandsDuring, type Sent } from "./monitor.js";
+import { commandsDuring, type RedisCommand } from "./monitor.js";
 import { validationOf } from "./requests.js";
 
 /*
@@ -16,17 +16,17 @@ import { validationOf } from "./requests.js";
  */
 
 /** A call of a script, and the sessions that it validates. */
-export interface ScriptCall extends Sent {
+export interface ScriptCall extends RedisCommand {
   readonly sessions: readonly Seeded[];
 }
 
 /** Validates one session alone, or several in a batch, and returns the first script call for it. */
 export async function captureValidation(
   { connection, redis }: Stage,
-  asked: readonly Seeded[],
+  requested: readonly Seeded[],
 ): Promise<ScriptCall> {
   const client = connection.sessions;
-  const items = asked.map(validationOf);
+  const items = requested.map(validationOf);
   async function validate(): Promise<unknown> {
     return items.length === 1 && items[0]
       ? await call(connection, client.validateSession.bind(client), items[0])
@@ -38,9 +38,9 @@ export async function captureValidation(
   }
   // The first call on a connection may carry the source.
   await validate();
-  for (const sent of await commandsDuring(redis, validate)) {
-    const sessions = asked.filter(({ sessionId }) => sent.words.join().includes(sessionId));
-    if (sessions.length > 0) return { ...sent, sessions };
+  for (const command of await commandsDuring(redis, validate)) {
+    const sessions = requested.filter(({ sessionId }) => command.words.join().includes(sessionId));
+    if (sessions.length > 0) return { ...command, sessions };
   }
   throw new Error("MONITOR captured no Redis command for the validated session");
 }
@@ -61,11 +61,11 @@ export async function bareReadsOf(
       "The captured validation script did not read both a session record and a log head",
     );
   const values = [await admin.call(record[0] ?? "", ...record.slice(1))].flat();
-  const factsAt = values.findIndex((value) => String(value).includes(subject)) + 1;
+  const dataIndex = values.findIndex((value) => String(value).includes(subject)) + 1;
   const source = `#!lua flags=allow-oom
-    local record = ${inLua(record, "KEYS[1]")}
-    ${inLua(head, "KEYS[2]")}
-    return record[${factsAt}]`;
+    local record = ${toLuaCall(record, "KEYS[1]")}
+    ${toLuaCall(head, "KEYS[2]")}
+    return record[${dataIndex}]`;
   const sha = String(await admin.script("LOAD", source));
   return {
     words: ["evalsha", sha, "2", record[1] ?? "", head[1] ?? ""],
@@ -74,7 +74,7 @@ export async function bareReadsOf(
   };
 }
 
-function inLua(words: readonly string[], key: string): string {
+function toLuaCall(words: readonly string[], key: string): string {
   return `redis.call(${words
     .map((word) => JSON.stringify(word))
     .with(1, key)

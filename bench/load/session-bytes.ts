@@ -23,7 +23,7 @@ export interface SessionBytes {
 export async function storeSessions(
   bench: Bench,
   count: number,
-  facts: Pick<CreateOptions, "device" | "attributes">,
+  sessionData: Pick<CreateOptions, "device" | "attributes">,
 ): Promise<() => Promise<SessionBytes>> {
   // The slow log would keep the arguments of scripts on a busy machine.
   const redis = await startRedis(bench, { "slowlog-max-len": "0", "latency-tracking": "no" });
@@ -35,7 +35,7 @@ export async function storeSessions(
   await sdk.create({ subject: "first" });
   const empty = await usedBytes(admin);
   await inLanes({ count, width: 32 }, (index) =>
-    sdk.create({ subject: `user-${index}`, clientId: "web", ...facts }),
+    sdk.create({ subject: `user-${index}`, clientId: "web", ...sessionData }),
   );
   return async () => {
     // A scan also removes expired keys, which Redis otherwise deletes only gradually.

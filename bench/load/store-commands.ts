@@ -7,7 +7,6 @@ import type { SessionStore } from "#server/store/session-store.js";
 
 const TENANT = "bench";
 
-/** A session as its owner knows it. */
 export interface Made {
   readonly sessionId: string;
   readonly tokenDigest: string;
@@ -24,12 +23,11 @@ export function makeSession(index: number): Made {
   };
 }
 
-/** Makes the digest of a token that nobody has seen before. */
 export function createTokenDigest(): string {
   return createHash("sha256").update(randomBytes(16)).digest("hex");
 }
 
-/** The command that creates the session, with 200 bytes of facts. */
+/** The command that creates the session, with 200 bytes of session data. */
 export function creationOf(made: Made): Parameters<SessionStore["create"]>[0] {
   return {
     ...made,
@@ -46,7 +44,7 @@ export function creationOf(made: Made): Parameters<SessionStore["create"]>[0] {
   };
 }
 
-/** The command that asks for the session and writes nothing. */
+/** The command that validates the session without recording activity. */
 export function validationOf(made: Made): Parameters<SessionStore["validate"]>[0] {
   return {
     ...made,

@@ -15,7 +15,7 @@ const COMMIT = "ae8e04c9e0c6f60ee4311963e129785113b335ad";
 
 /**
  * The name of the release that speed targets compare with. To run its authority or its SDK, pass
- * `build: "release"` to `startAuthority`, `startStage`, `startRemote` or `startBuilt`.
+ * `build: "release"` to `startAuthority`, `startInstance`, `startRemote` or `startBuilt`.
  */
 export const RELEASE = COMMIT.slice(0, 8);
 
@@ -33,8 +33,8 @@ function compileBaseline(): string {
 }
 
 /*
- * Measured processes run plain JavaScript, as a deployment does. Under tsx each closure is given
- * its name by a call whenever it is made, and a loader's thread holds memory.
+ * Measured processes run plain JavaScript, as a deployment does. Under tsx, creating a closure
+ * costs an extra call that sets its name, and the loader's thread uses memory.
  */
 
 /** Selects the version of Coatcheck that a process runs. */
@@ -64,7 +64,7 @@ export function startBuilt(
 
 function addBenchmarks(root: string): string {
   for (const folder of ["bench", "test/kit"]) compile(ROOT + folder, join(root, folder));
-  // The applications of the rivals are JavaScript already, and have libraries of their own.
+  // The comparison apps are JavaScript already, and have their own dependencies.
   for (const name of readdirSync(`${ROOT}bench/compare`).filter((each) => each.endsWith(".mjs"))) {
     cpSync(`${ROOT}bench/compare/${name}`, join(root, "bench/compare", name));
   }

@@ -3,25 +3,25 @@ import { setTimeout as sleep } from "node:timers/promises";
 interface Pace {
   readonly count: number;
   readonly perSecond: number;
-  /** The most steps under way. @default 256, as many calls as one connection carries */
+  /** The most steps in flight. @default 256, as many calls as one connection carries */
   readonly width?: number;
 }
 
-/** Takes `count` steps, `width` of them at a time. */
+/** Runs `count` steps, `width` of them at a time. */
 export async function inLanes(
   { count, width }: { readonly count: number; readonly width: number },
   step: (index: number) => Promise<unknown>,
 ): Promise<void> {
   let next = 0;
-  async function lane(): Promise<void> {
+  async function worker(): Promise<void> {
     while (next < count) await step(next++);
   }
-  await Promise.all(Array.from({ length: width }, lane));
+  await Promise.all(Array.from({ length: width }, worker));
 }
 
 /**
- * Starts steps by the clock, without waiting for earlier ones. It falls behind where too many are
- * under way. Rejects once a step has failed.
+ * Starts steps at a fixed rate, without waiting for earlier ones. It falls behind if too many are
+ * in flight. Rejects once a step has failed.
  */
 export async function paced(
   { count, perSecond, width = 256 }: Pace,
@@ -29,21 +29,21 @@ export async function paced(
 ): Promise<void> {
   const startMs = performance.now();
   const failures: unknown[] = [];
-  let underWay = 0;
+  let inFlight = 0;
   for (let index = 0; index < count && failures.length === 0; index += 1) {
     const waitMs = startMs + ((index + 1) * 1000) / perSecond - performance.now();
     if (waitMs > 0) await sleep(waitMs);
-    while (underWay >= width) await sleep(1);
-    underWay += 1;
+    while (inFlight >= width) await sleep(1);
+    inFlight += 1;
     step(index)
-      .finally(() => (underWay -= 1))
+      .finally(() => (inFlight -= 1))
       .catch((error: unknown) => failures.push(error));
   }
-  while (underWay > 0) await sleep(1);
+  while (inFlight > 0) await sleep(1);
   if (failures.length > 0) throw failures[0];
 }
 
-/** Takes steps one after the other, and returns the time of each, in ms. */
+/** Runs steps sequentially, and returns the duration of each in ms. */
 export async function timeEach(
   count: number,
   step: (index: number) => Promise<unknown>,

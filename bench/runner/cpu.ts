@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
-/** Linux tells CPU times in hundredths of a second, whatever the kernel's own tick is. */
+/** Linux reports CPU times in hundredths of a second, whatever the kernel's own tick is. */
 const TICK_US = 10_000;
 /** The user times in proc_pid_stat(5). The system time follows each. */
 const UTIME_FIELD = 14;
@@ -10,7 +10,7 @@ const CUTIME_FIELD = 16;
 /** Process ids by the name that the report uses. The times of several under one name are added. */
 export type Processes = Readonly<Record<string, number | readonly number[]>>;
 
-/** Starts counting. The result tells each name's CPU time since, user and system, in µs. */
+/** Returns a function that reads each name's user and system CPU time since this call, in µs. */
 export function startCpuCount(processes: Processes): () => Record<string, number> {
   const starts = Object.entries(processes).map(([name, pids]) => ({
     name,
@@ -33,7 +33,7 @@ function usedUs(pids: Processes[string]): number {
   return statUs(pids, UTIME_FIELD);
 }
 
-/** The CPU time of all children that have ended, in µs. Only Linux tells it. */
+/** The CPU time of all children that have ended, in µs. Only Linux reports it. */
 export function endedChildrenUs(): number | undefined {
   return process.platform === "linux" ? statUs(process.pid, CUTIME_FIELD) : undefined;
 }

@@ -2,6 +2,7 @@ import { type Processes, startCpuCount } from "./cpu.js";
 import type { Bench, Figure } from "./scenario.js";
 
 /**
+ * A side is one of the configurations that a scenario compares.
  * Runs each side once to warm it up, then all in turn, and returns each side's results by round.
  * Every other round goes backwards, so that a drift favours no side. A quick run has one round
  * and no warm-up.
@@ -39,20 +40,19 @@ export interface Throughput {
   readonly cpuUs: Readonly<Record<string, number>>;
 }
 
-/** Measures some work, and passes on what it returned. CPU times of others go in steps of 10 ms. */
-export async function measure<Done extends Work>(
+/** Adds the throughput to the result of `work`. CPU times of other processes have 10 ms steps. */
+export async function measure<Result extends Work>(
   processes: Processes,
-  work: () => Done | Promise<Done>,
-): Promise<Done & Throughput> {
+  work: () => Result | Promise<Result>,
+): Promise<Result & Throughput> {
   const cpuSince = startCpuCount(processes);
   const startMs = performance.now();
-  const done = await work();
-  const seconds = done.seconds ?? (performance.now() - startMs) / 1000;
-  const each = Object.entries(cpuSince()).map(([name, us]) => [name, us / done.count] as const);
-  return { ...done, perSecond: done.count / seconds, cpuUs: Object.fromEntries(each) };
+  const result = await work();
+  const seconds = result.seconds ?? (performance.now() - startMs) / 1000;
+  const each = Object.entries(cpuSince()).map(([name, us]) => [name, us / result.count] as const);
+  return { ...result, perSecond: result.count / seconds, cpuUs: Object.fromEntries(each) };
 }
 
-/** The rate of a side. */
 export function rateOf(side: string, rounds: readonly Throughput[]): Figure {
   return { name: side, unit: "/s", better: "higher", samples: rounds.map((r) => r.perSecond) };
 }
@@ -78,17 +78,20 @@ type Sides<Name extends string> = Readonly<Record<Name, readonly Throughput[]>>;
 /** The rates of two sides, for a ratio. */
 export function rates<Name extends string>(
   sides: Sides<Name>,
-  over: NoInfer<Name>,
-  under: NoInfer<Name>,
+  numerator: NoInfer<Name>,
+  denominator: NoInfer<Name>,
 ): [Figure, Figure] {
-  return [rateOf(over, sides[over]), rateOf(under, sides[under])];
+  return [rateOf(numerator, sides[numerator]), rateOf(denominator, sides[denominator])];
 }
 
 /** The CPU times of the process `server` of two sides, for a ratio. */
 export function serverTimes<Name extends string>(
   sides: Sides<Name>,
-  over: NoInfer<Name>,
-  under: NoInfer<Name>,
+  numerator: NoInfer<Name>,
+  denominator: NoInfer<Name>,
 ): [Figure, Figure] {
-  return [cpuOf(over, sides[over], "server"), cpuOf(under, sides[under], "server")];
+  return [
+    cpuOf(numerator, sides[numerator], "server"),
+    cpuOf(denominator, sides[denominator], "server"),
+  ];
 }

@@ -7,21 +7,21 @@ import type { Bench, Findings, Scenario } from "./scenario.js";
 
 const FOLDER = `${ROOT}bench/scenarios`;
 
-/** Lists the scenarios that match a group, a name or `group/name`. Without words, lists all. */
-export function findScenarios(words: readonly string[]): string[] {
+/** Lists the scenarios that match a group, a name or `group/name`. Without filters, lists all. */
+export function findScenarios(filters: readonly string[]): string[] {
   const all = readdirSync(FOLDER, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".ts"))
     .map((path) => path.slice(0, -".ts".length))
     .sort();
-  const named = words.flatMap((word) => {
-    const found = all.filter((name) => name === word || name.split("/").includes(word));
+  const matches = filters.flatMap((filter) => {
+    const found = all.filter((name) => name === filter || name.split("/").includes(filter));
     if (found.length === 0)
       throw new Error(
-        `Unknown scenario or group "${word}". Valid scenarios: ${all.join(", ")}. --help lists their parts`,
+        `Unknown scenario or group "${filter}". Valid scenarios: ${all.join(", ")}. --help lists their parts`,
       );
     return found;
   });
-  return words.length === 0 ? all : [...new Set(named)];
+  return filters.length === 0 ? all : [...new Set(matches)];
 }
 
 /** Loads a scenario by its `group/name`. */

@@ -8,21 +8,20 @@ import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/pro
 /** The tenant of seeded sessions. */
 export const TENANT = "bench";
 
-/** A session as its owner knows it. */
 export interface Seeded {
   readonly token: string;
   readonly sessionId: string;
   readonly subject: string;
 }
 
-/** The facts of each seeded session, as protobuf's JSON has them. */
+/** The data of each seeded session, in protobuf's JSON format. */
 export const SESSION_FACTS = {
   clientId: "web",
   device: { id: "phone" },
   attributes: { locale: "en" },
 };
 
-const CREATIONS_AT_ONCE = 32;
+const CONCURRENCY = 32;
 /** Enough to outlast a short stall of Redis, and few enough to report a wrong address soon. */
 const ATTEMPTS_MAX = 4;
 const RETRY_PAUSE_MS = 1_000;
@@ -46,17 +45,17 @@ export async function seedSessions(address: string, count: number): Promise<Seed
   }
 }
 
-/** Creates a session for each entry of `subjects`. It waits where a rate limit asks it to. */
+/** Creates a session for each entry of `subjects`. It backs off if it is rate limited. */
 export async function createSessions(
   connection: Connection,
   { tenantId, subjects }: { readonly tenantId: string; readonly subjects: readonly string[] },
 ): Promise<Seeded[]> {
   const create = connection.sessions.createSession.bind(connection.sessions);
   const attributes = new Map(Object.entries(SESSION_FACTS.attributes));
-  const waiting = subjects.values();
+  const queue = subjects.values();
   const seeded: Seeded[] = [];
   async function work(): Promise<void> {
-    for (const subject of waiting) {
+    for (const subject of queue) {
       const request = CreateSessionRequest.create({
         ...SESSION_FACTS,
         attributes,
@@ -69,11 +68,11 @@ export async function createSessions(
       seeded.push({ token, sessionId: session?.sessionId ?? "", subject });
     }
   }
-  await Promise.all(Array.from({ length: CREATIONS_AT_ONCE }, work));
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
   return seeded;
 }
 
-/** Tries again while the authority is unavailable. A lost answer leaves a spare session, which expires. */
+/** Retries while the authority is unavailable. A lost response leaves an extra session to expire. */
 async function withRetries<Result>(attempt: () => Promise<Result>): Promise<Result> {
   for (let attempts = 1; ; attempts += 1) {
     try {

@@ -1,6 +1,6 @@
 import type { Figure, Target } from "./scenario.js";
 
-/** The blocks that readings are averaged in: neighbours are not independent, their means nearly are. */
+/** Consecutive readings are correlated, so the fit uses the means of this many blocks. */
 const BLOCKS = 8;
 /** Student's t for a one-sided 95 % and the 6 degrees of freedom that a line through 8 means has. */
 const STUDENT_T = 1.943;
@@ -33,13 +33,13 @@ function sumOf(points: readonly Point[], term: (point: Point) => number): number
   return points.reduce((sum, point) => sum + term(point), 0);
 }
 
-/** The middle value, or the mean of the two middle ones. NaN of none. */
+/** Returns NaN for an empty list. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   return ((sorted[(sorted.length - 1) >> 1] ?? NaN) + (sorted[sorted.length >> 1] ?? NaN)) / 2;
 }
 
-/** The least value that `percent` (0 to 100) of the values do not exceed. NaN of none. */
+/** The nearest-rank percentile, for `percent` from 0 to 100. Returns NaN for an empty list. */
 export function percentile(values: ArrayLike<number>, percent: number): number {
   const sorted = Float64Array.from(values).sort();
   return sorted[Math.max(0, Math.ceil((percent * sorted.length) / 100) - 1)] ?? NaN;
@@ -51,22 +51,26 @@ export function percentile(values: ArrayLike<number>, percent: number): number {
  */
 export function ratio(
   name: string,
-  [over, under]: readonly [Figure, Figure],
+  [numerator, denominator]: readonly [Figure, Figure],
   target?: Target,
 ): Figure {
-  if (over.samples.length !== under.samples.length) {
-    throw new Error(`Cannot divide ${over.name} by ${under.name}: their rounds differ in number`);
+  if (numerator.samples.length !== denominator.samples.length) {
+    throw new Error(
+      `Cannot divide ${numerator.name} by ${denominator.name}: their rounds differ in number`,
+    );
   }
-  let { better } = over;
+  let { better } = numerator;
   if (target?.atLeast !== undefined) better = "higher";
   if (target?.atMost !== undefined) better = "lower";
-  const samples = over.samples.map((value, round) => value / (under.samples[round] ?? NaN));
+  const samples = numerator.samples.map(
+    (value, round) => value / (denominator.samples[round] ?? NaN),
+  );
   return { name, unit: "×", better, samples, ...(target && { target }) };
 }
 
 /**
- * The range that holds the true median with about 95 % confidence, by ranks and so for any
- * distribution. Below eight values it is all of their range, and less sure.
+ * A distribution-free 95 % confidence interval of the median. With fewer than eight values, it is
+ * their whole range, and the confidence is lower.
  */
 export function medianRange(values: readonly number[]): { low: number; high: number } {
   const sorted = values.toSorted((a, b) => a - b);
@@ -74,7 +78,7 @@ export function medianRange(values: readonly number[]): { low: number; high: num
   return { low: sorted[cut] ?? NaN, high: sorted.at(-1 - cut) ?? NaN };
 }
 
-/** A figure of which less is better. */
+/** A figure for which lower is better. */
 export function cost(name: string, unit: string, samples: readonly number[]): Figure {
   return { name, unit, better: "lower", samples };
 }

@@ -17,32 +17,32 @@ export function compare(before: Results, after: Results): { lines: string[]; reg
   const lines: string[] = [];
   let regressions = 0;
   let compared = 0;
-  function say(line: string, isRegression = false): void {
+  function report(line: string, isRegression = false): void {
     lines.push(isRegression ? `REGRESSION ${line}` : line);
     if (isRegression) regressions += 1;
   }
   function compareScenario(name: string, old: Result, now: Result): void {
     if (old.machine !== now.machine)
-      say(`${name}: the two runs differ in hardware, Node version or Redis version`);
-    for (const was of old.figures) {
-      const figure = now.figures.find((each) => each.name === was.name);
-      const movement = figure === undefined ? "gone" : movementOf(was, figure);
+      report(`${name}: the two runs differ in hardware, Node version or Redis version`);
+    for (const oldFigure of old.figures) {
+      const figure = now.figures.find((each) => each.name === oldFigure.name);
+      const verdict = figure === undefined ? "gone" : classifyChange(oldFigure, figure);
       compared += 1;
-      if (movement === undefined) continue;
-      const isJudged = was.unit === "×" || was.target !== undefined;
-      const values = `${formatFigure(was)} → ${figure === undefined ? "nothing" : formatFigure(figure)}`;
-      say(
-        `${name}: ${was.name}: ${movement}, ${values}`,
-        isJudged && ["worse", "gone"].includes(movement),
+      if (verdict === undefined) continue;
+      const isChecked = oldFigure.unit === "×" || oldFigure.target !== undefined;
+      const values = `${formatFigure(oldFigure)} → ${figure === undefined ? "nothing" : formatFigure(figure)}`;
+      report(
+        `${name}: ${oldFigure.name}: ${verdict}, ${values}`,
+        isChecked && ["worse", "gone"].includes(verdict),
       );
     }
   }
   for (const name of Object.keys({ ...before, ...after })) {
     const [old, now] = [before[name], after[name]];
     if ((now?.failure ?? now?.violations?.[0]) !== undefined)
-      say(`${name}: the scenario failed`, true);
+      report(`${name}: the scenario failed`, true);
     else if (old?.mode === "full" && now?.mode === "full") compareScenario(name, old, now);
-    else say(`${name}: not compared, because one directory has no full run of it`);
+    else report(`${name}: not compared, because one directory has no full run of it`);
   }
   if (compared + regressions === 0)
     throw new Error(
@@ -54,15 +54,15 @@ export function compare(before: Results, after: Results): { lines: string[]; reg
   };
 }
 
-function movementOf(
-  was: Figure,
+function classifyChange(
+  oldFigure: Figure,
   now: Figure,
 ): "better" | "worse" | "too few rounds to tell" | undefined {
-  const change = median(now.samples) - median(was.samples);
-  if (Math.abs(change) <= NOISE * Math.abs(median(was.samples))) return undefined;
-  if (Math.min(was.samples.length, now.samples.length) < ROUNDS_MIN)
+  const change = median(now.samples) - median(oldFigure.samples);
+  if (Math.abs(change) <= NOISE * Math.abs(median(oldFigure.samples))) return undefined;
+  if (Math.min(oldFigure.samples.length, now.samples.length) < ROUNDS_MIN)
     return "too few rounds to tell";
-  const [old, fresh] = [medianRange(was.samples), medianRange(now.samples)];
+  const [old, fresh] = [medianRange(oldFigure.samples), medianRange(now.samples)];
   if (fresh.low <= old.high && old.low <= fresh.high) return undefined;
   return now.better === (change > 0 ? "higher" : "lower") ? "better" : "worse";
 }

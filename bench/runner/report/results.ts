@@ -8,8 +8,8 @@ import { REDIS_PROGRAM } from "../../../test/kit/redis/program.js";
 import type { Findings } from "../scenario.js";
 import { median } from "../statistics.js";
 
-/** The circumstances of a run. Each scenario has its own, because each can be run again alone. */
-interface Circumstances {
+/** Each scenario has its own metadata, because each can be run again alone. */
+interface RunMetadata {
   readonly date: string;
   readonly commit: string;
   readonly machine: string;
@@ -18,7 +18,7 @@ interface Circumstances {
 }
 
 /** The result of one scenario. */
-export interface Result extends Findings, Circumstances {
+export interface Result extends Findings, RunMetadata {
   readonly question: string;
   /** Only the figures of a full run mean anything. */
   readonly mode: "full" | "quick" | "profiled";
@@ -70,8 +70,7 @@ export function mediansOf(results: Results, scenario: string): (name: string) =>
   };
 }
 
-/** Describes this moment, checkout and machine. */
-export function circumstances(): Circumstances {
+export function runMetadata(): RunMetadata {
   const commit = outputOf("git", "rev-parse", "--short", "HEAD") ?? "unknown";
   const changes = outputOf("git", "status", "--porcelain", "--", ":!bench/results", ":!*.md") ?? "";
   const redis =

@@ -56,13 +56,13 @@ async function compare(bench: Bench, trail: Trail): Promise<Figure[]> {
   const limits = { ...NO_RATE_LIMITS, audit_events: length };
   const now = await startStage(bench, { limits });
   const release = await startStage(bench, { limits, build: "release", name: "release" });
-  for (const stage of [now, release]) await logIn(stage, subjectsIn(partitions, seeded), 0);
+  for (const instance of [now, release]) await logIn(instance, subjectsIn(partitions, seeded), 0);
 
-  async function round(stage: Stage): Promise<number[]> {
+  async function round(instance: Stage): Promise<number[]> {
     const subjects = subjectsIn(partitions, bench.quick ? 50 : 200);
     const times: number[] = [];
     for (const login of LOGINS) {
-      times.push(await logIn(stage, subjects, login === "evicting login" ? 1 : 0));
+      times.push(await logIn(instance, subjects, login === "evicting login" ? 1 : 0));
     }
     return [...times, times.reduce((sum, us) => sum + us) / times.length];
   }
@@ -95,12 +95,12 @@ function subjectsIn(partitions: number, count: number): string[] {
 }
 
 /** Creates a session for each subject, and returns Redis's CPU time per session in µs. */
-async function logIn(stage: Stage, subjects: string[], evictions: number): Promise<number> {
-  const { connection } = stage;
+async function logIn(instance: Stage, subjects: string[], evictions: number): Promise<number> {
+  const { connection } = instance;
   const create = connection.sessions.createSession.bind(connection.sessions);
-  const waiting = subjects.values();
+  const queue = subjects.values();
   async function work(): Promise<void> {
-    for (const subject of waiting) {
+    for (const subject of queue) {
       const request = CreateSessionRequest.create({
         ...SESSION_FACTS,
         attributes: new Map(Object.entries(SESSION_FACTS.attributes)),
@@ -115,9 +115,9 @@ async function logIn(stage: Stage, subjects: string[], evictions: number): Promi
       }
     }
   }
-  const beforeUs = await redisCpuUs(stage);
+  const beforeUs = await redisCpuUs(instance);
   await Promise.all(Array.from({ length: CONCURRENCY }, work));
-  return ((await redisCpuUs(stage)) - beforeUs) / subjects.length;
+  return ((await redisCpuUs(instance)) - beforeUs) / subjects.length;
 }
 
 /** Redis reports its CPU time in µs, whereas `/proc` has steps of 10 ms. */

@@ -35,21 +35,21 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const stage = await startStage(bench);
-    const { redis } = stage;
-    const sessions = await seedHotSet(bench, stage);
-    const single = await captureValidation(stage, sessions.slice(0, 1));
+    const instance = await startStage(bench);
+    const { redis } = instance;
+    const sessions = await seedHotSet(bench, instance);
+    const single = await captureValidation(instance, sessions.slice(0, 1));
     const partition = partitionOf(sessions[0]?.sessionId ?? "");
     const batch = await captureValidation(
-      stage,
+      instance,
       sessions.filter(({ sessionId }) => partitionOf(sessionId) === partition).slice(0, 16),
     );
     const trips = await interleave(bench, 3, {
-      alone: async () => await roundTrips(stage, sessions, 1),
-      together: async () => await roundTrips(stage, sessions, 50),
+      alone: async () => await roundTrips(instance, sessions, 1),
+      together: async () => await roundTrips(instance, sessions, 50),
     });
     // Stop the instance, or Redis would count its script calls with the replayed calls.
-    await stage.child.kill();
+    await instance.child.kill();
 
     const bare = await bareReadsOf(redis, single);
     function side(call: ScriptCall) {
@@ -106,21 +106,21 @@ export const scenario: Scenario = {
 
 /** Counts the Redis commands per validation. Reads of the log name no session and are excluded. */
 async function roundTrips(
-  stage: Stage,
+  instance: Stage,
   sessions: readonly Seeded[],
   concurrency: number,
 ): Promise<number> {
-  const some = sessions.slice(0, 100);
+  const sample = sessions.slice(0, 100);
   let count = 0;
-  const sent = await commandsDuring(stage.redis, async () => {
-    ({ count } = await leanRound([stage], {
-      requests: validateRequests(some),
+  const commands = await commandsDuring(instance.redis, async () => {
+    ({ count } = await leanRound([instance], {
+      requests: validateRequests(sample),
       concurrency,
       seconds: 0.2,
     }));
   });
-  const anyId = new RegExp(some.map(({ sessionId }) => sessionId).join("|"));
-  return sent.filter(({ words }) => anyId.test(words.join())).length / count;
+  const anyId = new RegExp(sample.map(({ sessionId }) => sessionId).join("|"));
+  return commands.filter(({ words }) => anyId.test(words.join())).length / count;
 }
 
 function describe({ inner }: ScriptCall): string {

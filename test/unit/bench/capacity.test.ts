@@ -6,14 +6,14 @@ import {
   SYMBOLS,
 } from "../../../bench/runner/manual/capacity/constants.js";
 import { redisBytes, sizeDeployment } from "../../../bench/runner/manual/capacity/formulas.js";
-import { simulate, type Tree } from "../../../bench/runner/manual/capacity/simulate.js";
+import { simulate, type Fleet } from "../../../bench/runner/manual/capacity/simulate.js";
 import { fitSlope, median } from "../../../bench/runner/statistics.js";
 
 describe("the simulated fan-out", () => {
-  const costs = { alone: { p50: 3, p99: 3 }, message: 1, receive: 2, sync: 1, pulls: 0 };
-  const calm: Tree = {
+  const costs = { singleWatcher: { p50: 3, p99: 3 }, message: 1, receive: 2, sync: 1, pulls: 0 };
+  const idleFleet: Fleet = {
     services: 100,
-    replicas: 1,
+    instances: 1,
     revocationsPerSecond: 0.1,
     syncsPerSecond: 0,
     isOneProcess: false,
@@ -22,16 +22,18 @@ describe("the simulated fan-out", () => {
   it.each([
     ["a single service sees the measured delay", { services: 1 }, 3],
     ["an instance writes to its services in sequence", {}, 102],
-    ["instances write in parallel", { replicas: 4 }, 27],
+    ["instances write in parallel", { instances: 4 }, 27],
     ["services in one process read in sequence", { isOneProcess: true }, 201],
     ["revocations share messages", { revocationsPerSecond: 1_000 }, 102],
     ["Syncs slow down delivery", { revocationsPerSecond: 5, syncsPerSecond: 500 }, 202],
-  ])("agrees with arithmetic: %s", (_title, tree, ms) => {
-    expect(median(simulate({ ...calm, ...tree }, costs) ?? []) / ms).toBeCloseTo(1, 1);
+  ])("agrees with arithmetic: %s", (_title, fleet, ms) => {
+    expect(median(simulate({ ...idleFleet, ...fleet }, costs) ?? []) / ms).toBeCloseTo(1, 1);
   });
 
   it("returns undefined if Syncs use all of the CPU", () => {
-    expect(simulate({ ...calm, syncsPerSecond: 500 }, { ...costs, pulls: 0.5 })).toBeUndefined();
+    expect(
+      simulate({ ...idleFleet, syncsPerSecond: 500 }, { ...costs, pulls: 0.5 }),
+    ).toBeUndefined();
   });
 });
 
@@ -44,10 +46,10 @@ describe("the capacity page", () => {
       calls: 13_250,
       syncs: 1_000,
       cores: 1.825,
-      replicas: 8,
+      instances: 8,
       redisCores: 3.325,
     });
-    expect(redisBytes(constants, 3_600)).toEqual({ live: 360e3, passing: 120e3, audit: 64e6 });
+    expect(redisBytes(constants, 3_600)).toEqual({ live: 360e3, temporary: 120e3, audit: 64e6 });
   });
 
   it("names the benchmark to run if its results are missing", () => {

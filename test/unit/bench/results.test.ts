@@ -12,9 +12,9 @@ import type { Figure } from "../../../bench/runner/scenario.js";
 const FIGURE: Figure = { name: "f", unit: "×", better: "higher", samples: [99, 100, 101] };
 
 function result(figure: Partial<Figure> = {}, rest: Partial<Result> = {}): Result {
-  const circumstances = { date: "2026-01-01", commit: "old", machine: "m", loadAverage: 0 };
+  const metadata = { date: "2026-01-01", commit: "old", machine: "m", loadAverage: 0 };
   return {
-    ...circumstances,
+    ...metadata,
     question: "?",
     mode: "full",
     seconds: 1,

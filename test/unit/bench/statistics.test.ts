@@ -19,7 +19,7 @@ describe("the statistics of benchmarks", () => {
     expect([0, 50, 99, 99.9].map((p) => percentile(values, p))).toEqual([1, 100, 198, 200]);
   });
 
-  it("leave the extremes out of the median's range only where there are enough rounds", () => {
+  it("leave the extremes out of the median's range only if there are enough rounds", () => {
     expect(medianRange([50, 2, 3, 4, 1])).toEqual({ low: 1, high: 50 });
     expect(medianRange([90, 2, 3, 4, 5, 6, 7, 8, 1])).toEqual({ low: 2, high: 8 });
   });

@@ -4,7 +4,7 @@ import { markdownTable } from "../../report/tables.js";
 import { percentile } from "../../statistics.js";
 import { type Constants, readConstants, SOURCES, SYMBOLS } from "./constants.js";
 import { BOUND_SECONDS, redisBytes, sizeDeployment } from "./formulas.js";
-import { type Costs, simulate, type Tree } from "./simulate.js";
+import { type Costs, simulate, type Fleet } from "./simulate.js";
 
 type Row = readonly (string | number)[];
 
@@ -13,7 +13,7 @@ export function capacityTables(results: Results): Readonly<Record<string, string
   const c = readConstants(results);
   const fanOut = mediansOf(results, "fleet/fan-out");
   const costs: Costs = {
-    alone: { p50: fanOut("SDKs, 1: last, p50"), p99: fanOut("SDKs, 1: last, p99") },
+    singleWatcher: { p50: fanOut("SDKs, 1: last, p50"), p99: fanOut("SDKs, 1: last, p99") },
     message: c.message / 1000,
     receive: c.receive / 1000,
     sync: c.sync / 1000,
@@ -22,8 +22,8 @@ export function capacityTables(results: Results): Readonly<Record<string, string
   return {
     constants: constantsTable(results, c),
     memory: memoryTable(c),
-    replicas: replicasTable(c),
-    tree: treeTable(costs),
+    instances: instancesTable(c),
+    delay: delayTable(costs),
     check: checkTable(costs, fanOut),
   };
 }
@@ -40,10 +40,10 @@ function constantsTable(results: Results, c: Constants): string {
 
 function memoryTable(c: Constants): string {
   const rows = [1e4, 1e5, 1e6, 1e7].map((sessions) => {
-    const { live, passing, audit } = redisBytes(c, sessions);
+    const { live, temporary, audit } = redisBytes(c, sessions);
     return [
       sessions,
-      ...[live, passing, audit, live + passing + audit].map((bytes) => bytes / 1e6),
+      ...[live, temporary, audit, live + temporary + audit].map((bytes) => bytes / 1e6),
     ];
   });
   return table(
@@ -52,14 +52,14 @@ function memoryTable(c: Constants): string {
   );
 }
 
-function replicasTable(c: Constants): string {
+function instancesTable(c: Constants): string {
   const rows = [1e4, 1e6, 1e7].flatMap((sessions) =>
     [10, 100, 1_000, 10_000].map((services) => {
-      const { calls, syncs, cores, replicas, redisCores } = sizeDeployment(c, {
+      const { calls, syncs, cores, instances, redisCores } = sizeDeployment(c, {
         sessions,
         services,
       });
-      return [sessions, services, calls, syncs, cores, replicas, redisCores];
+      return [sessions, services, calls, syncs, cores, instances, redisCores];
     }),
   );
   const head = [
@@ -74,13 +74,13 @@ function replicasTable(c: Constants): string {
   return table(head, rows);
 }
 
-function treeTable(costs: Costs): string {
+function delayTable(costs: Costs): string {
   const services = 10_000;
   const rows = [BOUND_SECONDS, 10].flatMap((seconds) =>
-    [2, 4, 8, 16, 32].map((replicas) => {
+    [2, 4, 8, 16, 32].map((instances) => {
       const load = { revocationsPerSecond: 20, syncsPerSecond: (3 * services) / seconds };
-      const times = simulated({ services, replicas, ...load, isOneProcess: false }, costs);
-      return [`${seconds} s`, replicas, ...(times ?? ["Overloaded by Sync requests", "–"])];
+      const times = simulated({ services, instances, ...load, isOneProcess: false }, costs);
+      return [`${seconds} s`, instances, ...(times ?? ["Overloaded by Sync requests", "–"])];
     }),
   );
   return table(["L", "Instances", "p50 (ms)", "p99 (ms)"], rows);
@@ -91,8 +91,8 @@ function checkTable(costs: Costs, fanOut: (name: string) => number): string {
     // The benchmark revokes one session at a time. Its cost per message already includes its few
     // Syncs and log reads.
     const load = { revocationsPerSecond: 0.001, syncsPerSecond: 0 };
-    const tree = { services, replicas: 1, ...load, isOneProcess: true };
-    const [p50 = NaN, p99 = NaN] = simulated(tree, { ...costs, pulls: 0 }) ?? [];
+    const fleet = { services, instances: 1, ...load, isOneProcess: true };
+    const [p50 = NaN, p99 = NaN] = simulated(fleet, { ...costs, pulls: 0 }) ?? [];
     const real50 = fanOut(`SDKs, ${services}: last, p50`);
     const real99 = fanOut(`SDKs, ${services}: last, p99`);
     return [services, p50, real50 / p50, p99, real99 / p99];
@@ -104,8 +104,8 @@ function checkTable(costs: Costs, fanOut: (name: string) => number): string {
   return table(["Services", ...head], rows);
 }
 
-function simulated(tree: Tree, costs: Costs): number[] | undefined {
-  const times = simulate(tree, costs);
+function simulated(fleet: Fleet, costs: Costs): number[] | undefined {
+  const times = simulate(fleet, costs);
   return times && [percentile(times, 50), percentile(times, 99)];
 }
 
