@@ -1,9 +1,21 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { copyFileSync, existsSync, readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 
 import type { Child } from "../../test/kit/process/child.js";
 import { startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
-import { installRivals } from "./install.js";
+
+const FOLDER = fileURLToPath(new URL(".", import.meta.url));
+const LOCK = `${FOLDER}package-lock.json`;
+/** A copy of the lock file from when it was installed. */
+const INSTALLED_LOCK = `${FOLDER}node_modules/.coatcheck-lock`;
+
+interface Manifest {
+  readonly version: string;
+  readonly dependencies: Readonly<Record<string, string>>;
+}
 
 /** One of the Express applications in `bench/compare`. */
 export interface App {
@@ -11,17 +23,41 @@ export interface App {
   readonly origin: string;
 }
 
-/** Installs the libraries of `bench/compare`, unless they are there. Throws if they cannot be had. */
+/** Many applications can start at once. */
+const START_TIMEOUT_MS = 300_000;
+
+/** Installs the locked libraries if necessary. They are not dependencies of Coatcheck. */
 export function needRivals(): void {
-  assert(installRivals(), "Cannot install the libraries of bench/compare");
+  if (existsSync(INSTALLED_LOCK) && readFileSync(INSTALLED_LOCK).equals(readFileSync(LOCK))) return;
+  console.log("Installing the locked libraries of bench/compare (npm ci)");
+  const args = ["ci", "--ignore-scripts", "--no-audit", "--no-fund"];
+  const { status } = spawnSync("npm", args, { cwd: FOLDER, stdio: ["ignore", 2, 2] });
+  if (status !== 0) {
+    // A violated guarantee exits with 1.
+    process.exitCode = 2;
+    throw new Error("Cannot install the libraries of bench/compare");
+  }
+  copyFileSync(LOCK, INSTALLED_LOCK);
 }
 
-/** Starts one with its store's address and its variant. It ends with the scenario. */
+/** Lists the installed versions for the report. */
+export function versionsNote(): string {
+  const versions = Object.keys(readManifest("package.json").dependencies).map(
+    (name) => `${name} ${readManifest(`node_modules/${name}/package.json`).version}`,
+  );
+  return `Each library is configured as its documentation shows. The installed versions were ${versions.join(", ")}.`;
+}
+
+function readManifest(path: string): Manifest {
+  return JSON.parse(readFileSync(`${FOLDER}${path}`, "utf8")) as Manifest;
+}
+
+/** Starts an application until the scenario ends. `args` are its store's URL and its variant. */
 export async function startApp(bench: Bench, name: string, args: readonly string[]): Promise<App> {
   needRivals();
   const env = { NODE_ENV: "production" };
   const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env });
-  const [, port = ""] = await child.waitForLine(/^listens on (\d+)$/);
+  const [, port = ""] = await child.waitForLine(/^listens on (\d+)$/, START_TIMEOUT_MS);
   return { child, origin: `http://127.0.0.1:${port}` };
 }
 
@@ -32,7 +68,7 @@ export async function logIn({ origin }: App): Promise<string> {
   return headers.getSetCookie()[0]?.split(";")[0] ?? "";
 }
 
-/** Asks for the page that only a logged-in user gets, and returns the status. */
+/** Requests the page that needs a login, and returns the status. */
 export async function visit({ origin }: App, cookie: string): Promise<number> {
   const response = await fetch(`${origin}/me`, { headers: { cookie } });
   await response.arrayBuffer();

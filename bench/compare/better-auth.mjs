@@ -9,11 +9,11 @@ import { Redis } from "ioredis";
 import { serve, storeUrl, variant, work } from "./serve.mjs";
 
 /*
- * better-auth with Redis as its secondary storage, by its own package for that:
+ * better-auth with Redis as its secondary storage, through its official package:
  * https://better-auth.com/docs/concepts/database#secondary-storage
  * The cookie cache is set as in https://better-auth.com/docs/concepts/session-management#cookie-cache
  *
- * Sessions are then in Redis alone. The database has the users, and no request that is measured
+ * Sessions are then only in Redis. The database holds the users, and no measured request
  * reads it, so it is in memory. Users log in without a password, which would only cost time.
  */
 
@@ -60,10 +60,10 @@ app.post("/logout", async (request, response) => {
   relay(await auth.api.signOut({ headers, asResponse: true }), response);
 });
 
-/** Hands on the status and the cookies that better-auth answers with. */
-function relay(answer, response) {
-  response.setHeader("set-cookie", answer.headers.getSetCookie());
-  response.sendStatus(answer.status);
+/** Forwards the status and cookies of better-auth's response. */
+function relay(authResponse, response) {
+  response.setHeader("set-cookie", authResponse.headers.getSetCookie());
+  response.sendStatus(authResponse.status);
 }
 
 serve(app);

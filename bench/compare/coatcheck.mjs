@@ -13,7 +13,7 @@ const sessions = createSessionClient({
   credentials: "plaintext",
   tenantId: "acme",
   clientName: "shop",
-  // The variants are those that measure speed, where a stall of the machine is no failure.
+  // Only speed benchmarks pass a variant, and a stall of the machine must not fail them.
   ...(variant !== "" && { deadlineMs: 30_000 }),
 });
 
@@ -28,15 +28,15 @@ app.post("/login", async (_request, response) => {
 });
 
 app.get("/me", async (request, response) => {
-  const answer = await sessions.validate(request.cookies.session);
-  response.sendStatus(STATUS[answer.kind]);
+  const result = await sessions.validate(request.cookies.session);
+  response.sendStatus(STATUS[result.kind]);
 });
 
 app.post("/slow", async (request, response) => {
-  const answer = await sessions.validate(request.cookies.session);
-  if (answer.kind !== "valid") return response.sendStatus(STATUS[answer.kind]);
+  const result = await sessions.validate(request.cookies.session);
+  if (result.kind !== "valid") return response.sendStatus(STATUS[result.kind]);
   await work(request);
-  const { sessionId, attributes } = answer.session;
+  const { sessionId, attributes } = result.session;
   try {
     await sessions.update(sessionId, {
       set: { views: String(Number(attributes.get("views") ?? 0) + 1) },

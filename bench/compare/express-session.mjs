@@ -6,7 +6,7 @@ import { createClient } from "redis";
 import { serve, storeUrl, variant, work } from "./serve.mjs";
 
 /*
- * express-session with connect-redis, set up as "Full setup" in the README of connect-redis has it.
+ * express-session with connect-redis, set up as in "Full setup" in the README of connect-redis.
  * Login and logout are the "User login" example in the README of express-session.
  */
 

@@ -1,47 +1,30 @@
-/** A library in one of its settings. */
-export interface Contestant {
+import type { Bench } from "../runner/scenario.js";
+import { startAuthority, startRedis } from "../runner/servers.js";
+import { needRivals } from "./apps.js";
+
+/** A session library in one configuration. */
+export interface Library {
   readonly title: string;
-  /** Its application, a file in this folder. */
+  /** The name of its application, an `.mjs` file in this directory. */
   readonly app: string;
-  /** The setting, as the application knows it. @default the one that its file begins with */
+  /** Selects a configuration other than the application's default. */
   readonly variant?: string;
 }
 
-export const COATCHECK: Contestant = { title: "Coatcheck", app: "coatcheck.mjs" };
-const EXPRESS_SESSION: Contestant = {
-  title: "express-session with connect-redis",
-  app: "express-session.mjs",
-};
-const BETTER_AUTH: Contestant = { title: "better-auth", app: "better-auth.mjs" };
-const COOKIE_CACHE: Contestant = {
-  title: "better-auth with its cookie cache",
-  app: "better-auth.mjs",
-  variant: "cookie-cache",
-};
-const NODE_REDIS: Contestant = { title: "node-redis cache", app: "node-redis.mjs" };
+export const COATCHECK: Library = { title: "Coatcheck", app: "coatcheck" };
 
-/** Those whose line to the store falls silent. */
-export const SILENCED: readonly Contestant[] = [
-  COATCHECK,
-  NODE_REDIS,
-  { title: "node-redis cache, `ttl` of 3 s", app: "node-redis.mjs", variant: "ttl" },
-  { title: "node-redis cache, pings every second", app: "node-redis.mjs", variant: "pings" },
-  COOKIE_CACHE,
-  BETTER_AUTH,
-  EXPRESS_SESSION,
+/** The other libraries that both comparisons run. */
+export const SESSION_LIBRARIES: readonly Library[] = [
+  { title: "better-auth with its cookie cache", app: "better-auth", variant: "cookie-cache" },
+  { title: "better-auth", app: "better-auth" },
+  { title: "express-session with connect-redis", app: "express-session" },
 ];
 
-/** Those whose users log out while slow requests are in flight. */
-export const RACERS: readonly Contestant[] = [
-  COATCHECK,
-  { ...NODE_REDIS, title: "node-redis cache, written with `SET EX`" },
-  { title: "node-redis cache, written with `SET EX XX`", app: "node-redis.mjs", variant: "set-xx" },
-  COOKIE_CACHE,
-  BETTER_AUTH,
-  EXPRESS_SESSION,
-  {
-    title: "the same, if slow requests only read",
-    app: "express-session.mjs",
-    variant: "reads-only",
-  },
-];
+/** Starts Redis and an authority with default limits. Returns a lookup of each library's store URL. */
+export async function startStores(bench: Bench): Promise<(library: Library) => string> {
+  needRivals();
+  const redis = await startRedis(bench, { appendonly: "yes" });
+  const limits = { store_wait_max: undefined, event_loop_delay_max: undefined };
+  const { address } = await startAuthority(bench, redis, { limits });
+  return (library) => (library === COATCHECK ? `grpc://${address}` : redis.url);
+}

@@ -2,7 +2,7 @@ import { Redis } from "ioredis";
 import { generateKeyPair, jwtVerify, SignJWT } from "jose";
 import { createClient } from "redis";
 
-/* The ways in which services find a request's session today, without HTTP around them. */
+/* Common ways to look up a request's session, without the HTTP layer. */
 
 const IDLE_MS = 1_800_000;
 
@@ -17,7 +17,7 @@ export async function openLookUps(url, records) {
   const { publicKey, privateKey } = await generateKeyPair("EdDSA");
   const jwts = [];
   for (const { token, session } of records) {
-    // Each has keys of its own, because PEXPIRE drops a key from client-side caches.
+    // Each client has its own keys, because PEXPIRE drops a key from client-side caches.
     await plain.set(`plain:${token}`, JSON.stringify(session), "PX", IDLE_MS);
     await plain.set(`cached:${token}`, JSON.stringify(session), "PX", IDLE_MS);
     await cached.get(`cached:${token}`);

@@ -10,8 +10,8 @@ import { serve, storeUrl, variant, work } from "./serve.mjs";
  * Sessions in Redis behind the client-side cache of node-redis. The options of the cache are those
  * of https://github.com/redis/node-redis/blob/master/docs/client-side-caching.md
  *
- * The variants "ttl" and "pings" do one each of the two things that Redis asks of whoever caches:
- * a greatest age for every key, and pings that close a connection which no longer answers.
+ * The variants "ttl" and "pings" each follow one of Redis's recommendations for client caches:
+ * a maximum TTL for every key, and pings that detect an unresponsive connection.
  * https://redis.io/docs/latest/develop/reference/client-side-caching/
  */
 
@@ -22,14 +22,14 @@ const client = createClient({
   clientSideCache: { ttl: variant === "ttl" ? 3_000 : 0, maxEntries: 0, evictPolicy: "LRU" },
   ...(variant === "pings" && {
     pingInterval: 1_000,
-    // Without a strategy of its own, the client does not connect again after this timeout.
+    // The default strategy does not reconnect after this timeout.
     socket: { socketTimeout: 3_000, reconnectStrategy: (retries) => Math.min(retries * 50, 2_000) },
   }),
 });
 client.on("error", (error) => console.error(error.message));
 await client.connect();
 
-/** Writes the session. With XX, only if it is still there. */
+/** Writes the session. With XX, only if it still exists. */
 async function save(id, session, condition) {
   const expiration = { type: "EX", value: SESSION_SECONDS };
   await client.set(`session:${id}`, JSON.stringify(session), { expiration, condition });

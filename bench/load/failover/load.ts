@@ -9,68 +9,66 @@ import {
   revocationOf,
   validationOf,
 } from "../store-commands.js";
-import type { FollowingStore } from "./following-store.js";
+import type { ObservedStore } from "./observed-store.js";
 
-/** The sessions that there are before anything ends: the replicas have them. */
-const SESSIONS = 200;
-/** The callers of each store that create and end sessions. */
-const WRITERS = 30;
-/** The callers of each store that validate. */
-const READERS = 10;
-/** The longest wait for the replicas of Redis, in ms. */
+/** The number of sessions created before the first revocation, so the Redis replicas have them. */
+const INITIAL_SESSIONS = 200;
+const WRITERS_PER_STORE = 30;
+const READERS_PER_STORE = 10;
 const REPLICATION_WAIT_MS = 5_000;
-/** The sessions ended last, which are validated most. */
-const LATEST = 100;
+/** Most validations use one of this many most recently ended tokens. */
+const RECENT_TOKENS = 100;
 
-/** A promise about a token that was given with an answer. */
-export interface Ended {
-  readonly made: Made;
-  /** `replicated`: the replicas of Redis were waited for, and had it. */
-  promise: "committed" | "replicated" | "login";
+/** A token whose revocation or rotation was acknowledged. */
+export interface EndedToken {
+  readonly session: Made;
+  /** `replicated`: the Redis replicas confirmed the revocation. */
+  writeKind: "committed" | "replicated" | "login";
   readonly acknowledgedAtMs: number;
 }
 
-/** An answer that said "valid" of a token that had ended before it was asked. */
-interface WrongAnswer {
-  readonly askedAtMs: number;
+/** A validation that accepted a token which had ended before the request. */
+interface StaleAcceptance {
+  readonly sentAtMs: number;
   readonly atMs: number;
-  /** True if the store that gave it had been told of the end before. */
-  readonly wasKnown: boolean;
+  /** True if the store had already seen the token end. */
+  readonly hadSeenEnd: boolean;
 }
 
-/** Callers of some stores that create, end and validate sessions, and note what they are told. */
+/** Creates, ends and validates sessions on several stores, and records the results. */
 export class Load {
   readonly sessions: Made[] = [];
-  readonly ended: Ended[] = [];
-  readonly wrong: WrongAnswer[] = [];
-  /** The instants at which validations were answered. */
-  readonly answeredAtMs: number[] = [];
-  readonly #stores: readonly FollowingStore[];
-  readonly #live: Made[] = [];
+  readonly endedTokens: EndedToken[] = [];
+  readonly staleAcceptances: StaleAcceptance[] = [];
+  readonly validatedAtMs: number[] = [];
+  readonly #stores: readonly ObservedStore[];
+  readonly #liveSessions: Made[] = [];
   #isWriting = true;
   #isReading = true;
-  #work: readonly Promise<void>[] = [];
-  /** The waits for the replicas of Redis, which keep no caller from its next call. */
-  readonly #waits = new Set<Promise<void>>();
+  #workers: readonly Promise<void>[] = [];
+  /** These run in the background, so they do not slow the writers down. */
+  readonly #replicationWaits = new Set<Promise<void>>();
 
-  constructor(stores: readonly FollowingStore[]) {
+  constructor(stores: readonly ObservedStore[]) {
     this.#stores = stores;
   }
 
   async start(): Promise<void> {
-    const isShort = (): boolean => this.#live.length < SESSIONS;
+    const needsSessions = (): boolean => this.#liveSessions.length < INITIAL_SESSIONS;
     const creations = this.#stores.flatMap((store) =>
-      Array.from({ length: WRITERS }, () => repeat(isShort, () => this.#create(store))),
+      Array.from({ length: WRITERS_PER_STORE }, () =>
+        repeat(needsSessions, () => this.#create(store)),
+      ),
     );
     await Promise.all(creations);
-    this.#work = this.#stores.flatMap((store) => [
-      ...Array.from({ length: WRITERS }, () =>
+    this.#workers = this.#stores.flatMap((store) => [
+      ...Array.from({ length: WRITERS_PER_STORE }, () =>
         repeat(
           () => this.#isWriting,
           () => this.#write(store),
         ),
       ),
-      ...Array.from({ length: READERS }, () =>
+      ...Array.from({ length: READERS_PER_STORE }, () =>
         repeat(
           () => this.#isReading,
           () => this.#read(store),
@@ -79,20 +77,19 @@ export class Load {
     ]);
   }
 
-  /** Resolves once the replicas of Redis have confirmed that many revocations. */
-  async untilReplicated(enough: number): Promise<void> {
+  /** Resolves once the Redis replicas have confirmed `count` revocations. */
+  async untilReplicated(count: number): Promise<void> {
     await eventually(
-      () => this.ended.filter(({ promise }) => promise === "replicated").length >= enough,
+      () => this.endedTokens.filter(({ writeKind }) => writeKind === "replicated").length >= count,
     );
   }
 
-  /** Resolves once that many more tokens have ended. */
-  async untilEnded(more: number): Promise<void> {
-    const enough = this.ended.length + more;
-    await eventually(() => this.ended.length >= enough, { intervalMs: 1 });
+  /** Resolves once `count` more tokens have ended. */
+  async untilEnded(count: number): Promise<void> {
+    const target = this.endedTokens.length + count;
+    await eventually(() => this.endedTokens.length >= target, { intervalMs: 1 });
   }
 
-  /** Ends no session any more. Validations go on. */
   stopWriting(): void {
     this.#isWriting = false;
   }
@@ -100,80 +97,85 @@ export class Load {
   async stop(): Promise<void> {
     this.#isWriting = false;
     this.#isReading = false;
-    await Promise.all(this.#work);
-    await Promise.all(this.#waits);
+    await Promise.all(this.#workers);
+    await Promise.all(this.#replicationWaits);
   }
 
-  async #create({ store }: FollowingStore): Promise<void> {
-    const made = makeSession(this.sessions.length);
-    this.sessions.push(made);
-    const { kind } = await store.sessions.create(creationOf(made));
-    if (kind === "created") this.#live.push(made);
+  async #create({ store }: ObservedStore): Promise<void> {
+    const session = makeSession(this.sessions.length);
+    this.sessions.push(session);
+    const { kind } = await store.sessions.create(creationOf(session));
+    if (kind === "created") this.#liveSessions.push(session);
   }
 
-  /** Creates a session, and ends the one that has lived longest. */
-  async #write(following: FollowingStore): Promise<void> {
-    await this.#create(following);
-    const made = this.#live.shift();
-    if (made === undefined) return;
+  /** Creates a session, and ends the oldest live session. */
+  async #write(instance: ObservedStore): Promise<void> {
+    await this.#create(instance);
+    const session = this.#liveSessions.shift();
+    if (session === undefined) return;
     const chance = Math.random();
-    if (chance < 0.2) await this.#logIn(following, made);
-    else await this.#revoke(following, made, chance < 0.6);
+    if (chance < 0.2) await this.#logIn(instance, session);
+    else await this.#revoke(instance, session, chance < 0.6);
   }
 
-  async #logIn(following: FollowingStore, made: Made): Promise<void> {
-    const { kind } = await following.store.sessions.rotate({
-      sessionId: made.sessionId,
-      presentedDigest: made.tokenDigest,
+  async #logIn(instance: ObservedStore, session: Made): Promise<void> {
+    const { kind } = await instance.store.sessions.rotate({
+      sessionId: session.sessionId,
+      presentedDigest: session.tokenDigest,
       trigger: "login",
       successorDigest: createTokenDigest(),
       nonce: "0".repeat(32),
       recoveryDigest: undefined,
       dataUpdate: undefined,
       request: undefined,
-      eventId: `login-${made.sessionId}`,
+      eventId: `login-${session.sessionId}`,
     });
-    if (kind === "rotated") this.#note(following, made, "login");
+    if (kind === "rotated") this.#recordEnd(instance, session, "login");
   }
 
-  async #revoke(following: FollowingStore, made: Made, isWaiting: boolean): Promise<void> {
-    const { store } = following;
-    const result = await store.sessions.revoke(revocationOf(made));
+  async #revoke(instance: ObservedStore, session: Made, awaitsReplicas: boolean): Promise<void> {
+    const { store } = instance;
+    const result = await store.sessions.revoke(revocationOf(session));
     if (result.kind !== "revoked") return;
-    const ended = this.#note(following, made, "committed");
-    if (!isWaiting) return;
-    const waiting = store.replicate([result.revision], REPLICATION_WAIT_MS).then((reached) => {
-      if (reached === "replicated") ended.promise = "replicated";
-      this.#waits.delete(waiting);
+    const ended = this.#recordEnd(instance, session, "committed");
+    if (!awaitsReplicas) return;
+    const wait = store.replicate([result.revision], REPLICATION_WAIT_MS).then((durability) => {
+      if (durability === "replicated") ended.writeKind = "replicated";
+      this.#replicationWaits.delete(wait);
     });
-    this.#waits.add(waiting);
+    this.#replicationWaits.add(wait);
   }
 
-  #note(following: FollowingStore, made: Made, promise: Ended["promise"]): Ended {
-    const ended = { made, promise, acknowledgedAtMs: performance.now() };
-    following.known.add(made.sessionId);
-    this.ended.push(ended);
+  #recordEnd(
+    instance: ObservedStore,
+    session: Made,
+    writeKind: EndedToken["writeKind"],
+  ): EndedToken {
+    const ended = { session, writeKind, acknowledgedAtMs: performance.now() };
+    instance.endedSessionIds.add(session.sessionId);
+    this.endedTokens.push(ended);
     return ended;
   }
 
-  /** Validates one of the tokens that ended last, or now and then one that lives. */
-  async #read({ store, known }: FollowingStore): Promise<void> {
-    const ended = this.ended.at(-1 - Math.floor(Math.random() * LATEST));
-    const made = Math.random() < 0.8 ? ended?.made : this.#live.at(-1);
-    if (made === undefined) {
+  /** Validates a recently ended token, or occasionally a live token. */
+  async #read({ store, endedSessionIds }: ObservedStore): Promise<void> {
+    const ended = this.endedTokens.at(-1 - Math.floor(Math.random() * RECENT_TOKENS));
+    const session = Math.random() < 0.8 ? ended?.session : this.#liveSessions.at(-1);
+    if (session === undefined) {
       await sleep(1);
       return;
     }
-    const askedAtMs = performance.now();
-    const wasKnown = known.has(made.sessionId);
-    const { outcome } = await store.sessions.validate(validationOf(made));
+    const sentAtMs = performance.now();
+    const hadSeenEnd = endedSessionIds.has(session.sessionId);
+    const { outcome } = await store.sessions.validate(validationOf(session));
     const atMs = performance.now();
-    this.answeredAtMs.push(atMs);
-    if (outcome === "valid" && made === ended?.made) this.wrong.push({ askedAtMs, atMs, wasKnown });
+    this.validatedAtMs.push(atMs);
+    if (outcome === "valid" && session === ended?.session)
+      this.staleAcceptances.push({ sentAtMs, atMs, hadSeenEnd });
   }
 }
 
-/** Calls again and again. A call that fails promised nothing. */
-async function repeat(isOn: () => boolean, call: () => Promise<void>): Promise<void> {
-  while (isOn()) await call().catch(() => sleep(5));
+/** Repeats a call. A failed call acknowledged nothing, so its error is ignored. */
+async function repeat(shouldContinue: () => boolean, call: () => Promise<void>): Promise<void> {
+  while (shouldContinue()) await call().catch(() => sleep(5));
 }

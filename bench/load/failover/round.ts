@@ -7,92 +7,95 @@ import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import type { ReplicatedRedis } from "../../../test/kit/redis/replicated.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { type Made, validationOf } from "../store-commands.js";
-import { FollowingStore } from "./following-store.js";
-import { type Ended, Load } from "./load.js";
+import { type EndedToken, Load } from "./load.js";
+import { ObservedStore } from "./observed-store.js";
 
-/** The revocations that all replicas of Redis have before the failover begins. */
-const REPLICATED_FIRST = 50;
-/** The most tokens that end while a replica stands still. */
-const ENDED_LATE_MAX = 150;
+const REPLICATED_BEFORE_FAILOVER = 50;
+/** The most tokens that end while a Redis replica is frozen. */
+const MAX_ENDED_DURING_LAG = 150;
 
-/** Tokens that had ended by an answer, of one kind. */
-interface Count {
+/** The numbers of tokens that one kind of write ended. */
+interface TokenCounts {
   readonly acknowledged: number;
-  /** Those that live in the promoted Redis, before any store of ours has spoken to it. */
+  /** Still active in the promoted Redis, before any store has connected to it. */
   readonly lost: number;
-  /** Those that a store calls valid once all serve again. */
-  readonly alive: number;
+  /** Accepted by a store after all stores are ready again. */
+  readonly valid: number;
+}
+
+export interface RoundOptions {
+  /** If false, the stores stop with the primary, and new stores replace them. */
+  readonly hasSurvivors: boolean;
+  /** If set, each store keeps a journal in this directory. */
+  readonly journalFolder?: string | undefined;
 }
 
 /** The outcome of one failover. */
-export interface Round {
-  readonly counts: Readonly<Record<Ended["promise"], Count>>;
-  /** The events that stores said again. */
-  readonly saidAgain: number;
-  /** "Valid" of an ended token, from a store that knew of the end, or before the failover. */
-  readonly broken: number;
-  /** "Valid" of an ended token, from the other store, after the failover. */
-  readonly late: number;
-  /** The time from the first answer after the failover to the last of these, in ms. */
-  readonly lateMs: number;
+export interface Round extends RoundOptions {
+  readonly counts: Readonly<Record<EndedToken["writeKind"], TokenCounts>>;
+  readonly eventsReplayed: number;
+  /** Ended tokens accepted before the failover, or by a store that had seen them end. */
+  readonly unsafeAcceptances: number;
+  /** Ended tokens accepted after the failover, by a store that had not seen them end. */
+  readonly acceptancesBeforeReplay: number;
+  /** The time from the first validation after the failover to the last such acceptance. */
+  readonly replayWindowMs: number;
 }
 
-/**
- * Fails over once under load. Without survivors, the stores of ours end with the primary. With a
- * `folder`, each store keeps a journal in it.
- */
-export async function runRound(
-  trio: ReplicatedRedis,
-  hasSurvivors: boolean,
-  folder: string | undefined,
-): Promise<Round> {
-  await trio.reset();
+/** Fails over once under load. */
+export async function runRound(redis: ReplicatedRedis, options: RoundOptions): Promise<Round> {
+  const { hasSurvivors, journalFolder } = options;
+  await redis.reset();
   const namespace = `f${randomBase62(10)}:`;
-  let stores = await startStores(trio, namespace, folder);
+  let stores = await startStores(redis, namespace, journalFolder);
   const load = new Load(stores);
   try {
     await load.start();
-    await load.untilReplicated(REPLICATED_FIRST);
-    await trio.failOver(() => load.untilEnded(Math.random() * ENDED_LATE_MAX));
+    await load.untilReplicated(REPLICATED_BEFORE_FAILOVER);
+    await redis.failOver(() => load.untilEnded(Math.random() * MAX_ENDED_DURING_LAG));
     load.stopWriting();
     if (!hasSurvivors) {
       await Promise.all([load.stop(), ...stores.map((store) => store.close())]);
     }
-    const livingOn = await findLiving(trio, namespace, load.sessions);
-    const turnedAtMs = performance.now();
-    trio.redirectEndpoint();
-    if (!hasSurvivors) stores = await startStores(trio, namespace, folder);
-    await Promise.all(stores.map((store) => store.serves()));
+    const activeInRedis = await findActive(redis, namespace, load.sessions);
+    const redirectedAtMs = performance.now();
+    redis.redirectEndpoint();
+    if (!hasSurvivors) stores = await startStores(redis, namespace, journalFolder);
+    await Promise.all(stores.map((store) => store.untilReady()));
     await load.stop();
-    const alive = await findValid(stores, load.ended);
-    const late = load.wrong.filter((each) => !each.wasKnown && each.askedAtMs >= turnedAtMs);
-    const firstAtMs = load.answeredAtMs.find((atMs) => atMs >= turnedAtMs) ?? turnedAtMs;
+    const validAfterwards = await findValid(stores, load.endedTokens);
+    const beforeReplay = load.staleAcceptances.filter(
+      (each) => !each.hadSeenEnd && each.sentAtMs >= redirectedAtMs,
+    );
+    const firstAtMs = load.validatedAtMs.find((atMs) => atMs >= redirectedAtMs) ?? redirectedAtMs;
     return {
+      ...options,
       counts: {
         replicated: count("replicated"),
         committed: count("committed"),
         login: count("login"),
       },
-      saidAgain: stores.reduce((sum, { store }) => sum + store.health().eventsReplayed, 0),
-      broken: load.wrong.length - late.length,
-      late: late.length,
-      lateMs: Math.max(0, ...late.map(({ atMs }) => atMs - firstAtMs)),
+      eventsReplayed: stores.reduce((sum, { store }) => sum + store.health().eventsReplayed, 0),
+      unsafeAcceptances: load.staleAcceptances.length - beforeReplay.length,
+      acceptancesBeforeReplay: beforeReplay.length,
+      replayWindowMs: Math.max(0, ...beforeReplay.map(({ atMs }) => atMs - firstAtMs)),
     };
 
-    function count(promise: Ended["promise"]): Count {
-      const ended = load.ended.filter((each) => each.promise === promise);
+    function count(writeKind: EndedToken["writeKind"]): TokenCounts {
+      const ended = load.endedTokens.filter((each) => each.writeKind === writeKind);
       return {
         acknowledged: ended.length,
         lost: ended.filter(
-          ({ made, acknowledgedAtMs }) => acknowledgedAtMs <= turnedAtMs && livingOn.has(made),
+          ({ session, acknowledgedAtMs }) =>
+            acknowledgedAtMs <= redirectedAtMs && activeInRedis.has(session),
         ).length,
-        alive: ended.filter(({ made }) => alive.has(made)).length,
+        valid: ended.filter(({ session }) => validAfterwards.has(session)).length,
       };
     }
   } finally {
     await load.stop();
     await Promise.all(stores.map((store) => store.close()));
-    await trio.restartOldPrimary();
+    await redis.restartOldPrimary();
   }
 }
 
@@ -100,43 +103,43 @@ async function startStores(
   { url }: ReplicatedRedis,
   namespace: string,
   folder: string | undefined,
-): Promise<readonly FollowingStore[]> {
+): Promise<readonly ObservedStore[]> {
   return await Promise.all(
     ["a", "b"].map((name) =>
-      FollowingStore.start(url, namespace, folder === undefined ? undefined : join(folder, name)),
+      ObservedStore.start(url, namespace, folder === undefined ? undefined : join(folder, name)),
     ),
   );
 }
 
-/** Finds the sessions whose first token is valid by their record in the promoted Redis. */
-async function findLiving(
+/** Finds the sessions whose first token is still active in the promoted Redis. */
+async function findActive(
   { admin }: ReplicatedRedis,
   namespace: string,
   sessions: readonly Made[],
 ): Promise<ReadonlySet<Made>> {
   const keys = createKeySpace(namespace);
-  const living = new Set<Made>();
+  const active = new Set<Made>();
   await Promise.all(
-    sessions.map(async (made) => {
-      const key = keys.session(partitionOf(made.sessionId), made.sessionId);
+    sessions.map(async (session) => {
+      const key = keys.session(partitionOf(session.sessionId), session.sessionId);
       const [state, token] = await admin.hmget(key, "state", "token");
-      if (state === "A" && token === made.tokenDigest) living.add(made);
+      if (state === "A" && token === session.tokenDigest) active.add(session);
     }),
   );
-  return living;
+  return active;
 }
 
-/** Finds the tokens that any of the stores calls valid. */
+/** Finds the tokens that any of the stores accepts. */
 async function findValid(
-  stores: readonly FollowingStore[],
-  ended: readonly Ended[],
+  stores: readonly ObservedStore[],
+  ended: readonly EndedToken[],
 ): Promise<ReadonlySet<Made>> {
   const valid = new Set<Made>();
   for (const { store } of stores) {
     await Promise.all(
-      ended.map(async ({ made }) => {
-        const { outcome } = await eventually(() => store.sessions.validate(validationOf(made)));
-        if (outcome === "valid") valid.add(made);
+      ended.map(async ({ session }) => {
+        const { outcome } = await eventually(() => store.sessions.validate(validationOf(session)));
+        if (outcome === "valid") valid.add(session);
       }),
     );
   }

@@ -1,21 +1,22 @@
+import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient, Token } from "@coatcheck/client";
 
-import { createTestClient, validationOutcome } from "../../../test/kit/clients/sdk.js";
-import { startAuthorityProcess } from "../../../test/kit/deployment/authority-process.js";
-import { startChild } from "../../../test/kit/process/child.js";
+import { validationOutcome } from "../../../test/kit/clients/sdk.js";
+import { Deployment } from "../../../test/kit/deployment/deployment.js";
 import { SEED } from "../../../test/kit/random/seed.js";
 import { seededRandom } from "../../../test/kit/random/seeded-random.js";
 import { backUp } from "../../../test/kit/redis/snapshots.js";
 import type { RedisServer } from "../../../test/kit/redis/start-redis.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { forEach, withSite } from "./site.js";
+import { inLanes } from "../../runner/concurrency.js";
+import type { Bench, Findings } from "../../runner/scenario.js";
+import { count } from "../../runner/statistics.js";
 
-const RESTORES = 20;
-const SESSIONS = 600;
-/** The sessions of each round that nothing ends. */
+const CONCURRENCY = 20;
+/** The number of sessions in each round that must stay valid. */
 const UNTOUCHED = 50;
 
 const random = seededRandom(SEED);
@@ -26,45 +27,58 @@ interface Session {
 }
 
 interface Instance {
-  readonly service: SessionClient;
+  readonly client: SessionClient;
   /** Kills the process with SIGKILL. */
   readonly kill: () => Promise<void>;
 }
 
-/**
- * Takes a backup, ends sessions through two instances, kills both in mid-load and restores the
- * backup. Every other round then runs `coatcheck restore`, and the rest rely on the instances' own
- * replay. The rounds share one Redis and two journals.
- */
-export async function applyRestores(): Promise<void> {
-  await withSite(async (redis, folder) => {
-    const journals = [join(folder, "a"), join(folder, "b")];
-    const ended: Token[] = [];
-    let [valid, loggedOut] = [0, 0];
-    let instances = await startInstances(redis, journals);
-    for (let round = 1; round <= RESTORES; round += 1) {
-      const sessions = await createSessions(instances, round);
-      const untouched = sessions.splice(0, UNTOUCHED).map(({ token }) => token);
-      const restore = await backUp(redis);
-      ended.push(...(await endUntilKilled(instances, sessions)));
-      await restore();
-      if (round % 2 === 0) await applyJournals(redis, journals);
-      instances = await startInstances(redis, round % 2 === 0 ? [] : journals);
-      valid += await countValid(instances, ended);
-      loggedOut += UNTOUCHED - (await countValid(instances, untouched));
-      for (const { kill } of instances) await kill();
-      if (round < RESTORES) instances = await startInstances(redis, journals);
+/** Checks that revocations survive restores. The rounds share one Redis and two journals. */
+export async function checkRestores(bench: Bench): Promise<Findings> {
+  await using deployment = new Deployment();
+  const redis = await deployment.startRedis();
+  const restores = bench.quick ? 2 : 20;
+  const journals = [join(bench.folder, "a"), join(bench.folder, "b")];
+  const endedTokens: Token[] = [];
+  let [wronglyValid, wronglyRevoked] = [0, 0];
+  for (let round = 1; round <= restores; round += 1) {
+    bench.progress(`restore ${round} of ${restores}`);
+    let instances = await startInstances(deployment, redis, journals);
+    const sessions = await createSessions(instances, round, bench.quick ? 100 : 600);
+    const untouchedTokens = sessions.splice(0, UNTOUCHED).map(({ token }) => token);
+    const restore = await backUp(redis);
+    endedTokens.push(...(await endUntilKilled(instances, sessions)));
+    await restore();
+    const usesCli = round % 2 === 0;
+    if (usesCli) {
+      const env = { COATCHECK_REDIS_URL: redis.url };
+      const cli = deployment.startCli(["restore", "--journal", ...journals], env);
+      if ((await cli.exited).code !== 0) throw new Error(cli.stderr);
     }
-    console.log(
-      `${RESTORES} restores: ${valid} of ${ended.length} ended tokens were valid again, and ` +
-        `${loggedOut} of ${RESTORES * UNTOUCHED} other sessions were revoked`,
-    );
-    if (valid + loggedOut > 0) process.exitCode = 1;
-  });
+    instances = await startInstances(deployment, redis, usesCli ? [] : journals);
+    wronglyValid += await countValid(instances, endedTokens);
+    wronglyRevoked += UNTOUCHED - (await countValid(instances, untouchedTokens));
+    for (const { kill } of instances) await kill();
+  }
+  return {
+    figures: [
+      count("ended tokens: checked", endedTokens.length, "higher"),
+      count("ended tokens: wrong", wronglyValid),
+      count("other sessions: checked", restores * UNTOUCHED, "higher"),
+      count("other sessions: wrong", wronglyRevoked),
+    ],
+    violations: [
+      ...(wronglyValid > 0 ? ["An ended token was valid after a restore"] : []),
+      ...(wronglyRevoked > 0 ? ["A restore revoked an untouched session"] : []),
+    ],
+    notes: [
+      `In each of ${restores} restores, the benchmark takes a backup, ends sessions through two instances, kills both in mid-load and restores the backup. The restarted instances and \`coatcheck restore\` take turns at applying both journals. The benchmark fails if an ended token is then valid, or another session is revoked.`,
+    ],
+  };
 }
 
 /** Starts one instance per journal, or one without a journal, and waits for their replay. */
 async function startInstances(
+  deployment: Deployment,
   { url: redisUrl }: RedisServer,
   journals: readonly string[],
 ): Promise<readonly Instance[]> {
@@ -72,30 +86,34 @@ async function startInstances(
     journals.length === 0 ? [{}] : journals.map((path) => ({ COATCHECK_JOURNAL_DIR: path }));
   return await Promise.all(
     envs.map(async (env) => {
-      const { child, address } = await startAuthorityProcess({ redisUrl, namespace: "cc:", env });
-      const service = createTestClient(address, { deadlineMs: 5_000 });
+      const instance = await deployment.startAuthorityProcess({ redisUrl, namespace: "cc:", env });
+      const client = deployment.sdk(instance, { deadlineMs: 5_000 });
       // This call succeeds only once every partition is open.
-      await eventually(() => service.revokeTenant({ clientId: "none" }));
+      await eventually(() => client.revokeTenant({ clientId: "none" }));
       async function kill(): Promise<void> {
-        await child.kill("SIGKILL");
-        await service.close();
+        await instance.child.kill("SIGKILL");
+        await client.close();
       }
-      return { service, kill };
+      return { client, kill };
     }),
   );
 }
 
-function anyOf(instances: readonly Instance[]): SessionClient {
+function randomClient(instances: readonly Instance[]): SessionClient {
   const instance = instances[Math.floor(random() * instances.length)];
   if (instance === undefined) throw new Error("No instance is running");
-  return instance.service;
+  return instance.client;
 }
 
-async function createSessions(instances: readonly Instance[], round: number): Promise<Session[]> {
+async function createSessions(
+  instances: readonly Instance[],
+  round: number,
+  total: number,
+): Promise<Session[]> {
   const sessions: Session[] = [];
-  const subjects = Array.from({ length: SESSIONS }, (_, index) => `user-${round}-${index}`);
-  await forEach(subjects, 20, async (subject) => {
-    sessions.push({ subject, token: (await anyOf(instances).create({ subject })).token });
+  await inLanes({ count: total, width: CONCURRENCY }, async (index) => {
+    const subject = `user-${round}-${index}`;
+    sessions.push({ subject, token: (await randomClient(instances).create({ subject })).token });
   });
   return sessions;
 }
@@ -105,31 +123,24 @@ async function endUntilKilled(
   instances: readonly Instance[],
   sessions: readonly Session[],
 ): Promise<readonly Token[]> {
-  const ended: Token[] = [];
-  const load = forEach(sessions, 20, async (session) => {
-    const hasEnded = await end(anyOf(instances), session).catch(() => false);
-    if (hasEnded) ended.push(session.token);
+  const endedTokens: Token[] = [];
+  const load = inLanes({ count: sessions.length, width: CONCURRENCY }, async (index) => {
+    const session = sessions[index] ?? assert.fail();
+    const hasEnded = await endToken(randomClient(instances), session).catch(() => false);
+    if (hasEnded) endedTokens.push(session.token);
   });
-  const enough = (0.2 + 0.6 * random()) * sessions.length;
-  await eventually(() => ended.length >= enough, { intervalMs: 1 });
+  const killAfter = (0.2 + 0.6 * random()) * sessions.length;
+  await eventually(() => endedTokens.length >= killAfter, { intervalMs: 1 });
   await sleep(5 * random());
   await Promise.all([load, ...instances.map(({ kill }) => kill())]);
-  return ended;
+  return endedTokens;
 }
 
-async function end(service: SessionClient, { subject, token }: Session): Promise<boolean> {
+async function endToken(client: SessionClient, { subject, token }: Session): Promise<boolean> {
   const chance = random();
-  if (chance < 0.25) return (await service.rotate(token, { trigger: "login" })).kind === "rotated";
-  await (chance < 0.5 ? service.revokeSubject(subject) : service.revoke({ token }));
+  if (chance < 0.25) return (await client.rotate(token, { trigger: "login" })).kind === "rotated";
+  await (chance < 0.5 ? client.revokeSubject(subject) : client.revoke({ token }));
   return true;
-}
-
-async function applyJournals({ url }: RedisServer, journals: readonly string[]): Promise<void> {
-  const child = startChild("server/src/cli/coatcheck.ts", {
-    args: ["restore", "--journal", ...journals],
-    env: { COATCHECK_REDIS_URL: url },
-  });
-  if ((await child.exited).code !== 0) throw new Error(child.stderr);
 }
 
 async function countValid(
@@ -137,8 +148,9 @@ async function countValid(
   tokens: readonly Token[],
 ): Promise<number> {
   let valid = 0;
-  await forEach(tokens, 20, async (token) => {
-    const outcome = await validationOutcome(anyOf(instances), token.reveal());
+  await inLanes({ count: tokens.length, width: CONCURRENCY }, async (index) => {
+    const token = tokens[index] ?? assert.fail();
+    const outcome = await validationOutcome(randomClient(instances), token.reveal());
     if (outcome === "unavailable") throw new Error("A validation failed");
     if (outcome === "valid") valid += 1;
   });

@@ -1,78 +1,80 @@
+import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Token } from "@coatcheck/client";
 
-import { createTestClient } from "../../../test/kit/clients/sdk.js";
-import { startAuthorityProcess } from "../../../test/kit/deployment/authority-process.js";
+import { Deployment } from "../../../test/kit/deployment/deployment.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { median } from "../store.js";
-import { forEach, withSite } from "./site.js";
+import { inLanes, timeEach } from "../../runner/concurrency.js";
+import { interleave, measure, rateOf } from "../../runner/rounds.js";
+import type { Bench, Findings } from "../../runner/scenario.js";
+import { cost, median, ratio } from "../../runner/statistics.js";
 
 const ROUNDS = 5;
-const WARM_UP = 2_000;
-const SERIAL = 500;
-const CONCURRENT = 5_000;
 const CONCURRENCY = 50;
+const FULL_ROUND = { warmUp: 2_000, serial: 500, concurrent: 5_000 };
+const SHORT_ROUND = { warmUp: 10, serial: 10, concurrent: 100 };
 
-interface Figures {
-  /** The median time of one revocation at a time, in ms. */
-  readonly latencyMs: number;
-  readonly perSecond: number;
-  readonly bytesPerEvent: number;
-}
-
-/** Compares revocations through the SDK with and without a journal, in alternating rounds. */
-export async function measureRevocations(): Promise<void> {
-  const without: Figures[] = [];
-  const journaled: Figures[] = [];
-  for (let round = 0; round < ROUNDS; round += 1) {
-    without.push(await measure(false));
-    journaled.push(await measure(true));
-  }
-  for (const figure of ["latencyMs", "perSecond"] as const) {
-    const [off, on] = [without, journaled].map((all) => median(all.map((each) => each[figure])));
-    const ratio = (on ?? NaN) / (off ?? NaN);
-    console.log(
-      `${figure}: ${off?.toFixed(2)} without a journal, ${on?.toFixed(2)} with one ` +
-        `(${ratio.toFixed(2)}×)`,
-    );
-  }
-  console.log(`bytes per event: ${median(journaled.map((each) => each.bytesPerEvent)).toFixed(0)}`);
-}
-
-async function measure(hasJournal: boolean): Promise<Figures> {
-  return await withSite(async (redis, folder) => {
-    const env = hasJournal ? { COATCHECK_JOURNAL_DIR: folder } : {};
-    const { child, address } = await startAuthorityProcess({
-      redisUrl: redis.url,
-      namespace: "cc:",
-      env,
-    });
-    const service = createTestClient(address, { deadlineMs: 30_000 });
-    try {
-      await eventually(() => service.create({ subject: "probe" }));
-      const tokens: Token[] = [];
-      const subjects = Array.from({ length: WARM_UP + SERIAL + CONCURRENT }, (_, n) => `user-${n}`);
-      await forEach(subjects, CONCURRENCY, async (subject) => {
-        tokens.push((await service.create({ subject })).token);
-      });
-      await forEach(tokens.splice(0, WARM_UP), CONCURRENCY, (token) => service.revoke({ token }));
-      const times: number[] = [];
-      await forEach(tokens.splice(0, SERIAL), 1, async (token) => {
-        const sentAtMs = performance.now();
-        await service.revoke({ token });
-        times.push(performance.now() - sentAtMs);
-      });
-      const startedAtMs = performance.now();
-      await forEach(tokens, CONCURRENCY, (token) => service.revoke({ token }));
-      const perSecond = (1_000 * CONCURRENT) / (performance.now() - startedAtMs);
-      const sizes = readdirSync(folder).map((name) => statSync(join(folder, name)).size);
-      const bytesPerEvent = sizes.reduce((sum, size) => sum + size, 0) / subjects.length;
-      return { latencyMs: median(times), perSecond, bytesPerEvent };
-    } finally {
-      await service.close();
-      await child.kill();
-    }
+/** Compares revocations through the SDK with and without a journal. */
+export async function measureRevocations(bench: Bench): Promise<Findings> {
+  const calls = bench.quick ? SHORT_ROUND : FULL_ROUND;
+  // Each round starts and warms up its own instance, so the warm-up round can be short.
+  const rounds = await interleave(bench, ROUNDS, {
+    without: ({ isWarmUp }) => runRound(isWarmUp ? SHORT_ROUND : calls, { hasJournal: false }),
+    with: ({ isWarmUp }) => runRound(isWarmUp ? SHORT_ROUND : calls, { hasJournal: true }),
   });
+  function samples(side: keyof typeof rounds, field: "latencyMs" | "bytesPerEvent"): number[] {
+    return rounds[side].map((round) => round[field]);
+  }
+  const latencies = [
+    cost("latency: with", "ms", samples("with", "latencyMs")),
+    cost("latency: without", "ms", samples("without", "latencyMs")),
+  ] as const;
+  const rates = [
+    rateOf("throughput: with", rounds.with),
+    rateOf("throughput: without", rounds.without),
+  ] as const;
+  return {
+    figures: [
+      ...latencies,
+      ratio("latency: ratio", latencies),
+      ...rates,
+      ratio("throughput: ratio", rates),
+      cost("size: with", "B", samples("with", "bytesPerEvent")),
+    ],
+    notes: [
+      `In each of ${ROUNDS} alternating rounds, the SDK revokes ${calls.serial} sessions one at a time, and then ${calls.concurrent.toLocaleString("en-US")} sessions, ${CONCURRENCY} at a time. The latency that the journal adds depends on how fast the disk flushes.`,
+    ],
+  };
+}
+
+async function runRound(calls: typeof FULL_ROUND, { hasJournal }: { hasJournal: boolean }) {
+  await using deployment = new Deployment();
+  const folder = deployment.folder();
+  const { url: redisUrl } = await deployment.startRedis();
+  const env = { COATCHECK_JOURNAL_DIR: hasJournal ? folder : undefined };
+  const instance = await deployment.startAuthorityProcess({ redisUrl, namespace: "cc:", env });
+  const client = deployment.sdk(instance, { deadlineMs: 30_000 });
+  await eventually(() => client.create({ subject: "probe" }));
+
+  const total = calls.warmUp + calls.serial + calls.concurrent;
+  const tokens: Token[] = [];
+  await inLanes({ count: total, width: CONCURRENCY }, async (index) => {
+    tokens.push((await client.create({ subject: `user-${index}` })).token);
+  });
+  async function revokeNext(): Promise<void> {
+    await client.revoke({ token: tokens.shift() ?? assert.fail("No session is left") });
+  }
+  await inLanes({ count: calls.warmUp, width: CONCURRENCY }, revokeNext);
+  const latencyMs = median(await timeEach(calls.serial, revokeNext));
+  const throughput = await measure({}, async () => {
+    await inLanes({ count: calls.concurrent, width: CONCURRENCY }, revokeNext);
+    return { count: calls.concurrent };
+  });
+  const bytes = readdirSync(folder).reduce(
+    (sum, name) => sum + statSync(join(folder, name)).size,
+    0,
+  );
+  return { ...throughput, latencyMs, bytesPerEvent: bytes / total };
 }

@@ -14,44 +14,46 @@ import {
 } from "#server/store/redis/journal/segment.js";
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 import { credentials } from "@grpc/grpc-js";
-import { Redis } from "ioredis";
 
 import { HealthClient } from "../../../test/kit/clients/health.js";
-import { startAuthorityProcess } from "../../../test/kit/deployment/authority-process.js";
+import { Deployment } from "../../../test/kit/deployment/deployment.js";
 import type { RedisServer } from "../../../test/kit/redis/start-redis.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { median } from "../store.js";
-import { withSite } from "./site.js";
+import type { Bench, Figure, Findings } from "../../runner/scenario.js";
+import { cost } from "../../runner/statistics.js";
 
-const SIZES = [0, 100_000, 1_000_000];
-const ROUNDS = 3;
+/** The numbers of events in the journal. */
+export const JOURNAL_SIZES = { quick: [1_000], full: [0, 100_000, 1_000_000] };
+const STARTS = 3;
 const TIMEOUT_MS = 600_000;
 
 /** The generation of all events in the journal. */
 const GENERATION = 1_000_000;
 
-/**
- * Measures the time from starting an authority process until it is ready, and its peak memory, with
- * a journal that Redis already has and with one of which it has nothing.
- */
-export async function measureStartup(): Promise<void> {
-  for (const events of SIZES) {
-    await withSite(async (redis, folder) => {
-      await writeJournal(folder, events);
-      for (const isLost of events === 0 ? [false] : [false, true]) {
-        const starts: (readonly [number, number])[] = [];
-        for (let round = 0; round < ROUNDS; round += 1) {
-          await prepareRedis(redis, isLost ? 0 : events);
-          starts.push(await start(redis, folder));
-        }
-        const [seconds, mib] = [0, 1].map((at) => median(starts.map((each) => each[at] ?? NaN)));
-        console.log(
-          `${events} events, ${isLost ? "all" : "none"} lost: ready after ` +
-            `${seconds?.toFixed(2)} s, peak memory ${mib?.toFixed(0)} MiB`,
-        );
+/** Measures an authority instance's startup time and peak memory for each journal size. */
+export async function measureStartup(bench: Bench): Promise<Findings> {
+  const figures: Figure[] = [];
+  for (const events of JOURNAL_SIZES[bench.quick ? "quick" : "full"]) {
+    await using deployment = new Deployment();
+    const redis = await deployment.startRedis();
+    const folder = deployment.folder();
+    await writeJournal(folder, events);
+    for (const isLost of events === 0 ? [false] : [false, true]) {
+      const name = `${events} events, ${isLost ? "all" : "none"} lost`;
+      bench.progress(`startup with ${name}`);
+      const times: number[] = [];
+      const peaks: number[] = [];
+      while (times.length < (bench.quick ? 1 : STARTS)) {
+        await prepareRedis(redis, isLost ? 0 : events);
+        const { seconds, peakMib } = await timeStart(redis, folder);
+        times.push(seconds);
+        peaks.push(peakMib);
       }
-    });
+      figures.push(cost(`${name}: time`, "s", times), cost(`${name}: memory`, "MiB", peaks));
+    }
   }
+  const method = `Startup is the time from starting the process until it is ready, as the median of ${STARTS} starts. Redis has lost either none of the journal's events, or all of them and also the sessions that they name. The replay of events that still end a session is not timed.`;
+  return { figures, notes: [method] };
 }
 
 async function writeJournal(folder: string, events: number): Promise<void> {
@@ -74,33 +76,27 @@ async function writeJournal(folder: string, events: number): Promise<void> {
 }
 
 /** Leaves Redis with only the log heads, at the given sequence number. */
-async function prepareRedis({ url }: RedisServer, sequence: number): Promise<void> {
-  const admin = new Redis(url);
+async function prepareRedis({ admin }: RedisServer, sequence: number): Promise<void> {
   await admin.flushall();
   for (let partition = 0; partition < PARTITION_COUNT; partition += 1) {
     const head = { schema: 1, gen: GENERATION, seq: sequence, rid: "restored", now: Date.now() };
     await admin.hset(createKeySpace("cc:").head(partition), head);
   }
-  admin.disconnect();
 }
 
-async function start({ url }: RedisServer, folder: string): Promise<readonly [number, number]> {
+async function timeStart({ url }: RedisServer, folder: string) {
+  await using deployment = new Deployment();
   const startedAtMs = performance.now();
-  const { child, address } = await startAuthorityProcess({
-    ...{ redisUrl: url, namespace: "cc:", startTimeoutMs: TIMEOUT_MS },
+  const { child, address } = await deployment.startAuthorityProcess({
+    redisUrl: url,
+    namespace: "cc:",
+    startTimeoutMs: TIMEOUT_MS,
     env: { COATCHECK_JOURNAL_DIR: folder },
   });
-  const health = new HealthClient(address, credentials.createInsecure());
-  try {
-    await eventually(async () => (await health.check("")) === "SERVING", {
-      timeoutMs: TIMEOUT_MS,
-      intervalMs: 50,
-    });
-    const seconds = (performance.now() - startedAtMs) / 1_000;
-    const peak = /^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${child.pid}/status`, "utf8"));
-    return [seconds, Number(peak?.[1]) / 1_024];
-  } finally {
-    health.close();
-    await child.kill();
-  }
+  const health = deployment.use(new HealthClient(address, credentials.createInsecure()));
+  const polling = { timeoutMs: TIMEOUT_MS, intervalMs: 50 };
+  await eventually(async () => (await health.check("")) === "SERVING", polling);
+  const seconds = (performance.now() - startedAtMs) / 1_000;
+  const peak = /^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${child.pid}/status`, "utf8"));
+  return { seconds, peakMib: Number(peak?.[1]) / 1_024 };
 }

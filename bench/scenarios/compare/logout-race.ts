@@ -1,79 +1,96 @@
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { AppProcess } from "../../compare/app-process.js";
-import type { Contestant } from "../../compare/libraries.js";
+import { AppClient } from "../../compare/app-client.js";
+import { versionsNote } from "../../compare/apps.js";
+import {
+  COATCHECK,
+  type Library,
+  SESSION_LIBRARIES,
+  startStores,
+} from "../../compare/libraries.js";
+import { failureCount, trialCount } from "../../compare/trials.js";
+import { inLanes } from "../../runner/concurrency.js";
+import type { Figure, Scenario } from "../../runner/scenario.js";
+import { count } from "../../runner/statistics.js";
 
-/*
- * A user logs out while pages of theirs are still being made, by another process of the
- * application. Each of those began with a session that was there, and may write it when it ends.
- */
+const CONCURRENCY = 50;
+const SLOW_REQUESTS = 4;
+/** The longest duration of a slow request, and the longest delay before the logout. */
+const MAX_DELAY_MS = 100;
 
-const AT_ONCE = 50;
-const SLOW_PAGES = 4;
-/** The greatest time that a slow page takes, and after which the user logs out, in ms. */
-const SPREAD_MS = 100;
-/** The time after the answer to the logout at which the session is looked for, in ms. */
-const LOOK_AFTER_MS = 1_000;
+const LIBRARIES: readonly Library[] = [
+  COATCHECK,
+  { title: "node-redis cache, writing with `SET EX`", app: "node-redis" },
+  { title: "node-redis cache, writing with `SET EX XX`", app: "node-redis", variant: "set-xx" },
+  ...SESSION_LIBRARIES,
+  {
+    title: "express-session, if the slow requests only read",
+    app: "express-session",
+    variant: "reads-only",
+  },
+];
 
-/** The outcome of all races of a contestant. */
-export interface Races {
-  readonly races: number;
-  /** Those in which a slow page was still in flight when the logout was answered. */
-  readonly overlapped: number;
-  /** Those whose session was accepted a second after the logout. */
-  readonly alive: number;
-}
-
-/** Runs that many races. */
-export async function runRaces(
-  contestant: Contestant,
-  storeUrl: string,
-  races: number,
-): Promise<Races> {
-  const apps = await Promise.all([
-    AppProcess.start(contestant, storeUrl),
-    AppProcess.start(contestant, storeUrl),
-  ]);
-  const sums = { races, overlapped: 0, alive: 0 };
-  let begun = 0;
-  async function runLane(): Promise<void> {
-    while (begun < races) {
-      begun += 1;
-      const { overlapped, alive } = await race(apps);
-      sums.overlapped += Number(overlapped);
-      sums.alive += Number(alive);
+export const scenario: Scenario = {
+  title: "Logout during slow requests",
+  question: "With each library, can a slow request that writes to the session undo a logout?",
+  options: { races: { type: "string", description: "logouts per library (default: 2000)" } },
+  tables: [
+    {
+      heading: "Library",
+      rows: Object.fromEntries(LIBRARIES.map(({ title }) => [title, title])),
+      columns: {
+        "Sessions still valid one second later": "*: valid",
+        "Logouts that overlapped a slow request": "*: overlapped",
+      },
+    },
+  ],
+  async run(bench) {
+    const races = trialCount(bench, "races", bench.quick ? 10 : 2_000);
+    const storeUrlOf = await startStores(bench);
+    const figures: Figure[] = [];
+    const violations: string[] = [];
+    for (const library of LIBRARIES) {
+      bench.progress(library.title);
+      const apps = await Promise.all([
+        AppClient.start(bench, library, storeUrlOf(library)),
+        AppClient.start(bench, library, storeUrlOf(library)),
+      ]);
+      let [validSessions, overlaps] = [0, 0];
+      await inLanes({ count: races, width: CONCURRENCY }, async () => {
+        const { isValid, hasOverlap } = await race(...apps);
+        validSessions += Number(isValid);
+        overlaps += Number(hasOverlap);
+      });
+      await Promise.all(apps.map((app) => app.stop()));
+      figures.push(
+        failureCount(`${library.title}: valid`, validSessions, overlaps),
+        count(`${library.title}: overlapped`, overlaps, "higher"),
+      );
+      if (library === COATCHECK && validSessions > 0) {
+        violations.push("A Coatcheck session was valid after its logout");
+      }
     }
-  }
-  try {
-    await Promise.all(Array.from({ length: Math.min(AT_ONCE, races) }, runLane));
-  } finally {
-    await Promise.all(
-      apps.map(async (app) => {
-        await app.stop();
-      }),
-    );
-  }
-  return sums;
-}
+    const method = `Each library runs the same application in two processes, and handles ${races.toLocaleString("en-US")} logouts, up to ${CONCURRENCY} at a time. The user logs out through one process, while the other serves ${SLOW_REQUESTS} requests of up to ${MAX_DELAY_MS} ms that write to the session. One second later, the benchmark sends a copy of the old cookies to both processes. It fails if Coatcheck accepts them.`;
+    return { figures, violations, notes: [method, versionsNote()] };
+  },
+};
 
-async function race(
-  apps: readonly [AppProcess, AppProcess],
-): Promise<{ overlapped: boolean; alive: boolean }> {
-  const [first, second] = apps;
+async function race(first: AppClient, second: AppClient) {
   const cookies = await first.login();
-  if (!(await second.accepts(cookies))) throw new Error("A session was refused before its logout");
+  assert(await second.accepts(cookies), "A session was refused before its logout");
 
-  let inFlight = SLOW_PAGES;
-  const pages = Array.from({ length: SLOW_PAGES }, async () => {
-    // On a busy machine one may fail; it has then written nothing, or all it wanted to.
-    await second.visitSlowPage(cookies, Math.random() * SPREAD_MS).catch(() => undefined);
+  let inFlight = SLOW_REQUESTS;
+  const requests = Array.from({ length: SLOW_REQUESTS }, async () => {
+    // A request can fail on a busy machine. Its write is atomic, so the race still counts.
+    await second.visitSlowPage(cookies, Math.random() * MAX_DELAY_MS).catch(() => undefined);
     inFlight -= 1;
   });
-  await sleep(Math.random() * SPREAD_MS);
+  await sleep(Math.random() * MAX_DELAY_MS);
   await first.logout(cookies);
-  const overlapped = inFlight > 0;
-  await Promise.all([...pages, sleep(LOOK_AFTER_MS)]);
+  const hasOverlap = inFlight > 0;
+  await Promise.all([...requests, sleep(1_000)]);
 
-  const answers = await Promise.all(apps.map(async (app) => await app.accepts(cookies)));
-  return { overlapped, alive: answers.includes(true) };
+  const results = await Promise.all([first.accepts(cookies), second.accepts(cookies)]);
+  return { hasOverlap, isValid: results.includes(true) };
 }

@@ -1,154 +1,130 @@
-import { availableParallelism, cpus, loadavg } from "node:os";
-import { parseArgs } from "node:util";
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 
+import { startTcpProxy } from "../../../test/kit/network/tcp-proxy.js";
+import { AppClient, REQUEST_TIMEOUT_MS } from "../../compare/app-client.js";
+import { versionsNote } from "../../compare/apps.js";
 import {
-  freshNamespace,
-  startAuthorityProcess,
-} from "../../../test/kit/deployment/authority-process.js";
-import { productOfProgram, REDIS_PROGRAM } from "../../../test/kit/redis/program.js";
-import { startRedis } from "../../../test/kit/redis/start-redis.js";
-import { START_TIMEOUT_MS } from "../../compare/app-process.js";
-import { installedVersions, installRivals } from "../../compare/install.js";
-import { COATCHECK, type Contestant, RACERS, SILENCED } from "../../compare/libraries.js";
-import { type Silence, watchSilence } from "../../compare/silence.js";
-import { type Races, runRaces } from "./logout-race.js";
+  COATCHECK,
+  type Library,
+  SESSION_LIBRARIES,
+  startStores,
+} from "../../compare/libraries.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { cost, text } from "../../runner/statistics.js";
 
-/*
- * Puts Coatcheck and other session libraries, each set up as its documentation says, before the
- * same two questions. For how long does a process that was cut off accept a session that has
- * ended? Does a session live on that ended while slow requests were in flight? It fails where
- * Coatcheck breaks its promise; the others promise nothing of the kind.
- */
+/** The authority's default staleness bound. */
+const MAX_STALENESS_MS = 3_000;
+const POLL_INTERVAL_MS = 50;
 
-/** The bound L, which is the authority's default, in ms. */
-const STALENESS_MAX_MS = 3_000;
+const LIBRARIES: readonly Library[] = [
+  COATCHECK,
+  { title: "node-redis cache", app: "node-redis" },
+  { title: "node-redis cache with a `ttl` of 3 s", app: "node-redis", variant: "ttl" },
+  { title: "node-redis cache with a ping every second", app: "node-redis", variant: "pings" },
+  ...SESSION_LIBRARIES,
+];
 
-/** The exit code for a failed installation. It differs from the code for a violated guarantee. */
-const NOT_INSTALLED = 2;
-
-const ANSWERS = new Map<number | undefined, string>([
-  [401, "logged out (401)"],
-  [500, "an error (500)"],
-  [503, "unavailable (503)"],
-  [undefined, "no response in 10 s"],
+const STATUS_LABELS = new Map([
+  [401, "Logged out (401)"],
+  [500, "An error (500)"],
+  [503, "Unavailable (503)"],
+  [undefined, `No response within ${REQUEST_TIMEOUT_MS / 1_000} s`],
 ]);
 
-type StoreOf = (contestant: Contestant) => string;
+/** The responses of the disconnected process after the logout. */
+interface Observation {
+  readonly library: Library;
+  /** The time from the logout to the last accepted request, if there was one. */
+  readonly acceptedMs: number | undefined;
+  /** The distinct responses after that request. */
+  readonly laterResponses: ReadonlySet<string>;
+}
 
-async function main(): Promise<void> {
-  const { values } = parseArgs({
-    options: {
-      races: { type: "string", default: "2000" },
-      watch: { type: "string", default: "60" },
+export const scenario: Scenario = {
+  title: "Logout while a process has lost its store",
+  question: "How long does each library accept an ended session if its store is unreachable?",
+  options: { watch: { type: "string", description: "seconds to observe (default: 60)" } },
+  tables: [
+    {
+      heading: "Library",
+      rows: Object.fromEntries(LIBRARIES.map(({ title }) => [title, title])),
+      columns: { "Accepts the ended session for": "*: accepted", "Then returns": "*: then" },
     },
-  });
-  const [races, watchSeconds] = [Number(values.races), Number(values.watch)];
-  if (!Number.isInteger(races) || races < 1 || !(watchSeconds > 0)) {
-    throw new RangeError("Usage: npm run bench:rivals -- [--races <number>] [--watch <seconds>]");
-  }
-  if (!installRivals()) {
-    console.error("Nothing was compared: the libraries of bench/compare cannot be installed");
-    process.exitCode = NOT_INSTALLED;
-    return;
-  }
-  const redis = await startRedis({ config: { appendonly: "yes" } });
-  const authority = await startAuthorityProcess({
-    redisUrl: redis.url,
-    namespace: freshNamespace(),
-    startTimeoutMs: START_TIMEOUT_MS,
-    // The defaults, as everybody gets them.
-    env: { COATCHECK_CONFIG: undefined },
-  });
-  function storeOf({ app }: Contestant): string {
-    return app === COATCHECK.app ? `grpc://${authority.address}` : redis.url;
-  }
-  try {
-    console.log(describeMachine());
-    const isKept = [
-      await compareSilence(storeOf, watchSeconds),
-      await compareRaces(storeOf, races),
-    ].every(Boolean);
-    console.log(
-      isKept
-        ? "\nPassed: Coatcheck's guarantee held"
-        : "\nFAILED: Coatcheck's guarantee was violated",
+  ],
+  async run(bench) {
+    const seconds = Number(bench.options["watch"] ?? (bench.quick ? 4 : 60));
+    if (!(seconds > 0)) throw new RangeError("--watch must be a positive number of seconds");
+    const storeUrlOf = await startStores(bench);
+    bench.progress(`observing each library for ${seconds} s`);
+    const observations = await Promise.all(
+      LIBRARIES.map((library) =>
+        observe(bench, library, { storeUrl: storeUrlOf(library), seconds }),
+      ),
     );
-    process.exitCode = isKept ? 0 : 1;
-  } finally {
-    await authority.child.kill();
-    await redis.close();
+    const isStale = observations.some(
+      ({ library, acceptedMs = 0 }) => library === COATCHECK && acceptedMs > MAX_STALENESS_MS,
+    );
+    return {
+      figures: observations.flatMap((observation) => figuresOf(observation, seconds)),
+      violations: isStale ? ["Coatcheck accepted an ended session beyond its staleness bound"] : [],
+      notes: [
+        `Each library runs the same application in two processes. A proxy silently drops all traffic between one process and its store, as a firewall or a power loss can. The user logs out through the other process. For ${seconds} s, the benchmark then sends a copy of the old cookies to the disconnected process, pausing ${POLL_INTERVAL_MS} ms after each request. It fails if Coatcheck accepts them for more than ${MAX_STALENESS_MS / 1_000} s. The other libraries give no such guarantee.`,
+        versionsNote(),
+      ],
+    };
+  },
+};
+
+async function observe(
+  bench: Bench,
+  library: Library,
+  { storeUrl, seconds }: { storeUrl: string; seconds: number },
+): Promise<Observation> {
+  const proxyUrl = new URL(storeUrl);
+  const proxy = await startTcpProxy({ targetPort: Number(proxyUrl.port) });
+  bench.defer(() => proxy.close());
+  proxyUrl.port = String(proxy.port);
+  const [connected, disconnected] = await Promise.all([
+    AppClient.start(bench, library, storeUrl),
+    AppClient.start(bench, library, proxyUrl.href),
+  ]);
+  const cookies = await connected.login();
+  // The second request is a cache hit, if the library has a cache.
+  for (const request of [1, 2]) {
+    assert(
+      await disconnected.accepts(cookies),
+      `${library.title} rejected request ${request} of a logged-in user`,
+    );
   }
+  proxy.blackhole();
+  await connected.logout(cookies);
+
+  const logoutAtMs = performance.now();
+  const laterResponses = new Set<string>();
+  let acceptedMs: number | undefined;
+  for (let elapsedMs = 0; elapsedMs < seconds * 1_000; elapsedMs = performance.now() - logoutAtMs) {
+    const status = await disconnected.visit(cookies);
+    if (status === 200) {
+      // This is the time of the request, so a slow response cannot inflate the figure.
+      acceptedMs = elapsedMs;
+      laterResponses.clear();
+    } else {
+      laterResponses.add(STATUS_LABELS.get(status) ?? String(status));
+    }
+    await sleep(POLL_INTERVAL_MS);
+  }
+  return { library, acceptedMs, laterResponses };
 }
 
-function describeMachine(): string {
-  const product = productOfProgram(REDIS_PROGRAM);
+function figuresOf(
+  { library, acceptedMs, laterResponses }: Observation,
+  seconds: number,
+): Figure[] {
+  const duration = cost(`${library.title}: accepted`, "s", [(acceptedMs ?? 0) / 1_000]);
+  if (laterResponses.size === 0) return [{ ...duration, text: `The full ${seconds} s observed` }];
   return [
-    `${availableParallelism()} cores (${cpus()[0]?.model ?? "unknown"})`,
-    `load average ${loadavg()[0]?.toFixed(1) ?? "unknown"} before the run`,
-    `Node ${process.versions.node}`,
-    `${product?.name ?? REDIS_PROGRAM} ${product?.version ?? ""}`,
-    ...installedVersions(),
-  ].join(", ");
+    acceptedMs === undefined ? { ...duration, text: "Never" } : duration,
+    text(`${library.title}: then`, [...laterResponses].join(", ")),
+  ];
 }
-
-/** Disconnects one process of each library. Returns false if Coatcheck accepted for too long. */
-async function compareSilence(storeOf: StoreOf, watchSeconds: number): Promise<boolean> {
-  console.log(
-    `\nOne process loses its store, and the user logs out through another (observed for ${watchSeconds} s)\n`,
-  );
-  printHeader("accepts the session for", "then returns");
-  const silences = await Promise.all(
-    SILENCED.map(async (each) => await watchSilence(each, storeOf(each), watchSeconds * 1_000)),
-  );
-  let isKept = false;
-  for (const [index, contestant] of SILENCED.entries()) {
-    const silence = silences[index];
-    if (silence === undefined) continue;
-    printRow(contestant.title, describeAccepted(silence, watchSeconds), describeAnswers(silence));
-    if (contestant === COATCHECK) isKept = (silence.acceptedMs ?? 0) <= STALENESS_MAX_MS;
-  }
-  return isKept;
-}
-
-function describeAccepted({ acceptedMs, isAccepted }: Silence, watchSeconds: number): string {
-  if (acceptedMs === undefined) return "never";
-  return isAccepted ? `the full ${watchSeconds} s` : `${(acceptedMs / 1_000).toFixed(1)} s`;
-}
-
-function describeAnswers({ afterwards }: Silence): string {
-  const answers = [...afterwards.keys()].map((status) => ANSWERS.get(status) ?? String(status));
-  return answers.length === 0 ? "" : answers.join(", ");
-}
-
-/** Runs the races for each library in turn. Returns false if a Coatcheck session survived. */
-async function compareRaces(storeOf: StoreOf, races: number): Promise<boolean> {
-  console.log(
-    `\nA user logs out while slow requests are in flight (${races} logouts per library)\n`,
-  );
-  printHeader("valid a second later", "in flight at the logout");
-  let isKept = false;
-  for (const contestant of RACERS) {
-    const outcome = await runRaces(contestant, storeOf(contestant), races);
-    printRow(contestant.title, describeAlive(outcome), String(outcome.overlapped));
-    if (contestant === COATCHECK) isKept = outcome.alive === 0;
-  }
-  return isKept;
-}
-
-/** Zero failures in n trials bound the failure rate by 3/n, with 95% confidence. */
-function describeAlive({ alive, overlapped }: Races): string {
-  return alive > 0 ? String(alive) : `0 (below ${((3 / overlapped) * 100).toFixed(2)} %)`;
-}
-
-/** Prints the head of a table, whose first column has the contestants. */
-function printHeader(...cells: readonly string[]): void {
-  printRow("", ...cells);
-  printRow("---", ...cells.map(() => "---"));
-}
-
-/** Prints a row of a table in Markdown, to be copied as it is. */
-function printRow(title: string, ...cells: readonly string[]): void {
-  console.log(`| ${[title.padEnd(48), ...cells.map((cell) => cell.padEnd(24))].join(" | ")} |`);
-}
-
-await main();

@@ -1,116 +1,111 @@
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { parseArgs } from "node:util";
+import { startRedis } from "../../../test/kit/redis/start-redis.js";
+import { trialCount } from "../../compare/trials.js";
+import { type Round, type RoundOptions, runRound } from "../../load/failover/round.js";
+import type { Figure, Scenario } from "../../runner/scenario.js";
+import { cost, count } from "../../runner/statistics.js";
 
-import { ReplicatedRedis } from "../../../test/kit/redis/replicated.js";
-import { type Round, runRound } from "../../load/failover/round.js";
+const CASES = {
+  survive: "Instances survive",
+  stop: "All instances stop",
+  "survive without journal": "Instances survive, without a journal",
+  "stop without journal": "All instances stop, without a journal",
+};
 
-/*
- * Kills a Redis primary under load again and again, promotes any of its replicas, and counts
- * the tokens that had ended by an answer and live again. It fails where a promise was broken.
- */
+const WRITES = {
+  replicated: "Revocation, `REPLICATED`",
+  committed: "Revocation, `COMMITTED`",
+  login: "Login that retires a token",
+};
 
-/** One round of so many is without survivors: our own stores end with the primary. */
-const ROUNDS_PER_LOSS = 3;
-const PROMISES = ["replicated", "committed", "login"] as const;
-
-type Sums = Record<"acknowledged" | "lost" | "alive", number>;
-
-async function main(): Promise<void> {
-  const { values } = parseArgs({
-    options: { rounds: { type: "string", default: "100" }, "no-journal": { type: "boolean" } },
-  });
-  const rounds = Number(values.rounds);
-  if (!Number.isInteger(rounds) || rounds < 1) {
-    throw new RangeError(
-      "Usage: npm run bench:failover -- [--rounds <positive integer>] [--no-journal]",
-    );
-  }
-  const hasJournal = values["no-journal"] !== true;
-  const folder = await mkdtemp(join(tmpdir(), "coatcheck-journal-"));
-  const survived: Round[] = [];
-  const alone: Round[] = [];
-  const interruption = new AbortController();
-  process.once("SIGINT", () => {
-    interruption.abort();
-    console.log("Stopping after the current round");
-  });
-  const trio = await ReplicatedRedis.start();
-  try {
-    for (let round = 1; round <= rounds && !interruption.signal.aborted; round += 1) {
-      const hasSurvivors = round % ROUNDS_PER_LOSS !== 0;
-      const result = await runRound(trio, hasSurvivors, hasJournal ? folder : undefined);
-      (hasSurvivors ? survived : alone).push(result);
-      const told = PROMISES.map((promise) => {
-        const { acknowledged, lost, alive } = result.counts[promise];
-        return `${promise} ${acknowledged}/${lost}/${alive}`;
-      });
-      const stores = hasSurvivors ? "stores survive " : "stores replaced";
-      console.log(`round ${round} of ${rounds}  ${stores}  ${told.join("  ")}`);
+export const scenario: Scenario = {
+  title: "Revocations in a Redis failover",
+  question: "Does an ended token become valid again if a failover loses its revocation?",
+  options: {
+    rounds: { type: "string", description: "failovers (default: 100), plus a sixth as a control" },
+    "no-journal": { type: "boolean", description: "run without journals, and skip the control" },
+  },
+  tables: [
+    ...Object.entries(CASES).map(([key, heading]) => ({
+      heading,
+      rows: WRITES,
+      columns: {
+        Acknowledged: `${key}, *: acknowledged`,
+        "Lost by Redis": `${key}, *: lost`,
+        "Valid again afterwards": `${key}, *: valid`,
+      },
+    })),
+    {
+      heading: "In all failovers",
+      rows: {
+        "replayed events": "Events that Redis lost and an instance replayed",
+        "unsafe acceptances":
+          "Ended tokens accepted before the failover, or by an instance that had seen the event",
+        "acceptances before replay":
+          "Ended tokens accepted by an instance that had not seen the lost event",
+        "replay window": "Longest time for which such an instance accepted them",
+      },
+      columns: { Result: "*" },
+    },
+  ],
+  async run(bench) {
+    const failovers = trialCount(bench, "rounds", bench.quick ? 3 : 100);
+    const journalFolder = bench.options["no-journal"] === true ? undefined : bench.folder;
+    const controls = journalFolder === undefined ? 0 : Math.round(failovers / 6);
+    const plan: RoundOptions[] = [
+      ...Array.from({ length: failovers }, (_, n) => ({ hasSurvivors: n % 3 < 2, journalFolder })),
+      ...Array.from({ length: controls }, () => ({ hasSurvivors: false })),
+    ];
+    const redis = await startRedis({ topology: "replicated" });
+    bench.defer(() => redis.close());
+    const rounds: Round[] = [];
+    for (const options of plan) {
+      bench.progress(`failover ${rounds.length + 1} of ${plan.length}`);
+      rounds.push(await runRound(redis, options));
     }
-  } finally {
-    await trio.close();
-    await rm(folder, { recursive: true });
-  }
-  report(survived, alone, hasJournal);
-}
-
-function report(survived: readonly Round[], alone: readonly Round[], hasJournal: boolean): void {
-  const [living, ended] = [sumCounts(survived), sumCounts(alone)];
-  console.log("\n                           acknowledged  lost by Redis  valid afterwards");
-  for (const [title, sums] of [
-    ["stores survive ", living],
-    ["stores replaced", ended],
-  ] as const) {
-    for (const promise of PROMISES) {
-      const { acknowledged, lost, alive } = sums[promise];
-      console.log(
-        `${title}  ${promise.padEnd(10)}${String(acknowledged).padStart(12)}` +
-          `${String(lost).padStart(15)}${String(alive).padStart(18)}`,
-      );
-    }
-  }
-  const all = [...survived, ...alone];
-  const figures = {
-    rounds: all.length,
-    survived: living,
-    alone: ended,
-    saidAgain: sum(all, ({ saidAgain }) => saidAgain),
-    broken: sum(all, ({ broken }) => broken),
-    late: sum(all, ({ late }) => late),
-    lateMaxMs: Math.round(Math.max(0, ...all.map(({ lateMs }) => lateMs))),
-  };
-  console.log(`Events that Redis lost and a store replayed: ${figures.saidAgain}`);
-  console.log(
-    `Ended tokens accepted before the failover, or by a store that knew they had ended: ${figures.broken}`,
-  );
-  console.log(
-    `Ended tokens accepted by a store that had not seen the lost event: ${figures.late}, for at most ${figures.lateMaxMs} ms`,
-  );
-  console.log(JSON.stringify(figures));
-  const isKept =
-    figures.broken === 0 &&
-    PROMISES.every((promise) => living[promise].alive === 0) &&
-    (!hasJournal || PROMISES.every((promise) => ended[promise].alive === 0)) &&
-    [living, ended].every(({ replicated }) => replicated.lost + replicated.alive === 0);
-  console.log(isKept ? "Passed: every guarantee held" : "FAILED: a guarantee was violated");
-  process.exitCode = isKept ? 0 : 1;
-}
-
-function sumCounts(rounds: readonly Round[]): Record<(typeof PROMISES)[number], Sums> {
-  function of(promise: (typeof PROMISES)[number]): Sums {
     return {
-      acknowledged: sum(rounds, ({ counts }) => counts[promise].acknowledged),
-      lost: sum(rounds, ({ counts }) => counts[promise].lost),
-      alive: sum(rounds, ({ counts }) => counts[promise].alive),
+      figures: figuresOf(rounds),
+      violations: [...new Set(rounds.flatMap(violationsOf))],
+      notes: [
+        `The benchmark kills the Redis primary under load ${failovers} times, and promotes one of its two replicas at random. It deliberately delays the replicas, so Redis loses writes far more often than it would in production. The load runs on the store layers of two authority instances, ${journalFolder === undefined ? "without" : "each with"} a revocation journal. In every third failover, both instances stop too.${controls === 0 ? "" : ` As a control, they stop without a journal in ${controls} further failovers.`}`,
+        "The benchmark fails if a `REPLICATED` revocation is lost, or if an ended token is valid afterwards despite a journal or a surviving instance. It also fails if an instance accepts an ended token before the failover, or after it has seen the event.",
+      ],
     };
+  },
+};
+
+function caseOf({ hasSurvivors, journalFolder }: RoundOptions): keyof typeof CASES {
+  return `${hasSurvivors ? "survive" : "stop"}${journalFolder === undefined ? " without journal" : ""}`;
+}
+
+function figuresOf(rounds: readonly Round[]): Figure[] {
+  const totals = new Map<string, number>();
+  function add(name: string, value: number): void {
+    totals.set(name, (totals.get(name) ?? 0) + value);
   }
-  return { replicated: of("replicated"), committed: of("committed"), login: of("login") };
+  for (const round of rounds) {
+    add("replayed events", round.eventsReplayed);
+    add("unsafe acceptances", round.unsafeAcceptances);
+    add("acceptances before replay", round.acceptancesBeforeReplay);
+    for (const [write, counts] of Object.entries(round.counts)) {
+      for (const column of ["acknowledged", "lost", "valid"] as const) {
+        add(`${caseOf(round)}, ${write}: ${column}`, counts[column]);
+      }
+    }
+  }
+  return [
+    cost("replay window", "ms", [Math.max(...rounds.map((round) => round.replayWindowMs))]),
+    ...[...totals].map(([name, total]) => count(name, total)),
+  ];
 }
 
-function sum(rounds: readonly Round[], figure: (round: Round) => number): number {
-  return rounds.reduce((total, round) => total + figure(round), 0);
+function violationsOf(round: Round): string[] {
+  const { counts, unsafeAcceptances } = round;
+  return [
+    unsafeAcceptances > 0 &&
+      "An ended token was accepted before the failover, or by an instance that had seen the event",
+    counts.replicated.lost + counts.replicated.valid > 0 && "A REPLICATED revocation was lost",
+    caseOf(round) !== "stop without journal" &&
+      Object.values(counts).some(({ valid }) => valid > 0) &&
+      "An ended token was valid again despite a journal or a surviving instance",
+  ].filter((violation) => violation !== false);
 }
-
-await main();

@@ -1,123 +1,93 @@
-import { systemClock } from "#server/base/clock.js";
-import { createRedisStore } from "#server/store/redis/redis-store.js";
-import type { Store } from "#server/store/store.js";
-
-import { startRedis, type RedisServer } from "../../../test/kit/redis/start-redis.js";
-import { countKills, withBusyDisk } from "../../load/fsync-kills.js";
+import { Deployment } from "../../../test/kit/deployment/deployment.js";
+import { failureCount, trialCount } from "../../compare/trials.js";
+import { createStore, KILL_METHOD, killRepeatedly, startDiskLoad } from "../../load/fsync-kills.js";
 import { creationOf, makeSession, revocationOf, validationOf } from "../../load/store-commands.js";
-
-/*
- * Measures what `appendfsync always` costs against `everysec`, operation by operation and
- * in turns, and with `--kills n` counts the acknowledged revocations that a kill -9
- * loses under load on the disk. The verdict depends on the machine and its disk.
- */
+import { inLanes } from "../../runner/concurrency.js";
+import { interleave, measure, rateOf } from "../../runner/rounds.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { count, ratio } from "../../runner/statistics.js";
 
 const ROUNDS = 3;
-const CALLS = 2_000;
 const CONCURRENCY = 50;
-const SETTINGS = ["everysec", "always"] as const;
 
-type Setting = (typeof SETTINGS)[number];
-type Rates = Record<"create" | "validate" | "revoke", number>;
-
-async function main(): Promise<void> {
-  const [option, count = "20"] = process.argv.slice(2);
-  if (option === "--kills") {
-    await killAll(Number(count));
-  } else {
-    await compare();
-  }
-}
-
-async function compare(): Promise<void> {
-  const rates: Record<Setting, Rates[]> = { everysec: [], always: [] };
-  for (let round = 0; round < ROUNDS; round += 1) {
-    for (const setting of SETTINGS) {
-      const measured = await measure(setting);
-      rates[setting].push(measured);
-      const told = Object.entries(measured).map(([name, rate]) => `${name} ${rate.toFixed(0)}/s`);
-      console.log(`round ${round + 1}  ${setting.padEnd(8)}  ${told.join("  ")}`);
-    }
-  }
-  for (const operation of ["create", "validate", "revoke"] as const) {
-    const ratio = median(rates.always, operation) / median(rates.everysec, operation);
-    console.log(`${operation}: always / everysec = ${ratio.toFixed(2)}`);
-  }
-}
-
-async function measure(setting: Setting): Promise<Rates> {
-  const redis = await startRedis({ config: { appendonly: "yes", appendfsync: setting } });
-  const store = await openStore(redis);
-  try {
-    const sessions = Array.from({ length: CALLS }, (_none, index) => makeSession(index));
-    const create = await rate(async (index) => {
-      await store.sessions.create(creationOf(sessions[index] ?? makeSession(index)));
+export const scenario: Scenario = {
+  title: "Redis fsync settings",
+  question: "What does `appendfsync always` cost, and how many revocations does `everysec` lose?",
+  options: {
+    kills: { type: "string", implied: "20", description: "kills per setting (default: 20)" },
+  },
+  tables: [
+    {
+      heading: "Operations per second",
+      rows: { create: "Create", validate: "Validate", revoke: "Revoke" },
+      columns: { "`everysec`": "*: everysec", "`always`": "*: always", Ratio: "*: ratio" },
+    },
+    {
+      heading: "Setting",
+      rows: { everysec: "`everysec`", always: "`always`" },
+      columns: {
+        Kills: "*: kills",
+        "Kills that lost a revocation": "*: kills with a loss",
+        "Acknowledged revocations": "*: acknowledged",
+        Lost: "*: lost",
+        "Most lost in one kill": "*: largest loss",
+      },
+    },
+  ],
+  async run(bench) {
+    const kills = trialCount(bench, "kills", bench.quick ? 2 : 20);
+    const calls = bench.quick ? 100 : 2_000;
+    const rounds = await interleave(bench, ROUNDS, {
+      everysec: () => measureThroughput("everysec", calls),
+      always: () => measureThroughput("always", calls),
     });
-    const validate = await rate(async (index) => {
-      await store.sessions.validate(validationOf(sessions[index] ?? makeSession(index)));
-    });
-    const revoke = await rate(async (index) => {
-      await store.sessions.revoke(revocationOf(sessions[index] ?? makeSession(index)));
-    });
-    return { create, validate, revoke };
-  } finally {
-    await store.close();
-    await redis.close();
-  }
-}
-
-/** Counts what kills lose. `always` may lose nothing. */
-async function killAll(kills: number): Promise<void> {
-  if (!Number.isInteger(kills) || kills < 1)
-    throw new RangeError("--kills must be a positive integer");
-  await withBusyDisk(async () => {
-    for (const setting of SETTINGS) {
-      const { acknowledged, lost } = await countKills(setting, kills);
-      const told = lost.length === 0 ? "none" : describe(lost);
-      console.log(
-        `${setting}: ${lost.length} of ${kills} kills lost acknowledged revocations ` +
-          `(${told} of ${acknowledged})`,
-      );
-      if (setting === "always" && lost.length > 0) process.exitCode = 1;
-    }
-  });
-}
-
-function describe(lost: readonly number[]): string {
-  const sum = lost.reduce((total, count) => total + count, 0);
-  return `${sum}, at most ${Math.max(...lost)} in one kill,`;
-}
-
-async function openStore(redis: RedisServer): Promise<Store> {
-  const store = createRedisStore({
-    url: redis.url,
-    clock: systemClock,
-    maxStalenessMs: 3_000,
-    logRetention: 10_000,
-    reapIntervalMs: 0,
-    commandTimeoutMs: 10_000,
-  });
-  await store.start();
-  return store;
-}
-
-async function rate(call: (index: number) => Promise<void>): Promise<number> {
-  const startedAtMs = performance.now();
-  let next = 0;
-  await Promise.all(
-    Array.from({ length: CONCURRENCY }, async () => {
-      while (next < CALLS) {
-        next += 1;
-        await call(next - 1);
+    const figures = (["create", "validate", "revoke"] as const).flatMap((operation) => {
+      function rate(setting: keyof typeof rounds) {
+        const results = rounds[setting].map((round) => round[operation]);
+        return rateOf(`${operation}: ${setting}`, results);
       }
-    }),
-  );
-  return (CALLS * 1_000) / (performance.now() - startedAtMs);
-}
+      const rates = [rate("always"), rate("everysec")] as const;
+      return [...rates, ratio(`${operation}: ratio`, rates)];
+    });
 
-function median(rates: readonly Rates[], operation: keyof Rates): number {
-  const sorted = rates.map((each) => each[operation]).sort((a, b) => a - b);
-  return sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
-}
+    const violations: string[] = [];
+    startDiskLoad(bench);
+    for (const setting of ["everysec", "always"]) {
+      const { acknowledged, losses } = await killRepeatedly(bench, setting, kills);
+      const lost = losses.reduce((sum, loss) => sum + loss, 0);
+      figures.push(
+        count(`${setting}: kills`, kills, "higher"),
+        failureCount(`${setting}: kills with a loss`, losses.length, kills),
+        count(`${setting}: acknowledged`, acknowledged, "higher"),
+        count(`${setting}: lost`, lost),
+        count(`${setting}: largest loss`, Math.max(0, ...losses)),
+      );
+      if (setting === "always" && lost > 0) {
+        violations.push("`appendfsync always` lost an acknowledged revocation");
+      }
+    }
+    const method = `Throughput is measured on the store layer, without gRPC, in ${ROUNDS} alternating rounds of ${calls.toLocaleString("en-US")} calls per operation, ${CONCURRENCY} at a time. It depends on how fast the disk flushes.`;
+    return { figures, violations, notes: [method, KILL_METHOD] };
+  },
+};
 
-await main();
+async function measureThroughput(appendfsync: string, calls: number) {
+  await using deployment = new Deployment();
+  const redis = await deployment.startRedis({ config: { appendonly: "yes", appendfsync } });
+  const store = deployment.use(createStore(redis, "cc:"));
+  await store.start();
+  const sessions = Array.from({ length: calls }, (_, index) => makeSession(index));
+  async function throughputOf(call: (session: (typeof sessions)[number]) => Promise<unknown>) {
+    return await measure({}, async () => {
+      await inLanes({ count: calls, width: CONCURRENCY }, (n) =>
+        call(sessions[n] ?? makeSession(n)),
+      );
+      return { count: calls };
+    });
+  }
+  return {
+    create: await throughputOf((session) => store.sessions.create(creationOf(session))),
+    validate: await throughputOf((session) => store.sessions.validate(validationOf(session))),
+    revoke: await throughputOf((session) => store.sessions.revoke(revocationOf(session))),
+  };
+}

@@ -11,11 +11,11 @@ import { eventually } from "../../../test/kit/time/eventually.js";
 
 const MAX_STALENESS_MS = 3_000;
 
-/** A store as an authority has it: its hub follows the log. */
-export class FollowingStore {
+/** A store with a hub that reads the revocation log, as in an authority instance. */
+export class ObservedStore {
   readonly store: Store;
-  /** The sessions of whose end it was told, by an answer to itself or by the log. */
-  readonly known = new Set<string>();
+  /** The sessions that this store has seen end, in a write result or in the log. */
+  readonly endedSessionIds = new Set<string>();
   readonly #hub: RevocationHub;
 
   private constructor(store: Store) {
@@ -28,12 +28,8 @@ export class FollowingStore {
     });
   }
 
-  /** Resolves once it serves every partition. */
-  static async start(
-    url: string,
-    namespace: string,
-    journalPath?: string,
-  ): Promise<FollowingStore> {
+  /** Resolves once the store is ready. */
+  static async start(url: string, namespace: string, journalPath?: string): Promise<ObservedStore> {
     const store = createRedisStore({
       url,
       namespace,
@@ -42,18 +38,18 @@ export class FollowingStore {
       maxStalenessMs: MAX_STALENESS_MS,
       logRetention: 10_000,
       commandTimeoutMs: 5_000,
-      // These Redis keep nothing on disk: one that was killed comes back empty, as a replica.
+      // Redis has no persistence here: a killed primary restarts empty, as a replica.
       dangerousRedis: true,
     });
     await store.start();
-    const following = new FollowingStore(store);
-    following.#hub.start();
-    await following.serves();
-    return following;
+    const instance = new ObservedStore(store);
+    instance.#hub.start();
+    await instance.untilReady();
+    return instance;
   }
 
-  /** Resolves once it serves every partition, by what it is told from now on. */
-  async serves(): Promise<void> {
+  /** Resolves once a fresh read of the log shows that every partition is open. */
+  async untilReady(): Promise<void> {
     await eventually(async () => {
       const heads = await this.#hub.freshHeads(MAX_STALENESS_MS);
       if (heads.size < PARTITION_COUNT) return false;
@@ -69,14 +65,14 @@ export class FollowingStore {
 
   #observe(log: RevocationLog): RevocationLog {
     return {
-      pull: async (...place) => {
-        const pulled = await log.pull(...place);
-        for (const { target } of pulled.events) {
-          if (target.kind === "session") this.known.add(target.sessionId);
+      pull: async (...args) => {
+        const page = await log.pull(...args);
+        for (const { target } of page.events) {
+          if (target.kind === "session") this.endedSessionIds.add(target.sessionId);
         }
-        return pulled;
+        return page;
       },
-      pullHistory: (...place) => log.pullHistory(...place),
+      pullHistory: (...args) => log.pullHistory(...args),
       onNotification: (listener) => log.onNotification(listener),
     };
   }
