@@ -39,7 +39,7 @@ export const scenario: Scenario = {
     const redis = await startRedis(bench);
     const { address } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
     const args = [address, redis.url, String(sessions)];
-    const service = await startRemote<LookUps>(bench, "look-ups", { args });
+    const service = await startRemote<LookUps>(bench, "lookups", { args });
     function side(way: Way, others = {}) {
       const processes = { service: service.child.pid, ...others };
       return () => measure(processes, () => service.call("run", way, ms));
@@ -55,7 +55,7 @@ export const scenario: Scenario = {
     });
     // Both builds get a process that runs only `peek`, so that V8 optimizes them alike.
     async function peekOf(options: BuildOptions) {
-      const remote = await startRemote<LookUps>(bench, "look-ups", { args, ...options });
+      const remote = await startRemote<LookUps>(bench, "lookups", { args, ...options });
       return () => measure({ service: remote.child.pid }, () => remote.call("run", "peek", ms));
     }
     const builds = await interleave(bench, 15, {
