@@ -1,15 +1,16 @@
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
-
 import { Redis } from "ioredis";
 
-import type { AuthorityProcess } from "../../test/kit/deployment/authority-process.js";
+import { type AuthorityProcess, Deployment } from "../../test/kit/deployment/deployment.js";
 import { freePort } from "../../test/kit/process/free-port.js";
-import { startRedis as startRedisServer } from "../../test/kit/redis/start-redis.js";
 import { type BuildOptions, startBuilt } from "./builds.js";
 import type { Bench } from "./scenario.js";
 
-/** A Redis of one scenario, which keeps nothing on disk. */
+/** Returns a deployment whose clean-up steps run with those of the scenario. */
+export function deploymentOf({ defer }: Bench): Deployment {
+  return Object.assign(new Deployment(), { defer });
+}
+
+/** The Redis of one scenario. By default, it persists nothing. */
 export interface BenchRedis {
   readonly url: string;
   readonly port: number;
@@ -22,16 +23,13 @@ export async function startRedis(
   bench: Bench,
   config: Readonly<Record<string, string>> = {},
 ): Promise<BenchRedis> {
-  const server = await startRedisServer({ config });
-  const admin = new Redis(server.url);
-  bench.defer(async () => {
-    admin.disconnect();
-    await server.close();
-  });
-  return { url: server.url, port: server.port, pid: server.pid, admin };
+  const { url, port, pid } = await deploymentOf(bench).startRedis({ config });
+  // The kit's own connection would wait forever if Redis crashed.
+  const admin = new Redis(url);
+  bench.defer(admin.disconnect.bind(admin));
+  return { url, port, pid, admin };
 }
 
-/** The settings of an authority instance. */
 export interface AuthorityOptions extends BuildOptions {
   /** The name of its CPU profile. @default its port */
   readonly name?: string;
@@ -39,7 +37,7 @@ export interface AuthorityOptions extends BuildOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** The content of the configuration file, except for `limits`. */
   readonly config?: object;
-  /** Overrides `PATIENT`. A value of `undefined` selects the product's default. */
+  /** Overrides `RELAXED_LIMITS`. A value of `undefined` selects the product's default. */
   readonly limits?: Readonly<Record<string, string | number | undefined>>;
   readonly nodeArgs?: readonly string[];
 }
@@ -47,7 +45,7 @@ export interface AuthorityOptions extends BuildOptions {
 /**
  * Both overload checks stay enabled, so their cost is measured, but a brief stall cannot trip them.
  */
-const PATIENT = { store_wait_max: "10s", event_loop_delay_max: "1m" };
+const RELAXED_LIMITS = { store_wait_max: "10s", event_loop_delay_max: "1m" };
 
 /** Starts a compiled authority instance, which is stopped when the scenario ends. */
 export async function startAuthority(
@@ -56,39 +54,29 @@ export async function startAuthority(
   options: AuthorityOptions = {},
 ): Promise<AuthorityProcess> {
   const port = options.port ?? (await freePort());
-  const address = `127.0.0.1:${port}`;
-  const configPath = join(bench.folder, `authority-${port}.yaml`);
-  writeFileSync(
-    configPath,
-    JSON.stringify({ ...options.config, limits: { ...PATIENT, ...options.limits } }),
-  );
-  const { profileFolder } = bench;
-  const profiling =
-    profileFolder === undefined
-      ? []
-      : [
-          "--cpu-prof",
-          `--cpu-prof-dir=${profileFolder}`,
-          `--cpu-prof-name=${options.name ?? port}.cpuprofile`,
-        ];
   // Settings from the user's environment would change the measurement.
   const inherited = Object.keys(process.env).filter((name) => /^(COATCHECK|OTEL)_/.test(name));
-  const child = startBuilt(bench, "server/src/main.ts", {
-    build: options.build,
-    nodeArgs: [...profiling, ...(options.nodeArgs ?? [])],
-    env: {
-      ...Object.fromEntries(inherited.map((name) => [name, undefined])),
-      NODE_ENV: "production",
-      COATCHECK_LISTEN: address,
-      COATCHECK_REDIS_URL: redis.url,
-      COATCHECK_DANGEROUS_REDIS: "1",
-      COATCHECK_LOG_LEVEL: "warn",
-      COATCHECK_CONFIG: configPath,
-      ...options.env,
-    },
+  const cleanEnv = Object.fromEntries(inherited.map((name) => [name, undefined]));
+  const instance = await deploymentOf(bench).startAuthorityProcess({
+    port,
+    redisUrl: redis.url,
+    // Scenarios read keys under the default prefix, and its length affects Redis memory.
+    namespace: "cc:",
+    configuration: { ...options.config, limits: { ...RELAXED_LIMITS, ...options.limits } },
+    spawn: ({ env }) =>
+      startBuilt(bench, "server/src/main.ts", {
+        build: options.build,
+        nodeArgs: [...profileFlags(bench, options.name ?? port), ...(options.nodeArgs ?? [])],
+        env: { ...cleanEnv, NODE_ENV: "production", ...env, ...options.env },
+      }),
   });
   // Node writes a profile only at an orderly exit.
-  if (profileFolder !== undefined) bench.defer(async () => await child.kill("SIGTERM"));
-  await child.waitForLine(/listens on/);
-  return { child, port, address };
+  if (bench.profileFolder !== undefined) bench.defer(() => instance.child.kill("SIGTERM"));
+  return instance;
+}
+
+/** Returns the Node flags that record a CPU profile, or none without `--profile`. */
+export function profileFlags({ profileFolder }: Bench, name: string | number): string[] {
+  if (profileFolder === undefined) return [];
+  return ["--cpu-prof", `--cpu-prof-dir=${profileFolder}`, `--cpu-prof-name=${name}.cpuprofile`];
 }

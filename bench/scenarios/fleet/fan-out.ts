@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { AuthorityProcess } from "../../../test/kit/deployment/authority-process.js";
+import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { LONGEST_BOUND } from "../../load/sdk.js";
-import { openApi, startBare } from "../../load/start-bare.js";
+import { startBare } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
@@ -67,7 +67,7 @@ export const scenario: Scenario = {
     const options = { env: LONGEST_BOUND, limits: { connections_max: 20_000 } };
     const ofStreams = await startAuthority(bench, await startRedis(bench), options);
     const ofSdks = await startAuthority(bench, await startRedis(bench), options);
-    const bare = await openSide(bench, await startBare(bench, ofStreams.address), "stream");
+    const bare = await openSide(bench, await startBare(bench, ofStreams), "stream");
     const streams = await openSide(bench, ofStreams, "stream");
     const sdks = await openSide(bench, ofSdks, "sdk");
     const sizes = bench.quick ? QUICK_SIZES : SIZES;
@@ -120,12 +120,12 @@ async function openSide(
   bench: Bench,
   {
     address,
+    api,
     child,
     session: recorded,
   }: Omit<AuthorityProcess, "port"> & { readonly session?: Seeded },
   kind: "stream" | "sdk",
 ): Promise<(size: Size, isWarmUp: boolean) => Promise<Round>> {
-  const api = openApi(bench, address);
   const remote = await startRemote<Watchers>(bench, "watchers", { args: [address, kind] });
   return async ({ watchers, revocations }, isWarmUp) => {
     const length = isWarmUp ? Math.min(3 * revocations, 10_000 / watchers) : revocations;

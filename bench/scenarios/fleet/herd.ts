@@ -4,7 +4,6 @@ import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { LONGEST_BOUND } from "../../load/sdk.js";
-import { openApi } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, measure } from "../../runner/rounds.js";
@@ -46,7 +45,7 @@ export const scenario: Scenario = {
       sdks.child.pause();
       await replica.child.kill();
       replica = await startAuthority(bench, redis, { env: LONGEST_BOUND, port });
-      await revoke(openApi(bench, address), session);
+      await revoke(replica.api, session);
       const processes = { server: replica.child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
       rounds.push(
         await measure(processes, async () => {

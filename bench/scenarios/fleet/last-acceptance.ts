@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 
+import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { asItIs, connect, PATHS } from "../../load/bare-service.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { LONGEST_BOUND } from "../../load/sdk.js";
-import { openApi, startBare } from "../../load/start-bare.js";
+import { startBare } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
 import { paced } from "../../runner/concurrency.js";
 import { formatNumber } from "../../runner/report/format.js";
@@ -36,9 +37,9 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const redis = await startRedis(bench);
-    const { address, child } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
-    const roundTrips = await openEcho(bench, address);
-    const api = openApi(bench, address);
+    const authority = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+    const { address, api, child } = authority;
+    const roundTrips = await openEcho(bench, authority);
     const service = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
     await service.call("growTo", 1);
     async function revokeAt(perSecond: number, count: number) {
@@ -121,7 +122,7 @@ export const scenario: Scenario = {
  */
 async function openEcho(
   bench: Bench,
-  authority: string,
+  authority: AuthorityProcess,
 ): Promise<(perSecond: number, count: number) => Promise<number[]>> {
   const { address, message } = await startBare(bench, authority);
   const client = connect(address);

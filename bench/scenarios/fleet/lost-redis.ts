@@ -4,13 +4,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { SessionClient } from "@coatcheck/client";
 
-import { startTcpBalancer } from "../../../test/kit/network/tcp-balancer.js";
-import { startTcpProxy, type TcpProxy } from "../../../test/kit/network/tcp-proxy.js";
+import type { TcpProxy } from "../../../test/kit/network/tcp-proxy.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { accepts, openSdk } from "../../load/sdk.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { newSubjects, type Seeded, seedSessions } from "../../runner/seed.js";
-import { type BenchRedis, startAuthority, startRedis } from "../../runner/servers.js";
+import { type BenchRedis, deploymentOf, startAuthority, startRedis } from "../../runner/servers.js";
 import { cost } from "../../runner/statistics.js";
 
 const SDKS = 4;
@@ -58,9 +57,9 @@ export const scenario: Scenario = {
     ];
     const sessions = await seedSessions(healthy.fromSdks.address, 64);
     const site = { failing, healthy, sessions, durationMs: bench.quick ? 2_500 : 12_000 };
-    const ports = [failing.fromSdks.port, healthy.fromSdks.port] as const;
-    const balancer = await startTcpBalancer(() => ports[randomInt(2) === 0 ? 0 : 1]);
-    bench.defer(() => balancer.close());
+    const balancer = await deploymentOf(bench).startProxy({
+      port: () => (randomInt(2) === 0 ? failing : healthy).fromSdks.port,
+    });
     const both = `ipv4:${failing.fromSdks.address},${healthy.fromSdks.address}`;
     const figures: Figure[] = [];
     for (const { name, isBalanced, fault } of CASES) {
@@ -97,13 +96,11 @@ export const scenario: Scenario = {
 };
 
 async function startInstance(bench: Bench, redis: BenchRedis): Promise<Instance> {
-  const toRedis = await startTcpProxy({ targetPort: redis.port });
-  bench.defer(() => toRedis.close());
-  const url = `redis://${toRedis.address}`;
+  const deployment = deploymentOf(bench);
+  const toRedis = await deployment.startProxy(redis);
+  const url = toRedis.redisUrl;
   const { port } = await startAuthority(bench, { url }, { limits: { store_wait_max: undefined } });
-  const fromSdks = await startTcpProxy({ targetPort: port });
-  bench.defer(() => fromSdks.close());
-  return { toRedis, fromSdks };
+  return { toRedis, fromSdks: await deployment.startProxy({ port }) };
 }
 
 /** Injects a fault under load, and returns the times of the failures, in ms since it began. */

@@ -21,7 +21,7 @@ import {
 } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { seedSessions, TENANT } from "../../runner/seed.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
+import { profileFlags, startAuthority, startRedis } from "../../runner/servers.js";
 import { cost, ratio } from "../../runner/statistics.js";
 
 interface Side {
@@ -165,13 +165,9 @@ async function openEdge(bench: Bench, users: number) {
   const rules = { user: {}, payment: { audience: "shop" } };
   const assertions = { issuer: "https://shop.example", key_files: ["key.pem"] };
   writeFileSync(file, JSON.stringify({ tenant: TENANT, rules, assertions }));
-  const { profileFolder } = bench;
   const edge = startBuilt(bench, "server/src/cli/coatcheck.ts", {
     args: ["edge", file, `--target=${replica.address}`, "--http=0", "--grpc=0"],
-    nodeArgs:
-      profileFolder === undefined
-        ? []
-        : ["--cpu-prof", `--cpu-prof-dir=${profileFolder}`, "--cpu-prof-name=edge.cpuprofile"],
+    nodeArgs: profileFlags(bench, "edge"),
   });
   bench.defer(() => edge.kill("SIGTERM"));
   const [, http = "", grpc] = await edge.waitForLine(/listens: http \S+:(\d+), grpc \S+:(\d+)/);

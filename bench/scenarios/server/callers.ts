@@ -1,9 +1,9 @@
 import { callersSection, newServiceKey } from "../../../test/kit/deployment/callers.js";
-import { TestCa } from "../../../test/kit/tls/certificates.js";
 import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/instance.js";
 import { rates, serverTimes } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
+import { deploymentOf } from "../../runner/servers.js";
 import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
@@ -23,8 +23,7 @@ export const scenario: Scenario = {
         key: each,
       })),
     );
-    const ca = new TestCa();
-    bench.defer(ca.remove.bind(ca));
+    const ca = deploymentOf(bench).certificateAuthority();
     const { certPath, keyPath } = ca.issue({ names: "DNS:localhost" });
     const env = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
     const keyed = await startStage(bench, { name: "keys", redis, config });

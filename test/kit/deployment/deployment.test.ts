@@ -1,9 +1,10 @@
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 
 import { ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { failure } from "../clients/session-api.js";
+import { type ChildOptions, startChild } from "../process/child.js";
 import { callersSection, newServiceKey } from "./callers.js";
 import { Deployment } from "./deployment.js";
 import { deployment } from "./vitest.js";
@@ -38,6 +39,22 @@ describe("a deployment", () => {
       code: "UNAVAILABLE",
     });
     expect(deployment.namespace).not.toBe(namespace);
+  });
+
+  it("passes a custom launcher only the given configuration, and kills its process", async () => {
+    let received: ChildOptions["env"];
+    const { child } = await deployment.startAuthorityProcess({
+      configuration: { limits: {} },
+      spawn: ({ env }) => {
+        received = env;
+        return startChild("server/src/main.ts", { env });
+      },
+    });
+    expect(readFileSync(received?.["COATCHECK_CONFIG"] ?? "", "utf8")).toBe('{"limits":{}}');
+
+    await deployment.stop();
+
+    expect(child.hasEnded).toBe(true);
   });
 
   it("reloads the configuration of an instance", async () => {

@@ -132,6 +132,33 @@ describe("TcpProxy", () => {
     expect(atServer).toBe("a");
   });
 
+  it("drops the server's bytes and its close in a blackhole", async () => {
+    proxy.blackhole();
+
+    serverSockets[0]?.end("!");
+
+    await eventually(() => proxy.faultCount === 2);
+    await sleep(QUIET_MS);
+    expect([client.received, client.isClosed]).toEqual(["echo:a", false]);
+  });
+
+  it.each(["cut", "delay", "fragment", "resetAfterBytes"] as const)(
+    "counts the fault %s, and stops injecting it after healing",
+    async (fault) => {
+      expect(proxy.faultCount).toBe(0);
+      proxy[fault](1);
+      client.socket.write("b");
+      await eventually(() => client.isClosed || client.received === "echo:aecho:b");
+      const { faultCount } = proxy;
+      expect(faultCount).toBeGreaterThan(0);
+
+      proxy.heal();
+      await connectSecond();
+
+      expect(proxy.faultCount).toBe(faultCount);
+    },
+  );
+
   it("can heal and leave the blackholed connections dead", async () => {
     proxy.blackhole();
     client.socket.write("b");

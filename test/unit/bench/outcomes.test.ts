@@ -1,5 +1,5 @@
 import { connect } from "#server/cli/common/connection.js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import {
   checkNoRepeats,
@@ -10,8 +10,7 @@ import {
 import { closedLoop } from "../../../bench/load/closed-loop.js";
 import { validateRequests } from "../../../bench/load/requests.js";
 import { seedSessions } from "../../../bench/runner/seed.js";
-import { createAuthority } from "../../kit/deployment/authority.js";
-import { ROOT } from "../../kit/process/child.js";
+import { deployment } from "../../kit/deployment/vitest.js";
 
 function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
   return () => {
@@ -69,15 +68,8 @@ describe("the outcome check of a load test", () => {
   });
 
   it("distinguishes valid tokens, malformed tokens and failed calls on a real authority", async () => {
-    const authority = await createAuthority({
-      listen: { host: "127.0.0.1", port: 0 },
-      configurationPath: `${ROOT}test/kit/deployment/patient.yaml`,
-    });
-    const connection = connect({ target: authority.address });
-    onTestFinished(async () => {
-      connection.close();
-      await authority.drain();
-    });
+    const authority = await deployment.startAuthority();
+    const connection = deployment.use(connect({ target: authority.address }));
     async function run(requests: ReturnType<typeof validateRequests>): Promise<void> {
       const before = await readCounts([connection]);
       const { count } = await closedLoop([authority.address], { requests, seconds: 0 });
