@@ -184,28 +184,38 @@ function moduleOf(file: DescFile): string {
   return file.name.replaceAll("/", "_");
 }
 
-type Commented = DescMessage | DescService | DescMethod | DescField | DescOneof;
+type Commented = Declared | DescMethod | DescField | DescOneof;
 
-function commentOf(described: Commented, indent = ""): string {
-  const { file } = "file" in described ? described : described.parent;
-  const path = sourcePathOf(described).join();
+/** Returns a declaration's comment, or that of its method, field or enum value at index `member`. */
+export function leadingComment(descriptor: Commented, member?: number): string {
+  const { file } = "file" in descriptor ? descriptor : descriptor.parent;
+  const path = [...sourcePathOf(descriptor), ...(member === undefined ? [] : [2, member])].join();
   const location = file.proto.sourceCodeInfo?.location.find((one) => one.path.join() === path);
-  const text = location?.leadingComments.trimEnd().replaceAll("*/", "* /") ?? "";
+  return location?.leadingComments ?? "";
+}
+
+function commentOf(descriptor: Commented, indent = ""): string {
+  const text = leadingComment(descriptor).trimEnd().replaceAll("*/", "* /");
   if (text === "") return "";
   if (!text.includes("\n")) return `${indent}/**${text} */\n`;
   return `${indent}/**\n${text.replaceAll(/^/gm, `${indent} *`)}\n${indent} */\n`;
 }
 
 /** Returns a declaration's path in SourceCodeInfo: descriptor.proto field numbers and indexes. */
-function sourcePathOf(described: Commented): number[] {
-  if (described.kind === "service")
-    return [6, described.file.proto.service.indexOf(described.proto)];
-  if (described.kind === "message") {
-    const { parent, file, proto } = described;
+function sourcePathOf(descriptor: Commented): number[] {
+  if (descriptor.kind === "service")
+    return [6, descriptor.file.proto.service.indexOf(descriptor.proto)];
+  if (descriptor.kind === "message") {
+    const { parent, file, proto } = descriptor;
     if (parent === undefined) return [4, file.proto.messageType.indexOf(proto)];
     return [...sourcePathOf(parent), 3, parent.proto.nestedType.indexOf(proto)];
   }
-  const { kind, parent, proto } = described;
+  if (descriptor.kind === "enum") {
+    const { parent, file, proto } = descriptor;
+    if (parent === undefined) return [5, file.proto.enumType.indexOf(proto)];
+    return [...sourcePathOf(parent), 4, parent.proto.enumType.indexOf(proto)];
+  }
+  const { kind, parent, proto } = descriptor;
   if (kind === "rpc") return [...sourcePathOf(parent), 2, parent.proto.method.indexOf(proto)];
   if (kind === "field") return [...sourcePathOf(parent), 2, parent.proto.field.indexOf(proto)];
   return [...sourcePathOf(parent), 8, parent.proto.oneofDecl.indexOf(proto)];

@@ -13,6 +13,7 @@ import {
 import { nestedTypes } from "@bufbuild/protobuf/reflect";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 
+import { leadingComment } from "./contract-types.js";
 import { DESCRIPTORS } from "./contract.js";
 import { code, prose, table } from "./markdown.js";
 import { ROOT } from "./run-tool.js";
@@ -87,24 +88,6 @@ function linkTo(type: Declared): string {
   return `[${nameOf(type)}](#${nameOf(type).toLowerCase().replaceAll(".", "")})`;
 }
 
-/** Returns a type's comment, or that of its method, field or enum value at index `member`. */
 function commentOf(type: Declared, member?: number): string {
-  const path = [...pathOf(type), ...(member === undefined ? [] : [2, member])].join();
-  const location = type.file.proto.sourceCodeInfo?.location.find((one) => one.path.join() === path);
-  return prose((location?.leadingComments ?? "").replaceAll(/^ /gm, "").trim());
-}
-
-/** Returns a type's path in SourceCodeInfo: descriptor.proto field numbers and list indexes. */
-function pathOf(type: Declared): number[] {
-  const { proto: file } = type.file;
-  if (type.kind === "service") return [6, file.service.indexOf(type.proto)];
-  const { parent } = type;
-  if (type.kind === "enum") {
-    return parent === undefined
-      ? [5, file.enumType.indexOf(type.proto)]
-      : [...pathOf(parent), 4, parent.proto.enumType.indexOf(type.proto)];
-  }
-  return parent === undefined
-    ? [4, file.messageType.indexOf(type.proto)]
-    : [...pathOf(parent), 3, parent.proto.nestedType.indexOf(type.proto)];
+  return prose(leadingComment(type, member).replaceAll(/^ /gm, "").trim());
 }

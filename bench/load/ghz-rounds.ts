@@ -6,6 +6,7 @@ import { endedChildrenUs, type Processes } from "../runner/cpu.js";
 import { interleave, measure, type Throughput, throughputFigures } from "../runner/rounds.js";
 import type { Bench, Figure } from "../runner/scenario.js";
 import type { BenchRedis } from "../runner/servers.js";
+import { cost } from "../runner/statistics.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "./instance.js";
 
 /** One round under ghz. */
@@ -59,14 +60,13 @@ export async function ghzRound(
 export function ghzFigures(sides: Readonly<Record<string, readonly GhzRound[]>>): Figure[] {
   return Object.entries(sides).flatMap(([side, rounds]) => [
     ...throughputFigures({ [side]: rounds }),
-    ...(["p50", "p99"] as const).map((p): Figure => {
-      return {
-        name: `${side}: ${p}`,
-        unit: "ms",
-        better: "lower",
-        samples: rounds.map((round) => round[p]),
-      };
-    }),
+    ...(["p50", "p99"] as const).map((p) =>
+      cost(
+        `${side}: ${p}`,
+        "ms",
+        rounds.map((round) => round[p]),
+      ),
+    ),
   ]);
 }
 

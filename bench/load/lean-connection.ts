@@ -1,5 +1,7 @@
 import { connect, type Socket } from "node:net";
 
+import { PREFACE } from "../../test/kit/clients/http2-frames.js";
+
 /*
  * The least of HTTP/2 (RFC 9113) that makes unary calls to one method. ghz, grpc-js and node:http2
  * spend about as much on a call as the server does, so on the same machine none of them can find
@@ -7,7 +9,6 @@ import { connect, type Socket } from "node:net";
  * as answered if a message came, and the authority's counters say whether it was the right one.
  */
 
-const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, windowUpdate: 8 };
 const FLAG = { endStream: 1, ack: 1, endHeaders: 4 };
 const HEAD_BYTES = 9;

@@ -8,6 +8,7 @@ import {
   ValidateSessionRequest,
 } from "@coatcheck/proto";
 
+import { grpcMessage } from "../../test/kit/clients/http2-frames.js";
 import { BATCH_ITEMS, inBatches } from "../ghz/workloads.js";
 import { type Seeded, TENANT } from "../runner/seed.js";
 
@@ -29,7 +30,7 @@ export function validationOf({ token }: Seeded): ValidateSessionRequest {
 /** Validations of the sessions, drawn at random. */
 export function validateRequests(sessions: readonly Seeded[]): Requests {
   const bodies = sessions.map((each) =>
-    framed(validateSession.requestSerialize(validationOf(each))),
+    grpcMessage(validateSession.requestSerialize(validationOf(each))),
   );
   return { path: validateSession.path, items: 1, next: atRandom(bodies) };
 }
@@ -37,7 +38,9 @@ export function validateRequests(sessions: readonly Seeded[]): Requests {
 /** Batches of the sessions, drawn at random. */
 export function batchRequests(sessions: readonly Seeded[]): Requests {
   const bodies = inBatches(sessions.map(validationOf)).map((items) =>
-    framed(batchValidateSessions.requestSerialize(BatchValidateSessionsRequest.create({ items }))),
+    grpcMessage(
+      batchValidateSessions.requestSerialize(BatchValidateSessionsRequest.create({ items })),
+    ),
   );
   return { path: batchValidateSessions.path, items: BATCH_ITEMS, next: atRandom(bodies) };
 }
@@ -53,7 +56,7 @@ export function revokeRequests(sessions: readonly Seeded[]): Requests {
       target: { $case: "token", value: session.token },
       reason: RevocationReason.USER_LOGOUT,
     });
-    return framed(revokeSession.requestSerialize(request));
+    return grpcMessage(revokeSession.requestSerialize(request));
   }
   return { path: revokeSession.path, items: 1, next };
 }
@@ -61,18 +64,10 @@ export function revokeRequests(sessions: readonly Seeded[]): Requests {
 /** The Sync request of a client that has just started. */
 export function syncRequests(): Requests {
   const { path, requestSerialize } = RevocationServiceService.syncRevocations;
-  const body = framed(requestSerialize(SyncRevocationsRequest.create()));
+  const body = grpcMessage(requestSerialize(SyncRevocationsRequest.create()));
   return { path, items: 1, next: () => body };
 }
 
 function atRandom(bodies: readonly Buffer[]): () => Buffer {
   return () => bodies[Math.floor(Math.random() * bodies.length)] ?? Buffer.alloc(0);
-}
-
-/** Puts gRPC's prefix before a message: not compressed, and its length. */
-function framed(message: Buffer): Buffer {
-  const body = Buffer.allocUnsafe(5 + message.length);
-  body.writeUIntBE(message.length, 0, 5);
-  message.copy(body, 5);
-  return body;
 }

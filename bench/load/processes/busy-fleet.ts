@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 
 import { createTestClient } from "../../../test/kit/clients/sdk.js";
+import { pick } from "../../../test/kit/random/seeded-random.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { type Seeded, TENANT } from "../../runner/seed.js";
 import { accepts } from "../sdk.js";
@@ -27,10 +28,6 @@ const sdks = Array.from({ length: Number(size) }, () =>
 );
 await Promise.all(sdks.map((sdk) => sdk.ready()));
 
-function pick<Item>(items: readonly Item[]): Item {
-  return items[Math.floor(Math.random() * items.length)] ?? assert.fail();
-}
-
 const calls = {
   /** Returns, for each interval, the share of the validations due in it that were served. */
   async offer({ sessions, perSecond, durationMs, deadlineMs, intervalMs }: Load) {
@@ -42,8 +39,8 @@ const calls = {
       wrong += 1;
     }
     async function validate(dueMs: number): Promise<void> {
-      const session = pick(sessions);
-      const result = await pick(sdks).validate(session.token);
+      const session = pick(Math.random, sessions);
+      const result = await pick(Math.random, sdks).validate(session.token);
       if (result.kind === "unavailable") return;
       const interval = Math.floor(dueMs / intervalMs);
       if (!accepts(result, session)) countWrong();

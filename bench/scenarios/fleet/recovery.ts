@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
+import { DEFAULT_LIMITS } from "../../load/priority-calls.js";
 import type { BusyFleet } from "../../load/processes/busy-fleet.js";
 import { startRemote } from "../../load/remote.js";
 import { pinToCores } from "../../runner/cores.js";
@@ -81,7 +82,7 @@ export const scenario: Scenario = {
 
 async function runRound(bench: Bench, plan: typeof FULL) {
   const redis = await startRedis(bench);
-  const limits = bench.quick ? {} : { store_wait_max: undefined, event_loop_delay_max: undefined };
+  const limits = bench.quick ? {} : DEFAULT_LIMITS;
   const { address, child } = await startAuthority(bench, redis, { limits });
   const sessions = await seedSessions(address, plan.sessions);
   const args = [address, String(plan.sdks)];

@@ -7,7 +7,8 @@ import { lengthFlags } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/instance.js";
 import { startCpuCount } from "../../runner/cpu.js";
 import { formatNumber } from "../../runner/report/format.js";
-import type { Figure, Scenario } from "../../runner/scenario.js";
+import type { Scenario } from "../../runner/scenario.js";
+import { cost } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
   title: "Mixed and rising load",
@@ -52,7 +53,7 @@ export const scenario: Scenario = {
       const reports = await runLoad(stage, load, { flags });
       const seconds = Math.max(...reports.map((report) => report.seconds));
       const busy = Object.entries(cpuSince()).map(([name, us]) =>
-        single(`${load}: ${name} busy`, "% of a core", us / seconds / 1e4),
+        cost(`${load}: ${name} busy`, "% of a core", [us / seconds / 1e4]),
       );
       return { reports, busy };
     }
@@ -75,7 +76,7 @@ export const scenario: Scenario = {
         ...watch.busy,
         ...mixed.busy,
         ...unary.flatMap(({ name, calls }) =>
-          [50, 99].map((p) => single(`mixed: ${name} p${p}`, "ms", latencyOf(calls, p))),
+          [50, 99].map((p) => cost(`mixed: ${name} p${p}`, "ms", [latencyOf(calls, p)])),
         ),
       ],
       plots: [
@@ -99,7 +100,3 @@ export const scenario: Scenario = {
     };
   },
 };
-
-function single(name: string, unit: string, value: number): Figure {
-  return { name, unit, better: "lower", samples: [value] };
-}

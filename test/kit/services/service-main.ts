@@ -2,6 +2,7 @@ import { machineNowMs, systemClock } from "#server/base/clock.js";
 import { createSessionClient, type SessionClient } from "@coatcheck/client";
 
 import { endWithParent } from "../process/end-with-parent.js";
+import { eventually } from "../time/eventually.js";
 import type {
   AnswerMessage,
   CallMessage,
@@ -16,7 +17,7 @@ import type {
  */
 
 const CONCURRENCY = 32;
-const POLL_MS = 1;
+const POLLING = { intervalMs: 1, timeoutMs: Infinity };
 
 type Handlers = {
   readonly [Name in CallName]: (
@@ -51,14 +52,14 @@ const handlers: Handlers = {
   validate: ({ token }) => seen(client, token),
   reportDrop: async ({ token }) => {
     // A peek never asks the authority: it answers what the cache would accept right now.
-    await until(() => client.peek(token)?.kind !== "valid");
+    await eventually(() => client.peek(token)?.kind !== "valid", POLLING);
     return { atMs: machineNowMs() };
   },
   awaitState: async ({ state, streaming }) => {
-    await until(() => {
+    await eventually(() => {
       const status = client.status();
       return status.state === state && (streaming ?? status.isStreaming) === status.isStreaming;
-    });
+    }, POLLING);
     return { atMs: machineNowMs() };
   },
 };
@@ -80,19 +81,6 @@ async function seen(sdk: SessionClient, token: string): Promise<ValidationSummar
     source: validation.kind === "valid" ? validation.source : "",
     outcome: validation.kind === "invalid" ? validation.outcome : "",
   };
-}
-
-function until(condition: () => boolean): Promise<void> {
-  return new Promise((resolve) => {
-    function look(): void {
-      if (condition()) {
-        resolve();
-      } else {
-        systemClock.setTimer(POLL_MS, look);
-      }
-    }
-    look();
-  });
 }
 
 async function answer<Name extends CallName>(message: CallMessage<Name>): Promise<AnswerMessage> {
