@@ -1,9 +1,6 @@
 import { endWithParent } from "../test/kit/process/end-with-parent.js";
 
-/*
- * The authority of `npm start`, as a process of the demo: it ends when the demo does, even if
- * the demo was killed and could not end it.
- */
+// Runs the authority as `npm start` does, but exits with the demo, even if the demo is killed.
 
 endWithParent();
 await import("#server/main.js");

@@ -18,10 +18,10 @@ import { createNarrator, type Narrator } from "./narrator.js";
  * a check fails, the demo prints it and exits with code 1.
  */
 
-const CROWD = 300;
-const CROWD_AT_ONCE = 20;
+const EXTRA_USERS = 300;
+const LOGIN_CONCURRENCY = 20;
 const HIT_ROUNDS = 50;
-const START_MS = 15_000;
+const START_TIMEOUT_MS = 15_000;
 /** The demo's key prefix, which keeps it apart from other sessions in a shared Redis. */
 const NAMESPACE = "coatcheck-demo:";
 const SIGNALS = [
@@ -69,12 +69,12 @@ async function main(): Promise<void> {
   await cutTheStream(demo);
   await cutSyncToo(demo, laptop);
   await demo.issuer.close();
-  narrator.chapter(`All checks passed in ${seconds(machineNowMs() - startedMs)}.`);
+  narrator.heading(`All checks passed in ${seconds(machineNowMs() - startedMs)}.`);
 }
 
 async function startDemo(narrator: Narrator, children: ForkedProcess[]): Promise<Demo> {
   const { redisUrl } = readEnvironment();
-  narrator.chapter("Start a session authority and two services as separate processes");
+  narrator.heading("Start a session authority and two services as separate processes");
   const port = await freePort();
   const target = `127.0.0.1:${String(port)}`;
   // The authority takes its store from the environment, as `npm start` does.
@@ -110,14 +110,14 @@ async function startDemo(narrator: Narrator, children: ForkedProcess[]): Promise
 }
 
 async function untilReady(issuer: SessionClient, authority: ForkedProcess): Promise<void> {
-  const signal = AbortSignal.timeout(START_MS);
+  const signal = AbortSignal.timeout(START_TIMEOUT_MS);
   try {
     await Promise.race([issuer.ready({ signal }), authority.ended]);
   } catch (error) {
     if (!signal.aborted) throw error;
     const { redisUrl } = readEnvironment();
     throw new Error(
-      `the authority was not ready within ${seconds(START_MS)}` +
+      `the authority was not ready within ${seconds(START_TIMEOUT_MS)}` +
         (redisUrl === undefined
           ? ""
           : "; check that the Redis at COATCHECK_REDIS_URL is reachable"),
@@ -129,7 +129,7 @@ async function untilReady(issuer: SessionClient, authority: ForkedProcess): Prom
 async function logInOnThreeDevices(
   demo: Demo,
 ): Promise<Record<"phone" | "laptop" | "tablet", Login>> {
-  demo.narrator.chapter("Ada logs in on three devices");
+  demo.narrator.heading("Ada logs in on three devices");
   const phone = await logIn(demo, "ada", "phone");
   const laptop = await logIn(demo, "ada", "laptop");
   const tablet = await logIn(demo, "ada", "tablet");
@@ -143,20 +143,20 @@ async function logIn(demo: Demo, subject: string, device: string): Promise<Login
     sessionId: created.session.sessionId,
     token: created.token.reveal(),
   };
-  demo.narrator.fact(`${device}: session ${login.sessionId}`);
+  demo.narrator.success(`${device}: session ${login.sessionId}`);
   return login;
 }
 
 async function validateInBothServices(demo: Demo, logins: readonly Login[]): Promise<void> {
-  demo.narrator.chapter(
+  demo.narrator.heading(
     "Both services validate every token, first by calling the authority and then from their caches",
   );
-  const crowd = await demo.narrator.wait(
-    `logging in ${String(CROWD)} more users`,
-    logInCrowd(demo),
+  const extraTokens = await demo.narrator.wait(
+    `logging in ${String(EXTRA_USERS)} more users`,
+    logInExtraUsers(demo),
     (tokens) => `${String(tokens.length)} more users logged in`,
   );
-  const tokens = [...logins.map(({ token }) => token), ...crowd];
+  const tokens = [...logins.map(({ token }) => token), ...extraTokens];
   for (const service of demo.services) {
     const first = await service.call("validateAll", { tokens, rounds: 1 });
     const again = await service.call("validateAll", { tokens, rounds: HIT_ROUNDS });
@@ -170,30 +170,30 @@ async function validateInBothServices(demo: Demo, logins: readonly Login[]): Pro
     );
     const rates = [first, again].map((run) => run.validations / run.seconds);
     const [byRpc = 0, fromCache = 0] = rates;
-    demo.narrator.fact(
+    demo.narrator.success(
       `${service.name}: ${perSecond(byRpc)} by RPC, ${perSecond(fromCache)} from cache ` +
         `(${(fromCache / byRpc).toFixed(0)} times as fast)`,
     );
   }
 }
 
-async function logInCrowd(demo: Demo): Promise<string[]> {
+async function logInExtraUsers(demo: Demo): Promise<string[]> {
   const tokens: string[] = [];
-  while (tokens.length < CROWD) {
-    const some = Array.from({ length: CROWD_AT_ONCE }, async (_none, index) => {
+  while (tokens.length < EXTRA_USERS) {
+    const batch = Array.from({ length: LOGIN_CONCURRENCY }, async (_none, index) => {
       return await demo.issuer.create({ subject: `user-${String(tokens.length + index)}` });
     });
-    tokens.push(...(await Promise.all(some)).map(({ token }) => token.reveal()));
+    tokens.push(...(await Promise.all(batch)).map(({ token }) => token.reveal()));
   }
   return tokens;
 }
 
 async function revokeOne(demo: Demo, phone: Login): Promise<void> {
-  demo.narrator.chapter("Ada's phone is stolen, so she revokes its session");
+  demo.narrator.heading("Ada's phone is stolen, so she revokes its session");
   const tookMs = await revokeAndMeasure(demo, phone, () =>
     demo.issuer.revoke({ sessionId: phone.sessionId }, { reason: "user-logout" }),
   );
-  demo.narrator.fact(
+  demo.narrator.success(
     `both caches stopped accepting the session ${tookMs.toFixed(1)} ms after the revoke call`,
   );
   await expectEverywhere(demo, phone, "revoked");
@@ -203,14 +203,14 @@ async function logOutEverywhereButHere(
   demo: Demo,
   { here, there }: { here: Login; there: Login },
 ): Promise<void> {
-  demo.narrator.chapter("Ada logs out on every device except the laptop");
+  demo.narrator.heading("Ada logs out on every device except the laptop");
   const tookMs = await revokeAndMeasure(demo, there, () =>
     demo.issuer.revokeSubject("ada", {
       exceptSessionId: here.sessionId,
       reason: "user-logout",
     }),
   );
-  demo.narrator.fact(
+  demo.narrator.success(
     `both caches stopped accepting the tablet's session ${tookMs.toFixed(1)} ms after the revoke call`,
   );
   await expectEverywhere(demo, there, "revoked");
@@ -218,7 +218,7 @@ async function logOutEverywhereButHere(
 }
 
 async function cutTheStream(demo: Demo): Promise<void> {
-  demo.narrator.chapter(
+  demo.narrator.heading(
     "The revocation stream fails, but periodic Sync requests still deliver revocations in time",
   );
   const tablet = await logIn(demo, "ada", "tablet");
@@ -245,7 +245,7 @@ async function cutTheStream(demo: Demo): Promise<void> {
 }
 
 async function cutSyncToo(demo: Demo, laptop: Login): Promise<void> {
-  demo.narrator.chapter(
+  demo.narrator.heading(
     "The services lose all contact with the authority, so they stop trusting their caches",
   );
   await expectEverywhere(demo, laptop, "valid");
@@ -284,23 +284,25 @@ async function revokeAndMeasure(
 }
 
 async function expectEverywhere(demo: Demo, login: Login, expected: string): Promise<void> {
-  const answers = await everyService(demo, (service) => service.call("validate", login));
-  const outcomes = answers.map(({ kind, outcome }) => (kind === "invalid" ? outcome : kind));
+  const results = await everyService(demo, (service) => service.call("validate", login));
+  const outcomes = results.map(({ kind, outcome }) => (kind === "invalid" ? outcome : kind));
   const names = demo.services.map(({ name }) => name).join(" and ");
   expect(
     outcomes.every((outcome) => outcome === expected),
     `expected ${names} to report "${expected}" for the ${login.device}'s token, but got ${outcomes.join(", ")}`,
   );
-  demo.narrator.fact(`${names} validate the ${login.device}'s token; the result is "${expected}"`);
+  demo.narrator.success(
+    `${names} validate the ${login.device}'s token; the result is "${expected}"`,
+  );
 }
 
-function everyService<T>(demo: Demo, ask: (service: ServiceProcess) => Promise<T>): Promise<T[]> {
-  return Promise.all(demo.services.map(ask));
+function everyService<T>(demo: Demo, call: (service: ServiceProcess) => Promise<T>): Promise<T[]> {
+  return Promise.all(demo.services.map(call));
 }
 
-function expect(holds: boolean, otherwise: string): void {
-  if (!holds) {
-    throw new Error(otherwise);
+function expect(condition: boolean, message: string): void {
+  if (!condition) {
+    throw new Error(message);
   }
 }
 

@@ -4,12 +4,10 @@ import ora from "ora";
 
 /** Prints the demo's output: one line for each result, and a spinner during waits. */
 export interface Narrator {
-  chapter(title: string): void;
-  fact(text: string): void;
-  /**
-   * Shows `text` while `work` runs, and then prints the line that `tell` returns for its result.
-   */
-  wait<T>(text: string, work: Promise<T>, tell: (result: T) => string): Promise<T>;
+  heading(title: string): void;
+  success(text: string): void;
+  /** Shows `text` while `work` runs, and then prints the description of its result. */
+  wait<T>(text: string, work: Promise<T>, describe: (result: T) => string): Promise<T>;
 }
 
 /** Creates a narrator that uses colour and a spinner on a terminal, and plain lines otherwise. */
@@ -17,30 +15,30 @@ export function createNarrator(stream: NodeJS.WriteStream): Narrator {
   function colour(style: "bold" | "green", text: string): string {
     return styleText(style, text, { stream, validateStream: true });
   }
-  function fact(text: string): void {
+  function success(text: string): void {
     stream.write(`  ${colour("green", "✓")} ${text}\n`);
   }
   // On a terminal with zero columns (`script`, some CI systems), ora would clear lines endlessly.
-  const isWatched = stream.isTTY && stream.columns > 0;
+  const isInteractive = stream.isTTY && stream.columns > 0;
   return {
-    chapter: (title) => {
+    heading: (title) => {
       stream.write(`\n${colour("bold", title)}\n`);
     },
-    fact,
-    wait: async (text, work, tell) => {
+    success,
+    wait: async (text, work, describe) => {
       // `discardStdin: false` leaves Ctrl-C to the terminal. `prefixText` is used instead of ora's
       // `indent`, which leaves the cursor in the middle of the cleared line.
       const spinner = ora({
         text,
         stream,
         prefixText: " ",
-        isSilent: !isWatched,
+        isSilent: !isInteractive,
         discardStdin: false,
       }).start();
       try {
         const result = await work;
         spinner.stop();
-        fact(tell(result));
+        success(describe(result));
         return result;
       } catch (error) {
         spinner.fail();

@@ -9,7 +9,7 @@ import { Extractor, ExtractorConfig, ExtractorLogLevel } from "@microsoft/api-ex
 import { WORKSPACES } from "./release/manifests.js";
 import { ROOT, runTool } from "./run-tool.js";
 
-/** The folder of the reports, from the root they are written under. */
+/** Relative to the output root. */
 export const API_REPORTS = "api";
 
 const NOISE = [
@@ -23,7 +23,7 @@ const NOISE = [
   /^ +readonly createStore\?: [^]*?=> Store;\n/gm,
 ];
 
-/** Builds the packages and writes their reports under `root`. Returns what went wrong, if anything. */
+/** Builds the packages and writes their reports under `root`. Returns an error message on failure. */
 export function writeApiReports(root: string): string | undefined {
   const build = runTool("tsc", ["--build", ...WORKSPACES]);
   if (!build.ok) return build.output;
@@ -113,14 +113,14 @@ function reachable(declarations: readonly string[]): string[] {
     const [, name = ""] = /^(?:declare )?(?:abstract )?\w+ (\w+)/m.exec(text) ?? [];
     byName.set(name, [...(byName.get(name) ?? []), text]);
   }
-  const kept = new Set(
+  const included = new Set(
     declarations.filter((text) => /^(?:export |declare namespace (?!coatcheck_v1_))/m.test(text)),
   );
-  // A Set also iterates over what is added on the way.
-  for (const text of kept) {
+  // The loop also visits the entries that it adds.
+  for (const text of included) {
     for (const word of text.match(/\w+/g) ?? []) {
-      for (const mentioned of byName.get(word) ?? []) kept.add(mentioned);
+      for (const mentioned of byName.get(word) ?? []) included.add(mentioned);
     }
   }
-  return declarations.filter((text) => kept.has(text));
+  return declarations.filter((text) => included.has(text));
 }

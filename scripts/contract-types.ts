@@ -25,7 +25,7 @@ import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
  */
 export type OriginalMembers = Readonly<Record<string, string>>;
 
-type Declared = DescMessage | DescEnum | DescService;
+type Declaration = DescMessage | DescEnum | DescService;
 
 const GOOGLE_TYPES = ["Any", "Duration", "Timestamp", "ErrorInfo", "RetryInfo", "Status"];
 
@@ -56,14 +56,17 @@ export function renderContractTypes(
   return { source: [HEADER, ...imports, "", ...declarations].join("\n"), original };
 }
 
-function isExported(type: { readonly kind: string; readonly typeName: string }): type is Declared {
+function isExported(type: {
+  readonly kind: string;
+  readonly typeName: string;
+}): type is Declaration {
   const name = type.typeName.split(".").slice(2).join(".");
   return type.typeName.startsWith("coatcheck.") || GOOGLE_TYPES.includes(name);
 }
 
 function renderMessage(message: DescMessage, required: ReadonlySet<string>): string {
   const name = nameOf(message);
-  const own: string[] = [];
+  const ownMembers: string[] = [];
   const added: string[] = [];
   for (const member of message.members) {
     const isOriginal = required.has(member.localName);
@@ -71,15 +74,15 @@ function renderMessage(message: DescMessage, required: ReadonlySet<string>): str
     const start = commentOf(member, "  ") + `  ${member.localName}`;
     const type = member.kind === "oneof" ? casesOf(member) : ` ${typeOf(member)}`;
     if (isOptional || member.kind === "oneof" || member.fieldKind === "message") {
-      own.push(`${start}${isOriginal && !isOptional ? "" : "?"}:${type} | undefined;\n`);
+      ownMembers.push(`${start}${isOriginal && !isOptional ? "" : "?"}:${type} | undefined;\n`);
     } else {
-      (isOriginal ? own : added).push(`${start}:${type};\n`);
+      (isOriginal ? ownMembers : added).push(`${start}:${type};\n`);
     }
   }
   const bases = added.length === 0 ? "" : ` extends Added<{\n${added.join("")}}>`;
   const entries = message.fields.filter((field) => field.fieldKind === "map").map(renderMapEntry);
   return [
-    `${commentOf(message)}export interface ${name}${bases} {\n${own.join("")}}`,
+    `${commentOf(message)}export interface ${name}${bases} {\n${ownMembers.join("")}}`,
     renderValue(message.file, name, `MessageFns<${name}>`),
     ...entries,
   ].join("\n");
@@ -93,14 +96,14 @@ function renderMapEntry({ parent, proto }: DescField): string {
 
 function renderService(service: DescService, required: ReadonlySet<string>): string {
   const { name, file, methods } = service;
-  const own = methods.filter(({ localName }) => required.has(localName));
+  const ownMembers = methods.filter(({ localName }) => required.has(localName));
   const added = methods.filter(({ localName }) => !required.has(localName));
   const bases = added.length === 0 ? "" : `, Added<{\n${added.map(renderHandler).join("")}}>`;
   return [
     `export type ${name}Service = {\n${methods.map(renderDefinition).join("")}};`,
     renderValue(file, `${name}Service`, `${name}Service`),
     `export interface ${name}Server extends grpc.UntypedServiceImplementation${bases} {`,
-    `${own.map(renderHandler).join("")}}\n`,
+    `${ownMembers.map(renderHandler).join("")}}\n`,
     `${commentOf(service)}export interface ${name}Client extends grpc.Client {`,
     `${methods.map(renderCalls).join("")}}`,
     renderValue(file, `${name}Client`, `ClientClass<${name}Client, ${name}Service>`),
@@ -176,7 +179,7 @@ function scalarOf(scalar: ScalarType | undefined): string {
   return scalar !== undefined && ScalarType[scalar].endsWith("64") ? "bigint" : "number";
 }
 
-function nameOf({ typeName, file }: Declared): string {
+function nameOf({ typeName, file }: Declaration): string {
   return typeName.slice(file.proto.package.length + 1).replaceAll(".", "_");
 }
 
@@ -184,7 +187,7 @@ function moduleOf(file: DescFile): string {
   return file.name.replaceAll("/", "_");
 }
 
-type Commented = Declared | DescMethod | DescField | DescOneof;
+type Commented = Declaration | DescMethod | DescField | DescOneof;
 
 /** Returns a declaration's comment, or that of its method, field or enum value at index `member`. */
 export function leadingComment(descriptor: Commented, member?: number): string {

@@ -10,13 +10,13 @@ export const DESCRIPTORS = "proto/descriptors.binpb";
 /** Read and written: the generator appends new types, so this file is never deleted or edited. */
 const ORIGINAL_MEMBERS = "proto/original-members.json";
 
-/** The generated files of the contract, as paths from the root they are written under. */
+/** The generated files of the contract, relative to the output root. */
 export const GENERATED = ["proto/src/gen", DESCRIPTORS, ORIGINAL_MEMBERS] as const;
 
 /** The committed image `buf breaking` compares with. */
 export const BASELINE = "proto/baseline.binpb";
 
-/** Generates everything under `root` and returns what went wrong, if anything did. */
+/** Generates the contract's files under `root`. Returns an error message on failure. */
 export function generateInto(root: string): string | undefined {
   mkdirSync(join(root, "proto"), { recursive: true });
   const steps = [
@@ -36,7 +36,7 @@ export function generateInto(root: string): string | undefined {
   return undefined;
 }
 
-/** Renews the baseline from the .proto files as they are now. */
+/** Rebuilds the baseline from the current .proto files. */
 export function writeBaseline(): string | undefined {
   const { ok, output } = runTool("buf", ["build", "--output", BASELINE, "--exclude-source-info"]);
   return ok ? undefined : output;

@@ -13,7 +13,7 @@ export interface Panel {
 }
 
 /** Selects a metric of the chosen deployment, or of the chosen services. */
-function of(metric: string, ...matchers: readonly string[]): string {
+function series(metric: string, ...matchers: readonly string[]): string {
   const job = metric.startsWith("coatcheck_client_") ? 'job=~"$service"' : 'job="$job"';
   return `${metric}{${[job, ...matchers].join(", ")}}`;
 }
@@ -37,14 +37,14 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description:
         "Validations per second in your services. A hit comes from the cache, and a miss goes to the authority. A stale result was accepted beyond the staleness bound during an outage.",
       unit: "ops",
-      queries: { "{{answer}}": rate(of("coatcheck_client_validations_total"), "answer") },
+      queries: { "{{answer}}": rate(series("coatcheck_client_validations_total"), "answer") },
     },
     {
       title: "SDK clients by state",
       description:
         "A fresh client uses its cache. A client in jeopardy has no valid lease and sends every validation to the authority. A client that never validates stays cold.",
       unit: "short",
-      queries: { "{{state}}": `sum by (state) (${of("coatcheck_client_state")})` },
+      queries: { "{{state}}": `sum by (state) (${series("coatcheck_client_state")})` },
     },
     {
       title: "Oldest cache lease",
@@ -52,8 +52,8 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
         "A client stops using its cache when its lease is older than the staleness bound. Processes with a client that has no lease are excluded.",
       unit: "s",
       queries: {
-        lease: `max(${of("coatcheck_client_lease_age_seconds")} < +Inf)`,
-        bound: `max(${of("coatcheck_client_staleness_bound_seconds")})`,
+        lease: `max(${series("coatcheck_client_lease_age_seconds")} < +Inf)`,
+        bound: `max(${series("coatcheck_client_staleness_bound_seconds")})`,
       },
     },
     {
@@ -62,8 +62,8 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
         "A reset makes a client revalidate its cached sessions of one partition. Stale results appear once the client has reconnected and reported them.",
       unit: "ops",
       queries: {
-        "{{reason}}": rate(of("coatcheck_resets_total"), "reason"),
-        stale: rate(of("coatcheck_stale_accepts_total")),
+        "{{reason}}": rate(series("coatcheck_resets_total"), "reason"),
+        stale: rate(series("coatcheck_stale_accepts_total")),
       },
     },
   ],
@@ -73,7 +73,7 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description:
         "Time since each instance last read the revocation log, for its slowest partition. Above 1 s, the instance is not ready.",
       unit: "s",
-      queries: { "{{instance}}": `max by (instance) (${of("coatcheck_feed_age_seconds")})` },
+      queries: { "{{instance}}": `max by (instance) (${series("coatcheck_feed_age_seconds")})` },
     },
     {
       title: "Revocation log retention",
@@ -81,21 +81,21 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
         "How long a client can be disconnected without losing its cache, at the current rate of events.",
       unit: "s",
       queries: {
-        "shortest partition": `min(${of("coatcheck_log_window_events")} / (rate(${of("coatcheck_log_head_sequence")}[$__rate_interval]) > 0))`,
+        "shortest partition": `min(${series("coatcheck_log_window_events")} / (rate(${series("coatcheck_log_head_sequence")}[$__rate_interval]) > 0))`,
       },
     },
     {
       title: "Watch streams",
       description: "Open streams on which SDK clients receive revocations.",
       unit: "short",
-      queries: { "{{state}}": `sum by (state) (${of("coatcheck_watchers")})` },
+      queries: { "{{state}}": `sum by (state) (${series("coatcheck_watchers")})` },
     },
     {
       title: "Revocation propagation",
       description:
         "Revocations that waited for the level REPLICATED or EVERYWHERE. Short means that the call returned before reaching that level.",
       unit: "ops",
-      queries: { "{{result}}": rate(of("coatcheck_propagation_waits_total"), "result") },
+      queries: { "{{result}}": rate(series("coatcheck_propagation_waits_total"), "result") },
     },
   ],
   Calls: [
@@ -106,7 +106,7 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       unit: "ops",
       queries: {
         "{{rpc_response_status_code}}": rate(
-          of("rpc_server_call_duration_count"),
+          series("rpc_server_call_duration_count"),
           "rpc_response_status_code",
         ),
       },
@@ -116,20 +116,20 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description: "Time that the authority spends on a single or batch validation call.",
       unit: "s",
       queries: quantiles(
-        of("rpc_server_call_duration_bucket", 'rpc_method=~".*ValidateSessions?"'),
+        series("rpc_server_call_duration_bucket", 'rpc_method=~".*ValidateSessions?"'),
       ),
     },
     {
       title: "Validation outcomes",
       description: "Results of the validations that reached the authority.",
       unit: "ops",
-      queries: { "{{outcome}}": rate(of("coatcheck_validations_total"), "outcome") },
+      queries: { "{{outcome}}": rate(series("coatcheck_validations_total"), "outcome") },
     },
     {
       title: "Failed calls",
       description: "Failed calls by reason. The panel is empty until the first failure.",
       unit: "ops",
-      queries: { "{{reason}}": rate(of("coatcheck_call_failures_total"), "reason") },
+      queries: { "{{reason}}": rate(series("coatcheck_call_failures_total"), "reason") },
     },
   ],
   Sessions: [
@@ -139,8 +139,8 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
         "Active sessions, and all stored records, which include ended sessions that the reaper has not deleted yet.",
       unit: "short",
       queries: {
-        active: `sum(max by (partition) (${of("coatcheck_sessions_active")}))`,
-        stored: `sum(max by (partition) (${of("coatcheck_sessions_kept")}))`,
+        active: `sum(max by (partition) (${series("coatcheck_sessions_active")}))`,
+        stored: `sum(max by (partition) (${series("coatcheck_sessions_kept")}))`,
       },
     },
     {
@@ -148,8 +148,8 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description: "New sessions, and sessions that reached their idle or absolute timeout.",
       unit: "ops",
       queries: {
-        created: rate(of("coatcheck_sessions_created_total")),
-        expired: `sum(max by (partition) (rate(${of("coatcheck_sessions_expired_total")}[$__rate_interval])))`,
+        created: rate(series("coatcheck_sessions_created_total")),
+        expired: `sum(max by (partition) (rate(${series("coatcheck_sessions_expired_total")}[$__rate_interval])))`,
       },
     },
     {
@@ -157,14 +157,14 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description:
         "Sessions that were ended by a call. The reason token-reuse can indicate a stolen token.",
       unit: "ops",
-      queries: { "{{reason}}": rate(of("coatcheck_sessions_ended_total"), "reason") },
+      queries: { "{{reason}}": rate(series("coatcheck_sessions_ended_total"), "reason") },
     },
     {
       title: "Reaper lag",
       description:
         "How long the most overdue session has waited for the background task that cleans up expired sessions.",
       unit: "s",
-      queries: { "slowest partition": `max(${of("coatcheck_reaper_lag_seconds")})` },
+      queries: { "slowest partition": `max(${series("coatcheck_reaper_lag_seconds")})` },
     },
   ],
   Redis: [
@@ -173,8 +173,8 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description: "Authority instances that are connected to Redis, and those that report ready.",
       unit: "short",
       queries: {
-        connected: `sum(${of("coatcheck_store_connected")})`,
-        ready: `sum(${of("coatcheck_ready")})`,
+        connected: `sum(${series("coatcheck_store_connected")})`,
+        ready: `sum(${series("coatcheck_ready")})`,
       },
     },
     {
@@ -182,14 +182,14 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description:
         "Time from sending a Lua script to Redis until its reply, measured by the authority instances.",
       unit: "s",
-      queries: quantiles(of("coatcheck_script_duration_seconds_bucket")),
+      queries: quantiles(series("coatcheck_script_duration_seconds_bucket")),
     },
     {
       title: "Redis scripts by result",
       description:
         "Refused means that Redis applied nothing. Unknown means that the script may have been applied, for example after a timeout.",
       unit: "ops",
-      queries: { "{{result}}": rate(of("coatcheck_script_duration_seconds_count"), "result") },
+      queries: { "{{result}}": rate(series("coatcheck_script_duration_seconds_count"), "result") },
     },
     {
       title: "Redis memory",
@@ -197,8 +197,8 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
         "Memory use and maxmemory of the largest Redis node. A maxmemory of 0 means no limit.",
       unit: "bytes",
       queries: {
-        used: `max(${of("coatcheck_store_memory_used_bytes")})`,
-        maxmemory: `max(${of("coatcheck_store_memory_limit_bytes")})`,
+        used: `max(${series("coatcheck_store_memory_used_bytes")})`,
+        maxmemory: `max(${series("coatcheck_store_memory_limit_bytes")})`,
       },
     },
   ],
@@ -208,27 +208,27 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
       description:
         "Load of the busiest instance, as a share of each limit. An instance starts to shed calls when any source reaches 50 %.",
       unit: "percentunit",
-      queries: { "{{source}}": `max by (source) (${of("coatcheck_load_ratio")})` },
+      queries: { "{{source}}": `max by (source) (${series("coatcheck_load_ratio")})` },
     },
     {
       title: "Throttled clients",
       description:
         "Connections and validation streams whose calls are held back because an instance is at its capacity.",
       unit: "short",
-      queries: { "{{instance}}": `max by (instance) (${of("coatcheck_throttled_clients")})` },
+      queries: { "{{instance}}": `max by (instance) (${series("coatcheck_throttled_clients")})` },
     },
     {
       title: "CPU usage",
       description:
         "CPU usage of each instance as a share of one core. An instance can use about one core.",
       unit: "percentunit",
-      queries: { "{{instance}}": rate(of("coatcheck_process_cpu_seconds_total"), "instance") },
+      queries: { "{{instance}}": rate(series("coatcheck_process_cpu_seconds_total"), "instance") },
     },
     {
       title: "Instance memory",
       description: "Memory use of the authority instance that uses the most.",
       unit: "bytes",
-      queries: { "{{kind}}": `max by (kind) (${of("coatcheck_process_memory_bytes")})` },
+      queries: { "{{kind}}": `max by (kind) (${series("coatcheck_process_memory_bytes")})` },
     },
     {
       title: "Time until certificates expire",
@@ -236,7 +236,7 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
         "Time left for the server and client CA certificates. The panel is empty without TLS.",
       unit: "d",
       queries: {
-        "{{certificate}}": `(min by (certificate) (${of("coatcheck_certificate_expiry_timestamp_seconds")}) - time()) / 86400`,
+        "{{certificate}}": `(min by (certificate) (${series("coatcheck_certificate_expiry_timestamp_seconds")}) - time()) / 86400`,
       },
     },
   ],

@@ -1,5 +1,4 @@
-// `npm run format` writes the one formatting that `npm run check` accepts: of everything, or of
-// the paths it is given (`npm run format -- client/src`).
+// `npm run format` formats all files, or only the given paths (`npm run format -- client/src`).
 
 import { parseArgs } from "node:util";
 

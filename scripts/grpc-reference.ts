@@ -18,7 +18,7 @@ import { DESCRIPTORS } from "./contract.js";
 import { code, prose, table } from "./markdown.js";
 import { ROOT } from "./run-tool.js";
 
-type Declared = DescService | DescMessage | DescEnum;
+type Declaration = DescService | DescMessage | DescEnum;
 
 const PACKAGE = "coatcheck.v1.";
 const SECTIONS = { service: "Services", message: "Messages", enum: "Enums" };
@@ -28,7 +28,7 @@ export function grpcReference(): string {
   const set = fromBinary(FileDescriptorSetSchema, readFileSync(join(ROOT, DESCRIPTORS)));
   const types = [...createFileRegistry(set).files]
     .flatMap((file) => [...nestedTypes(file)])
-    .filter((type): type is Declared => type.typeName.startsWith(PACKAGE))
+    .filter((type): type is Declaration => type.typeName.startsWith(PACKAGE))
     .sort((a, b) => (a.typeName < b.typeName ? -1 : 1));
   return Object.entries(SECTIONS)
     .flatMap(([kind, title]) => [
@@ -40,7 +40,7 @@ export function grpcReference(): string {
     .join("\n\n");
 }
 
-function membersOf(type: Declared): string {
+function membersOf(type: Declaration): string {
   function comment(index: number): string {
     return commentOf(type, index).replaceAll("\n", " ");
   }
@@ -79,15 +79,15 @@ function typeOf(field: DescField): string {
   return `${field.proto.proto3Optional ? "optional " : ""}${type}`;
 }
 
-function nameOf({ typeName }: Declared): string {
+function nameOf({ typeName }: Declaration): string {
   return typeName.slice(PACKAGE.length);
 }
 
-function linkTo(type: Declared): string {
+function linkTo(type: Declaration): string {
   if (!type.typeName.startsWith(PACKAGE)) return code(type.typeName);
   return `[${nameOf(type)}](#${nameOf(type).toLowerCase().replaceAll(".", "")})`;
 }
 
-function commentOf(type: Declared, member?: number): string {
+function commentOf(type: Declaration, member?: number): string {
   return prose(leadingComment(type, member).replaceAll(/^ /gm, "").trim());
 }

@@ -14,7 +14,7 @@ import { existsSync, realpathSync } from "node:fs";
 
 import { hasStamp, installDependencies, writeStamp } from "./launch/dependencies.mjs";
 import { provideRedis } from "./launch/redis.mjs";
-import { messageOf, ROOT, say } from "./launch/staging.mjs";
+import { messageOf, report, ROOT } from "./launch/staging.mjs";
 import { SUITE_USAGE, suiteArguments } from "./launch/suites.mjs";
 
 const FORWARDED = /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]);
@@ -72,7 +72,7 @@ function requireRedis(hasSelection) {
   } catch (error) {
     // Arguments after `npm test --` may select tests that need no Redis, or only a container.
     if (!hasSelection) fail(messageOf(error));
-    say(
+    report(
       `${messageOf(error)}\nContinuing with your selection. Anything that starts Redis will fail.`,
     );
   }
@@ -112,8 +112,8 @@ function prepare() {
   }
 }
 
-// By its full address: `--import=tsx` would be looked for from the working directory, which is
-// the caller's, and a child that passes `process.execArgv` on may be started in yet another.
+// Use the absolute URL. Node resolves `--import=tsx` from the working directory, which can be
+// anywhere, also for a child process that inherits `process.execArgv`.
 function tsxHook() {
   return `--import=${import.meta.resolve("tsx")}`;
 }
@@ -130,8 +130,8 @@ function runChild(nodeArgs) {
   const child = spawn(process.execPath, nodeArgs, { stdio: "inherit" });
   for (const signal of FORWARDED) {
     process.on(signal, () => {
-      // A terminal sends Ctrl-C to the whole foreground group; a second one would look like
-      // an impatient user.
+      // A terminal sends Ctrl-C to the whole foreground group, so forwarding it would make the
+      // child see a second Ctrl-C.
       if (signal === "SIGINT" && process.stdin.isTTY) return;
       child.kill(signal);
     });
@@ -139,17 +139,17 @@ function runChild(nodeArgs) {
   child.on("error", (error) => fail(`Cannot start ${process.execPath}: ${error.message}`));
   child.on("exit", (code, signal) => {
     if (signal === null) process.exit(code ?? 1);
-    // Die the way the child died, so that the caller sees the signal too.
+    // Exit with the child's signal, so that the caller sees it too.
     for (const forwarded of FORWARDED) process.removeAllListeners(forwarded);
     process.kill(process.pid, signal);
   });
 }
 
 /**
- * @param {string} sentence
+ * @param {string} message
  * @returns {never}
  */
-function fail(sentence) {
-  say(sentence);
+function fail(message) {
+  report(message);
   process.exit(1);
 }

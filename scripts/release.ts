@@ -36,7 +36,7 @@ async function main(): Promise<void> {
     },
   });
   const { "set-version": version, repository, publish: registry } = values;
-  if ([version, repository, registry].filter((given) => given !== undefined).length > 1) {
+  if ([version, repository, registry].filter((value) => value !== undefined).length > 1) {
     throw new Error("Give one of --set-version, --repository and --publish at a time");
   }
   if (version !== undefined) {
@@ -50,7 +50,7 @@ async function main(): Promise<void> {
 }
 
 async function build(repository: string | undefined): Promise<void> {
-  if (repository !== undefined) requireAddress("--repository", repository);
+  if (repository !== undefined) requireUrl("--repository", repository);
   const version = readVersion(ROOT);
   const commit = await cleanCommit();
   console.log(`Building and packing ${version}`);
@@ -67,7 +67,7 @@ async function build(repository: string | undefined): Promise<void> {
   writeRecord(FOLDER, record);
   for (const name of readdirSync(FOLDER)) console.log(`  release/${name}`);
   console.log(`The tarballs can be installed. Nothing was published. Audit: ${audit}.`);
-  for (const obstacle of obstaclesOf(record, false)) console.log(`Not for publishing: ${obstacle}`);
+  for (const blocker of obstaclesOf(record, false)) console.log(`Not for publishing: ${blocker}`);
   if (audit === "failed") process.exitCode = 1;
 }
 
@@ -75,12 +75,12 @@ async function publish(
   registry: string,
   skip: Record<"audit" | "provenance", boolean>,
 ): Promise<void> {
-  // npm would use its default registry in place of one that is no address.
-  requireAddress("--publish", registry);
+  // npm would fall back to its default registry if the value is not a URL.
+  requireUrl("--publish", registry);
   if (!existsSync(FOLDER)) throw new Error("Cannot publish: npm run release has to pack first");
   const record = readRecord(FOLDER);
-  const obstacles = obstaclesOf(record, skip.audit);
-  if (obstacles.length > 0) throw new Error(`Cannot publish: ${obstacles.join("; ")}`);
+  const blockers = obstaclesOf(record, skip.audit);
+  if (blockers.length > 0) throw new Error(`Cannot publish: ${blockers.join("; ")}`);
   const flags = [
     `--registry=${registry}`,
     // The scope's registry in a user's .npmrc would win over --registry.
@@ -94,7 +94,7 @@ async function publish(
   }
 }
 
-function requireAddress(option: string, value: string): void {
+function requireUrl(option: string, value: string): void {
   if (!URL.canParse(value) || !/^https?:\/\/[^@\s]+$/.test(value)) {
     throw new Error(`${option} must be an http(s) address without a user or password`);
   }

@@ -5,7 +5,6 @@ import { fileURLToPath } from "node:url";
 /** The repository's root folder, ending in a slash. */
 export const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
-/** The end of a tool, and everything it printed. */
 export interface ToolResult {
   readonly ok: boolean;
   readonly output: string;
@@ -13,7 +12,7 @@ export interface ToolResult {
 
 const OPTIONS = { cwd: ROOT, encoding: "utf8", maxBuffer: 256 * 1024 * 1024 } as const;
 
-/** Runs an installed tool in the repository's root (or `cwd`) and waits for its end. */
+/** Runs a tool from node_modules synchronously. */
 export function runTool(tool: string, args: readonly string[], cwd = ROOT): ToolResult {
   const run = spawnSync(process.execPath, [binOf(tool), ...args], { ...OPTIONS, cwd });
   const failure = run.error === undefined ? "" : `${run.error.message}\n`;

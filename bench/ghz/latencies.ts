@@ -3,7 +3,7 @@ import type { GhzReport } from "./program.js";
 
 type Calls = GhzReport["calls"];
 
-/** A percentile of the latency of the calls that were OK, in ms. NaN if none was. */
+/** Returns a latency percentile of the successful calls, in ms, or NaN if none succeeded. */
 export function latencyOf(calls: Calls, percent: number): number {
   return percentile(
     calls.filter(({ isOk }) => isOk).map(({ latencyMs }) => latencyMs),

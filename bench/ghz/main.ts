@@ -11,7 +11,7 @@ import { bySecond, latencyOf } from "./latencies.js";
 import { type GhzReport, installedGhz } from "./program.js";
 import { runLoad } from "./run-load.js";
 import { seedLoad } from "./seed-load.js";
-import { LOAD_NAMES } from "./workloads.js";
+import { WORKLOAD_NAMES } from "./workloads.js";
 
 const USAGE = `Usage: npm run bench:ghz -- seed|run <workload> [options] [-- flags for ghz]
 
@@ -21,7 +21,7 @@ Commands:
   seed                 create the workload's sessions and write its ghz configuration
   run                  run ghz, then check that the authority's counters match the calls sent
 
-Workloads: ${LOAD_NAMES.join(", ")}
+Workloads: ${WORKLOAD_NAMES.join(", ")}
 
 Options:
   --target HOST:PORT   address of the authority (default: 127.0.0.1:7443)
@@ -66,22 +66,22 @@ await runCommand(async () => {
       help: { type: "boolean", default: false },
     },
   });
-  const [verb, load, ...flags] = positionals;
-  if (values.help || load === undefined || (verb !== "seed" && verb !== "run")) {
+  const [command, load, ...flags] = positionals;
+  if (values.help || load === undefined || (command !== "seed" && command !== "run")) {
     console.log(USAGE);
     return values.help;
   }
-  const site = {
+  const loadTarget = {
     options: values,
     connection: connect(values),
     tenantId: values.tenant,
     folder: resolve(values.data),
   };
 
-  if (verb === "seed") {
+  if (command === "seed") {
     const subjects = values.subjects === undefined ? undefined : readSubjects(values.subjects);
     console.log(`Creating the sessions for the workload ${load} at ${values.target}`);
-    const paths = await seedLoad(site, load, { subjects });
+    const paths = await seedLoad(loadTarget, load, { subjects });
     console.log(
       `Created the sessions. Next, use "run ${load}" with the same options to send the load and check the results.\nTo run ghz without that check:`,
     );
@@ -89,16 +89,20 @@ await runCommand(async () => {
     return true;
   }
 
-  const replicas = values.replica?.map((target) => connect({ ...values, target }));
-  const options = { flags: [...flags, values.target], replicas, isShared: values.shared };
-  for (const { name, count, seconds, statuses, calls } of await runLoad(site, load, options)) {
+  const instances = values.replica?.map((target) => connect({ ...values, target }));
+  const reports = await runLoad(loadTarget, load, {
+    flags: [...flags, values.target],
+    instances,
+    isShared: values.shared,
+  });
+  for (const { name, count, seconds, statuses, calls } of reports) {
     console.log(
       `${name}: ${formatNumber(count / seconds)} calls/s, ${describe(calls)}, ${JSON.stringify(statuses)}`,
     );
     if (name !== "stepped") continue;
-    for (const [second, some] of bySecond(calls).entries()) {
-      const ok = some.filter(({ isOk }) => isOk).length;
-      console.log(`  second ${second + 1}: ${some.length} sent, ${ok} OK, ${describe(some)}`);
+    for (const [second, group] of bySecond(calls).entries()) {
+      const ok = group.filter(({ isOk }) => isOk).length;
+      console.log(`  second ${second + 1}: ${group.length} sent, ${ok} OK, ${describe(group)}`);
     }
   }
   console.log("The run is valid: the authority's counters match the calls that ghz sent.");

@@ -15,7 +15,6 @@ export function outcomeName(outcome: ValidationOutcome): string {
   return Object.entries(ValidationOutcome).find(([, code]) => code === outcome)?.[0] ?? "UNKNOWN";
 }
 
-/** Adds up counts by name. */
 export function sumCounts(entries: readonly (readonly [string, number])[]): Counts {
   const sums: Record<string, number> = {};
   for (const [name, count] of entries) sums[name] = (sums[name] ?? 0) + count;
@@ -23,11 +22,11 @@ export function sumCounts(entries: readonly (readonly [string, number])[]): Coun
 }
 
 /** Reads the counters of authority instances and adds them up. */
-export async function readCounts(replicas: readonly Connection[]): Promise<Counts> {
+export async function readCounts(instances: readonly Connection[]): Promise<Counts> {
   const entries: [string, number][] = [];
-  for (const replica of replicas) {
-    const getStats = replica.admin.getStats.bind(replica.admin);
-    const stats: GetStatsResponse = await call(replica, getStats, GetStatsRequest.create());
+  for (const instance of instances) {
+    const getStats = instance.admin.getStats.bind(instance.admin);
+    const stats: GetStatsResponse = await call(instance, getStats, GetStatsRequest.create());
     for (const { outcome, count } of stats.outcomes)
       entries.push([outcomeName(outcome), Number(count)]);
     entries.push(
@@ -39,7 +38,7 @@ export async function readCounts(replicas: readonly Connection[]): Promise<Count
   return sumCounts(entries);
 }
 
-interface Observed {
+interface CounterCheck {
   readonly before: Counts;
   readonly after: Counts;
   /** The rise that the generator's successful calls should have caused. */
@@ -57,17 +56,17 @@ export function checkOutcomes({
   expected,
   hasFailures = false,
   isShared = false,
-}: Observed): void {
-  const wrong = Object.keys({ ...expected, ...after }).flatMap((name) => {
+}: CounterCheck): void {
+  const mismatches = Object.keys({ ...expected, ...after }).flatMap((name) => {
     const rise = (after[name] ?? 0) - (before[name] ?? 0);
     const wanted = expected[name] ?? 0;
     const mayExceed = isShared || (hasFailures && name in expected);
     const isRight = mayExceed ? rise >= wanted : rise === wanted;
     return isRight ? [] : [`${name} rose by ${rise} instead of ${wanted}`];
   });
-  if (wrong.length > 0) {
+  if (mismatches.length > 0) {
     throw new Error(
-      `The run is invalid: the authority's counters do not match the calls sent (${wrong.join(", ")}). If the authority rejected tokens, which ghz counts as OK, seed again. If the target has several instances, list each with --replica. If other clients use the authority, pass --shared`,
+      `The run is invalid: the authority's counters do not match the calls sent (${mismatches.join(", ")}). If the authority rejected tokens, which ghz counts as OK, seed again. If the target has several instances, list each with --replica. If other clients use the authority, pass --shared`,
     );
   }
 }

@@ -29,38 +29,38 @@ interface RunOptions {
   /** Flags for each ghz process. */
   readonly flags?: readonly string[];
   /** Every authority instance behind the target. @default the target is a single instance */
-  readonly replicas?: readonly Connection[] | undefined;
+  readonly instances?: readonly Connection[] | undefined;
   /** True if other clients use the authority too. */
   readonly isShared?: boolean;
 }
 
 /** Runs a seeded load and returns each part's report. Throws if the counters do not match. */
 export async function runLoad(
-  site: Site,
+  target: Site,
   load: string,
-  { flags = [], replicas = [site.connection], isShared = false }: RunOptions = {},
+  { flags = [], instances = [target.connection], isShared = false }: RunOptions = {},
 ): Promise<(GhzReport & { readonly name: string })[]> {
   const parts = partsOf(load);
-  for (const { name } of parts) await checkSample(site, filesOf(site, load, name).data);
+  for (const { name } of parts) await checkSample(target, filesOf(target, load, name).data);
 
-  const before = await readCounts(replicas);
+  const before = await readCounts(instances);
   const running = Promise.all(
     parts.map(async (part) => ({
       ...part,
-      ...(await runGhz(filesOf(site, load, part.name).config, flags)),
+      ...(await runGhz(filesOf(target, load, part.name).config, flags)),
     })),
   );
   // The authority reports only the streams that are open now, so use their peak as the count.
   let watchers = before["watchers"] ?? 0;
   const hasStreams = parts.some(({ effect }) => "watchers" in effect);
   while (hasStreams && (await Promise.race([running, sleep(WATCHERS_POLL_MS)])) === undefined) {
-    watchers = Math.max(watchers, (await readCounts(replicas))["watchers"] ?? 0);
+    watchers = Math.max(watchers, (await readCounts(instances))["watchers"] ?? 0);
   }
   const reports = await running;
-  const after = { ...(await readCounts(replicas)), watchers };
+  const after = { ...(await readCounts(instances)), watchers };
 
-  for (const { name, count, isUsedUp = false } of reports) {
-    if (isUsedUp) checkNoRepeats(count, readTokens(filesOf(site, load, name).data).length);
+  for (const { name, count, isSingleUse = false } of reports) {
+    if (isSingleUse) checkNoRepeats(count, readTokens(filesOf(target, load, name).data).length);
   }
   const effects = reports.flatMap(
     ({ statuses, errors, effect, status = "OK", isOverload = false }) => {

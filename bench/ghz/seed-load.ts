@@ -6,9 +6,9 @@ import { type ConnectionOptions, readTransportSecurity } from "#server/cli/commo
 
 import { ROOT } from "../../test/kit/process/child.js";
 import { createSessions, newSubjects, type Seeded } from "../runner/seed.js";
-import { type Part, partsOf } from "./workloads.js";
+import { partsOf, type WorkloadPart } from "./workloads.js";
 
-/** An authority under load, and the folder with the files for it. Paths are absolute. */
+/** The authority under test, and the directory for its ghz files. Paths are absolute. */
 export interface Site {
   readonly options: ConnectionOptions;
   readonly connection: Connection;
@@ -16,38 +16,41 @@ export interface Site {
   readonly folder: string;
 }
 
-/** The files of a part of a load. */
 export function filesOf(
-  site: Site,
+  target: Site,
   load: string,
   part: string,
 ): Record<"config" | "data" | "metadata", string> {
-  const stem = join(site.folder, load, part);
-  return { config: `${stem}.json`, data: `${stem}.data.json`, metadata: `${stem}.metadata.json` };
+  const base = join(target.folder, load, part);
+  return { config: `${base}.json`, data: `${base}.data.json`, metadata: `${base}.metadata.json` };
 }
 
-interface Seeding {
-  /** In place of each part's own number of subjects. */
+interface SeedOptions {
+  /** Overrides each part's number of subjects. */
   readonly subjects?: number | undefined;
-  /** Sessions to use, in place of creating any. */
+  /** Existing sessions to use instead of new ones. */
   readonly sessions?: readonly Seeded[];
 }
 
 /** Creates the sessions of a load and writes its files. Returns the paths for `ghz --config`. */
-export async function seedLoad(site: Site, load: string, seeding: Seeding = {}): Promise<string[]> {
-  const { options, connection, tenantId } = site;
+export async function seedLoad(
+  target: Site,
+  load: string,
+  seeding: SeedOptions = {},
+): Promise<string[]> {
+  const { options, connection, tenantId } = target;
   const paths: string[] = [];
   for (const part of partsOf(load)) {
     const sessions =
       seeding.sessions ??
       (await createSessions(connection, { tenantId, subjects: subjectsOf(part, seeding) }));
-    const files = filesOf(site, load, part.name);
-    // Tokens and the service key go in files: everybody can read a command line.
+    const files = filesOf(target, load, part.name);
+    // Tokens and the service key go in files, because other users can read a command line.
     writePrivate(files.data, part.requests(tenantId, sessions));
     writePrivate(files.metadata, connection.metadata.getMap());
     writePrivate(files.config, {
       ...part.config,
-      ...(part.isUsedUp === true && { total: sessions.length }),
+      ...(part.isSingleUse === true && { total: sessions.length }),
       host: options.target,
       insecure: readTransportSecurity(options) === "plaintext",
       cacert: options.ca,
@@ -62,7 +65,7 @@ export async function seedLoad(site: Site, load: string, seeding: Seeding = {}):
   return paths;
 }
 
-function subjectsOf(part: Part, seeding: Seeding): string[] {
+function subjectsOf(part: WorkloadPart, seeding: SeedOptions): string[] {
   if (part.subjects === 0) return [];
   const subjects = newSubjects(seeding.subjects ?? part.config.total ?? part.subjects);
   return Array.from({ length: part.sessionsEach ?? 1 }, () => subjects).flat();
@@ -70,7 +73,7 @@ function subjectsOf(part: Part, seeding: Seeding): string[] {
 
 function writePrivate(path: string, content: object): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  // A file that is there already would keep its mode.
+  // An existing file would keep its mode.
   rmSync(path, { force: true });
   writeFileSync(path, JSON.stringify(content, undefined, 1), { mode: 0o600, flag: "wx" });
 }

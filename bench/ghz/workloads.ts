@@ -6,7 +6,6 @@ import { DEFAULT_POLICY } from "#server/session/policy.js";
 import { type Seeded, SESSION_FACTS } from "../runner/seed.js";
 import type { Counts } from "./outcomes.js";
 
-/** The tokens in one batch. */
 export const BATCH_ITEMS = 64;
 
 /** The data and the expected effect of the file with the same name in `configs/`. */
@@ -21,8 +20,7 @@ interface Workload {
   readonly effect: Counts;
   /** @default "OK" */
   readonly status?: string;
-  /** True if each request can be sent only once. */
-  readonly isUsedUp?: boolean;
+  readonly isSingleUse?: boolean;
   /** True if the load is meant to exceed the capacity, so that calls may fail. */
   readonly isOverload?: boolean;
 }
@@ -31,7 +29,7 @@ function validations(tenantId: string, sessions: readonly Seeded[]): object[] {
   return sessions.map(({ token }) => ({ tenantId, token }));
 }
 
-/** Cuts items into full batches. The last is filled up from the first items. */
+/** Splits items into full batches. The last batch is padded with the first items. */
 export function inBatches<Item>(items: readonly Item[]): Item[][] {
   return Array.from({ length: Math.ceil(items.length / BATCH_ITEMS) }, (_batch, batch) =>
     Array.from(
@@ -47,7 +45,7 @@ function mutation(fields: object): Workload {
     requests: (tenantId, sessions) =>
       sessions.map(({ token }) => ({ tenantId, token, requestId: randomUUID(), ...fields })),
     effect: { events: 1 },
-    isUsedUp: true,
+    isSingleUse: true,
   };
 }
 
@@ -88,22 +86,21 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   },
 };
 
-/** The names of all workloads. */
-export const LOAD_NAMES = [...Object.keys(WORKLOADS), "mixed"];
+export const WORKLOAD_NAMES = [...Object.keys(WORKLOADS), "mixed"];
 
 /** The part of a workload that one ghz process sends. */
-export interface Part extends Workload {
+export interface WorkloadPart extends Workload {
   readonly name: string;
   readonly config: { readonly total?: number };
 }
 
 /** Lists the parts of a load. A ghz process calls one method, so `mixed` has several. */
-export function partsOf(load: string): Part[] {
+export function partsOf(load: string): WorkloadPart[] {
   const overrides = load === "mixed" ? readConfig(load) : { [load]: {} };
   return Object.entries(overrides).map(([name, override]: [string, object]) => {
     const workload = WORKLOADS[name];
     if (workload === undefined)
-      throw new Error(`Unknown workload "${name}". Valid workloads: ${LOAD_NAMES.join(", ")}`);
+      throw new Error(`Unknown workload "${name}". Valid workloads: ${WORKLOAD_NAMES.join(", ")}`);
     return { ...workload, name, config: { ...readConfig(name), ...override } };
   });
 }

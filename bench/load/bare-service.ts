@@ -1,19 +1,19 @@
 import { RevocationServiceService, SessionServiceService } from "@coatcheck/proto";
 import { Client, credentials } from "@grpc/grpc-js";
 
-/** The methods of the bare server. The first two are the authority's, so one client calls both. */
+/** The methods of the baseline server. The first two match the authority's, to share client code. */
 export const PATHS = {
   watch: RevocationServiceService.watchRevocations.path,
   revoke: SessionServiceService.revokeSession.path,
   echo: "/bare.Stream/Echo",
 };
 
-/** Stands in for encoding and decoding. */
-export function asItIs(bytes: Buffer): Buffer {
+/** A gRPC serializer and deserializer that does no work. */
+export function passThrough(bytes: Buffer): Buffer {
   return bytes;
 }
 
-/** Makes a client with a connection of its own. */
+/** Creates a client with its own connection. */
 export function connect(address: string): Client {
   return new Client(address, credentials.createInsecure(), {
     "grpc.use_local_subchannel_pool": 1,

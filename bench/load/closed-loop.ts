@@ -7,10 +7,10 @@ import { LeanConnection } from "./lean-connection.js";
 import type { Requests } from "./requests.js";
 
 /** The number of connections and the deadline are the same as in the ghz runs. */
-const CONNECTIONS_EACH = 4;
+const CONNECTIONS_PER_ADDRESS = 4;
 const DEADLINE_MS = 20_000;
 
-interface ClosedLoop {
+interface ClosedLoopOptions {
   readonly requests: Requests;
   readonly seconds: number;
   /** @default 50 */
@@ -25,28 +25,28 @@ interface ClosedLoop {
  */
 export async function closedLoop(
   addresses: readonly string[],
-  { requests, seconds, concurrency = 50, mayFail = false }: ClosedLoop,
+  { requests, seconds, concurrency = 50, mayFail = false }: ClosedLoopOptions,
 ): Promise<{ count: number }> {
-  const connections = Array.from({ length: CONNECTIONS_EACH }, () => addresses)
+  const connections = Array.from({ length: CONNECTIONS_PER_ADDRESS }, () => addresses)
     .flat()
     .map((address) => new LeanConnection(address, requests.path, DEADLINE_MS));
   const endMs = performance.now() + seconds * 1000;
   let calls = 0;
-  let answered = 0;
+  let successes = 0;
   async function work(): Promise<void> {
     do {
       const connection = connections[calls++ % connections.length];
-      const isAnswered = await new Promise<boolean>((resolve) => {
+      const isOk = await new Promise<boolean>((resolve) => {
         if (connection?.call(requests.next(), resolve) !== true) resolve(false);
       });
-      if (isAnswered) answered += 1;
+      if (isOk) successes += 1;
       else if (mayFail) await nextTurn();
       else throw new Error(`The run is invalid: a call to ${requests.path} failed`);
     } while (performance.now() < endMs);
   }
   try {
     await Promise.all(Array.from({ length: concurrency }, work));
-    return { count: answered * requests.items };
+    return { count: successes * requests.items };
   } finally {
     for (const connection of connections) connection.close();
   }
@@ -54,18 +54,18 @@ export async function closedLoop(
 
 /** Measures a closed loop on instances that share a Redis. Throws unless every token was VALID. */
 export async function leanRound(
-  stages: readonly [Stage, ...Stage[]],
-  load: ClosedLoop,
+  instances: readonly [Stage, ...Stage[]],
+  load: ClosedLoopOptions,
 ): Promise<Throughput & { count: number }> {
-  const replicas = stages.map(({ connection }) => connection);
-  const addresses = stages.map(({ address }) => address);
+  const connections = instances.map(({ connection }) => connection);
+  const addresses = instances.map(({ address }) => address);
   const processes = {
-    server: stages.map(({ child }) => child.pid),
-    Redis: stages[0].redis.pid,
+    server: instances.map(({ child }) => child.pid),
+    Redis: instances[0].redis.pid,
     generator: process.pid,
   };
-  const before = await readCounts(replicas);
+  const before = await readCounts(connections);
   const round = await measure(processes, async () => await closedLoop(addresses, load));
-  checkOutcomes({ before, after: await readCounts(replicas), expected: { VALID: round.count } });
+  checkOutcomes({ before, after: await readCounts(connections), expected: { VALID: round.count } });
   return round;
 }

@@ -23,8 +23,12 @@ export const COPIES_NOTE =
   "The first 1,000 sessions are created through the authority. The other sessions are copies made directly in Redis, each with its own id, token, subject and index entry. The copies are not scheduled for background expiry.";
 
 /** Seeds `count` sessions, a multiple of the hot set, far faster than creating them would. */
-export async function seedByCopying(bench: Bench, stage: Stage, count: number): Promise<Seeded[]> {
-  const originals = await seedHotSet(bench, stage);
+export async function seedByCopying(
+  bench: Bench,
+  instance: Stage,
+  count: number,
+): Promise<Seeded[]> {
+  const originals = await seedHotSet(bench, instance);
   const keys = createKeySpace("cc:");
   const all = [...originals];
   for (const original of originals) {
@@ -34,7 +38,7 @@ export async function seedByCopying(bench: Bench, stage: Stage, count: number): 
       const sessionId = mintSessionId(partition);
       return { subject: original.subject, sessionId, token: formatToken(sessionId, secret) };
     });
-    await stage.redis.admin.eval(
+    await instance.redis.admin.eval(
       COPY,
       3,
       keys.session(partition, original.sessionId),

@@ -9,7 +9,6 @@ import type { BenchRedis } from "../runner/servers.js";
 import { cost } from "../runner/statistics.js";
 import { roundSeconds, seedHotSet, type Stage, startStage } from "./instance.js";
 
-/** One round under ghz. */
 interface GhzRound extends Throughput {
   readonly p50: number;
   readonly p99: number;
@@ -19,7 +18,7 @@ interface GhzRound extends Throughput {
  * The ghz flags for a round's length. A quick round has a fixed number of calls, because a busy
  * machine may complete none in a short time.
  */
-export function lengthFlags(bench: Bench, round: { isWarmUp: boolean }): string[] {
+export function durationFlags(bench: Bench, round: { isWarmUp: boolean }): string[] {
   return bench.quick
     ? ["--duration=0s", "--total=100"]
     : [`--duration=${roundSeconds(bench, round)}s`];
@@ -33,11 +32,11 @@ export async function measureGhz(
   findGhz();
   const beforeUs = endedChildrenUs();
   const { perSecond, cpuUs, count, calls } = await measure(processes, run);
-  const own =
+  const ghzCpuUs =
     beforeUs === undefined ? {} : { ghz: ((endedChildrenUs() ?? NaN) - beforeUs) / count };
   return {
     perSecond,
-    cpuUs: { ...cpuUs, ...own },
+    cpuUs: { ...cpuUs, ...ghzCpuUs },
     p50: latencyOf(calls, 50),
     p99: latencyOf(calls, 99),
   };
@@ -45,12 +44,12 @@ export async function measureGhz(
 
 /** Measures one checked run of a seeded load that has one part. */
 export async function ghzRound(
-  stage: Stage,
+  instance: Stage,
   load: string,
   flags: readonly string[] = [],
 ): Promise<GhzRound> {
-  return await measureGhz(stage.processes, async () => {
-    const [report] = await runLoad(stage, load, { flags });
+  return await measureGhz(instance.processes, async () => {
+    const [report] = await runLoad(instance, load, { flags });
     if (report === undefined) throw new Error(`The workload ${load} produced no ghz report`);
     return report;
   });
@@ -71,10 +70,10 @@ export function ghzFigures(sides: Readonly<Record<string, readonly GhzRound[]>>)
 }
 
 /** Runs `validate-hot` in nine rounds on instances that share a Redis but differ in settings. */
-export async function compareReplicas<Name extends string>(
+export async function compareInstances<Name extends string>(
   bench: Bench,
   redis: BenchRedis,
-  stages: Readonly<Record<Name, Stage>>,
+  instances: Readonly<Record<Name, Stage>>,
 ): Promise<Record<Name, GhzRound[]>> {
   // Seed through a separate instance: creating sessions changes how V8 optimizes an instance,
   // which would make the comparison unfair.
@@ -82,9 +81,10 @@ export async function compareReplicas<Name extends string>(
   const sessions = await seedHotSet(bench, seeder);
   await seeder.child.kill();
   const sides = {} as Record<Name, (round: { isWarmUp: boolean }) => Promise<GhzRound>>;
-  for (const [name, stage] of Object.entries(stages) as [Name, Stage][]) {
-    await seedLoad(stage, "validate-hot", { sessions });
-    sides[name] = async (round) => await ghzRound(stage, "validate-hot", lengthFlags(bench, round));
+  for (const [name, instance] of Object.entries(instances) as [Name, Stage][]) {
+    await seedLoad(instance, "validate-hot", { sessions });
+    sides[name] = async (round) =>
+      await ghzRound(instance, "validate-hot", durationFlags(bench, round));
   }
   return await interleave(bench, 9, sides);
 }

@@ -2,17 +2,15 @@ import { connect, type Socket } from "node:net";
 
 import { PREFACE } from "../../test/kit/clients/http2-frames.js";
 
-/*
- * The least of HTTP/2 (RFC 9113) that makes unary calls to one method. ghz, grpc-js and node:http2
- * spend about as much on a call as the server does, so on the same machine none of them can find
- * its limit, let alone offer three times that. This reads no header and no message: a call counts
- * as answered if a message came, and the authority's counters say whether it was the right one.
- */
+// A minimal HTTP/2 (RFC 9113) client for unary calls to one method. ghz, grpc-js and node:http2
+// spend about as much CPU on a call as the server, so on the same machine they cannot saturate it,
+// let alone overload it. This client decodes no headers and no messages. A call succeeds if a
+// message arrives, and the authority's counters show whether the result was correct.
 
 const FRAME = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, windowUpdate: 8 };
 const FLAG = { endStream: 1, ack: 1, endHeaders: 4 };
-const HEAD_BYTES = 9;
-const FIRST_WINDOW = 65_535;
+const HEADER_BYTES = 9;
+const INITIAL_WINDOW = 65_535;
 const RECEIVE_WINDOW = 1 << 30;
 const FIRST_DYNAMIC_INDEX = 62;
 
@@ -21,24 +19,24 @@ const MAX_CONCURRENT_STREAMS = 3;
 
 /** The default of `streams_per_connection_max`, which is assumed until the server's SETTINGS. */
 const STREAMS_MAX = 256;
-/** The silence after which the open calls have failed. */
-const SILENCE_MS = 60_000;
+/** Open calls fail if the socket is idle for this long. */
+const IDLE_TIMEOUT_MS = 60_000;
 
-type OnEnd = (isAnswered: boolean) => void;
+type OnEnd = (hasResponse: boolean) => void;
 
 /** One plaintext connection, for requests below 16 kB and replies below 64 kB. */
 export class LeanConnection {
-  /** Settles when the server has spoken, or the connection has ended. */
-  readonly greeted: Promise<unknown>;
+  /** Resolves when the server's first bytes arrive, or the connection closes. */
+  readonly ready: Promise<unknown>;
   readonly #socket: Socket;
-  readonly #open = new Map<number, { isAnswered: boolean; onEnd: OnEnd }>();
-  readonly #waiting: { streamId: number; body: Buffer }[] = [];
+  readonly #openCalls = new Map<number, { hasResponse: boolean; onEnd: OnEnd }>();
+  readonly #queuedCalls: { streamId: number; body: Buffer }[] = [];
   readonly #indexedHeaders: Buffer;
   #headers: Buffer;
   #unread: Buffer = Buffer.alloc(0);
   #unsent: Buffer[] = [];
-  #sendWindow = FIRST_WINDOW;
-  #received = 0;
+  #sendWindow = INITIAL_WINDOW;
+  #receivedBytes = 0;
   #nextStreamId = 1;
   #streamsMax = STREAMS_MAX;
 
@@ -68,30 +66,30 @@ export class LeanConnection {
       host: hostname,
       port: Number(port),
       noDelay: true,
-      timeout: SILENCE_MS,
+      timeout: IDLE_TIMEOUT_MS,
     })
       .on("data", this.#read.bind(this))
       .on("timeout", this.close.bind(this))
       .on("error", this.close.bind(this))
       .on("close", () => {
-        for (const { onEnd } of this.#open.values()) onEnd(false);
-        this.#open.clear();
+        for (const { onEnd } of this.#openCalls.values()) onEnd(false);
+        this.#openCalls.clear();
       });
-    this.greeted = new Promise((resolve) =>
+    this.ready = new Promise((resolve) =>
       this.#socket.once("data", resolve).once("close", resolve),
     );
     this.#socket.write(PREFACE);
     this.#write([FRAME.settings, 0, 0], Buffer.alloc(0));
-    this.#grant(RECEIVE_WINDOW);
+    this.#sendWindowUpdate(RECEIVE_WINDOW);
   }
 
-  /** Begins a call with a length-prefixed message. False if there is no stream for it. */
+  /** Starts a call with a length-prefixed message. Returns false if no stream is available. */
   call(body: Buffer, onEnd: OnEnd): boolean {
-    if (this.#open.size >= this.#streamsMax || this.#socket.destroyed) return false;
+    if (this.#openCalls.size >= this.#streamsMax || this.#socket.destroyed) return false;
     const streamId = this.#nextStreamId;
     this.#nextStreamId += 2;
-    this.#open.set(streamId, { isAnswered: false, onEnd });
-    this.#waiting.push({ streamId, body });
+    this.#openCalls.set(streamId, { hasResponse: false, onEnd });
+    this.#queuedCalls.push({ streamId, body });
     this.#sendWaiting();
     return true;
   }
@@ -102,11 +100,11 @@ export class LeanConnection {
 
   #sendWaiting(): void {
     for (
-      let next = this.#waiting[0];
+      let next = this.#queuedCalls[0];
       next && next.body.length <= this.#sendWindow;
-      next = this.#waiting[0]
+      next = this.#queuedCalls[0]
     ) {
-      this.#waiting.shift();
+      this.#queuedCalls.shift();
       this.#sendWindow -= next.body.length;
       this.#write([FRAME.headers, FLAG.endHeaders, next.streamId], this.#headers);
       this.#write([FRAME.data, FLAG.endStream, next.streamId], next.body);
@@ -114,20 +112,20 @@ export class LeanConnection {
     }
   }
 
-  #grant(bytes: number): void {
+  #sendWindowUpdate(bytes: number): void {
     const increment = Buffer.alloc(4);
     increment.writeUInt32BE(bytes);
     this.#write([FRAME.windowUpdate, 0, 0], increment);
   }
 
   #write([type, flags, streamId]: readonly [number, number, number], payload: Buffer): void {
-    const head = Buffer.allocUnsafe(HEAD_BYTES);
-    head.writeUIntBE(payload.length, 0, 3);
-    head[3] = type;
-    head[4] = flags;
-    head.writeUInt32BE(streamId, 5);
+    const header = Buffer.allocUnsafe(HEADER_BYTES);
+    header.writeUIntBE(payload.length, 0, 3);
+    header[3] = type;
+    header[4] = flags;
+    header.writeUInt32BE(streamId, 5);
     if (this.#unsent.length === 0) process.nextTick(this.#flush);
-    this.#unsent.push(head, payload);
+    this.#unsent.push(header, payload);
   }
 
   readonly #flush = (): void => {
@@ -137,33 +135,33 @@ export class LeanConnection {
 
   #read(chunk: Buffer): void {
     let bytes = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);
-    while (bytes.length >= HEAD_BYTES) {
-      const end = HEAD_BYTES + bytes.readUIntBE(0, 3);
+    while (bytes.length >= HEADER_BYTES) {
+      const end = HEADER_BYTES + bytes.readUIntBE(0, 3);
       if (end > bytes.length) break;
       if (bytes.readUInt32BE(5) === 0) this.#onConnectionFrame(bytes.subarray(0, end));
       else this.#onStreamFrame(bytes.subarray(0, end));
       bytes = bytes.subarray(end);
     }
     this.#unread = bytes;
-    if (this.#received > RECEIVE_WINDOW / 2) {
-      this.#grant(this.#received);
-      this.#received = 0;
+    if (this.#receivedBytes > RECEIVE_WINDOW / 2) {
+      this.#sendWindowUpdate(this.#receivedBytes);
+      this.#receivedBytes = 0;
     }
   }
 
   #onConnectionFrame(frame: Buffer): void {
     const type = frame[3];
     if (type === FRAME.windowUpdate) {
-      this.#sendWindow += frame.readUInt32BE(HEAD_BYTES);
+      this.#sendWindow += frame.readUInt32BE(HEADER_BYTES);
       this.#sendWaiting();
     } else if (frame[4] !== FLAG.ack) {
       if (type === FRAME.settings) this.#onSettings(frame);
-      if (type === FRAME.ping) this.#write([type, FLAG.ack, 0], frame.subarray(HEAD_BYTES));
+      if (type === FRAME.ping) this.#write([type, FLAG.ack, 0], frame.subarray(HEADER_BYTES));
     }
   }
 
   #onSettings(frame: Buffer): void {
-    for (let at = HEAD_BYTES; at < frame.length; at += SETTING_BYTES) {
+    for (let at = HEADER_BYTES; at < frame.length; at += SETTING_BYTES) {
       if (frame.readUInt16BE(at) === MAX_CONCURRENT_STREAMS) {
         this.#streamsMax = frame.readUInt32BE(at + 2);
       }
@@ -174,16 +172,16 @@ export class LeanConnection {
   #onStreamFrame(frame: Buffer): void {
     const type = frame[3];
     const streamId = frame.readUInt32BE(5);
-    const call = this.#open.get(streamId);
+    const call = this.#openCalls.get(streamId);
     if (call === undefined) return;
-    if (type === FRAME.data && frame.length > HEAD_BYTES) {
-      this.#received += frame.length - HEAD_BYTES;
-      call.isAnswered = true;
+    if (type === FRAME.data && frame.length > HEADER_BYTES) {
+      this.#receivedBytes += frame.length - HEADER_BYTES;
+      call.hasResponse = true;
     }
     const isTrailers = type === FRAME.headers && (frame.readUInt8(4) & FLAG.endStream) !== 0;
     if (isTrailers || type === FRAME.reset) {
-      this.#open.delete(streamId);
-      call.onEnd(isTrailers && call.isAnswered);
+      this.#openCalls.delete(streamId);
+      call.onEnd(isTrailers && call.hasResponse);
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { Child } from "../../test/kit/process/child.js";
 
-/** The bytes of a process after garbage collection. */
+/** The memory use of a process after garbage collection, in bytes. */
 export interface Memory {
   /** Objects and buffers. */
   readonly heap: number;
@@ -8,9 +8,9 @@ export interface Memory {
 }
 
 /**
- * The flags of a process whose memory is read. The young generation is held at 16 MB a half: V8
- * would grow and shrink it by more than anything that is looked for. And a collection compacts, or
- * the gaps between objects would count as growth.
+ * The Node flags that `readMemory` needs. Each semi-space is fixed at 16 MB, because V8's resizing
+ * would hide a leak. Every full collection compacts, so that fragmentation does not count as
+ * growth.
  */
 export const MEMORY_FLAGS = [
   "--expose-gc",
@@ -20,7 +20,7 @@ export const MEMORY_FLAGS = [
   `--import=${new URL("processes/memory-probe.mjs", import.meta.url).href}`,
 ];
 
-/** Has a process that was started with `MEMORY_FLAGS` collect its garbage, and reads what is left. */
+/** Forces garbage collection in a process that has `MEMORY_FLAGS`, and reads its memory use. */
 export async function readMemory(child: Child): Promise<Memory> {
   const nth = child.stdout.match(/^memory /gm)?.length ?? 0;
   if (!child.hasEnded) process.kill(child.pid, "SIGUSR2");

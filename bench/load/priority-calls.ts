@@ -5,7 +5,7 @@ import { seedSessions } from "../runner/seed.js";
 import { percentile } from "../runner/statistics.js";
 import type { Stage } from "./instance.js";
 import { LeanConnection } from "./lean-connection.js";
-import { type Offered, openLoop } from "./open-loop.js";
+import { type CallRecord, openLoop } from "./open-loop.js";
 import { type Requests, revokeRequests, syncRequests } from "./requests.js";
 
 /** The SDK's deadline. A later response does not count as answered. */
@@ -17,7 +17,7 @@ export const PRIORITY_CALLS_PER_SECOND = 50;
 /** Restores the overload limits that benchmarks otherwise relax. */
 export const DEFAULT_LIMITS = { store_wait_max: undefined, event_loop_delay_max: undefined };
 
-/** What happened to the revocations and Sync requests that were sent beside a load. */
+/** The results of the revocations and Sync requests that were sent during a load. */
 interface PriorityOutcome {
   readonly "revocations answered": number;
   /** The revocations and Sync requests that failed, were late or could not be sent. */
@@ -36,12 +36,12 @@ export async function preparePriorityCalls(
 ): Promise<() => Promise<PriorityOutcome>> {
   const count = Math.ceil(PRIORITY_CALLS_PER_SECOND * seconds);
   // After an overload, creations are the last calls that the instance admits again.
-  const doomed = await eventually(async () => await seedSessions(address, count), {
+  const sessionsToRevoke = await eventually(async () => await seedSessions(address, count), {
     intervalMs: 500,
   });
-  async function prepare(requests: Requests): Promise<() => Promise<Offered[]>> {
+  async function prepare(requests: Requests): Promise<() => Promise<CallRecord[]>> {
     const connection = new LeanConnection(address, requests.path, DEADLINE_MS);
-    await connection.greeted;
+    await connection.ready;
     return async () => {
       const load = { requests, perSecond: PRIORITY_CALLS_PER_SECOND, seconds };
       const calls = await openLoop([connection], load);
@@ -49,13 +49,13 @@ export async function preparePriorityCalls(
       return calls;
     };
   }
-  const revoke = await prepare(revokeRequests(doomed));
+  const revoke = await prepare(revokeRequests(sessionsToRevoke));
   const sync = await prepare(syncRequests());
   return async () => {
     const [revocations, syncs] = await Promise.all([revoke(), sync()]);
     return {
-      "revocations answered": answered(revocations),
-      unanswered: 2 * count - answered([...revocations, ...syncs], DEADLINE_MS),
+      "revocations answered": countSuccesses(revocations),
+      unanswered: 2 * count - countSuccesses([...revocations, ...syncs], DEADLINE_MS),
       "revoke p99": percentile(latencies(revocations), 99),
       "Sync p99": percentile(latencies(syncs), 99),
     };
@@ -63,14 +63,17 @@ export async function preparePriorityCalls(
 }
 
 /** Counts the calls that succeeded within the given time of their scheduled start. */
-export function answered(calls: readonly Offered[], withinMs = Infinity): number {
-  return calls.filter(({ fate, dueMs, endMs }) => fate === "answered" && endMs - dueMs <= withinMs)
-    .length;
+export function countSuccesses(calls: readonly CallRecord[], withinMs = Infinity): number {
+  return calls.filter(
+    ({ outcome, dueMs, endMs }) => outcome === "answered" && endMs - dueMs <= withinMs,
+  ).length;
 }
 
 /** Returns the latency of every call that was sent, even if it failed. */
-export function latencies(calls: readonly Offered[]): number[] {
-  return calls.filter(({ fate }) => fate !== "unsent").map(({ dueMs, endMs }) => endMs - dueMs);
+export function latencies(calls: readonly CallRecord[]): number[] {
+  return calls
+    .filter(({ outcome }) => outcome !== "unsent")
+    .map(({ dueMs, endMs }) => endMs - dueMs);
 }
 
 /** Returns the most resident memory that a process has had so far, in MiB. Only Linux reports it. */

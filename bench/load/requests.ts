@@ -15,14 +15,13 @@ import { type Seeded, TENANT } from "../runner/seed.js";
 /** Encoded requests of one method, for the lean generator. */
 export interface Requests {
   readonly path: string;
-  /** The tokens in each. */
+  /** The number of tokens in each request. */
   readonly items: number;
   readonly next: () => Buffer;
 }
 
 const { validateSession, batchValidateSessions, revokeSession } = SessionServiceService;
 
-/** The plain validation of a session. */
 export function validationOf({ token }: Seeded): ValidateSessionRequest {
   return ValidateSessionRequest.create({ tenantId: TENANT, token });
 }
@@ -47,9 +46,9 @@ export function batchRequests(sessions: readonly Seeded[]): Requests {
 
 /** Revocations of the sessions, each once. */
 export function revokeRequests(sessions: readonly Seeded[]): Requests {
-  const left = [...sessions];
+  const remaining = [...sessions];
   function next(): Buffer {
-    const session = left.pop();
+    const session = remaining.pop();
     if (session === undefined) throw new Error("No session is left to revoke");
     const request = RevokeSessionRequest.create({
       tenantId: TENANT,

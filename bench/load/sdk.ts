@@ -22,12 +22,12 @@ export async function openSdk(
 }
 
 /** True if the result is "valid" and belongs to the given session. */
-export function accepts(answer: Validation | undefined, { subject }: Seeded): boolean {
-  return answer?.kind === "valid" && answer.session.subject === subject;
+export function accepts(result: Validation | undefined, { subject }: Seeded): boolean {
+  return result?.kind === "valid" && result.session.subject === subject;
 }
 
 /** Loads sessions into a client's cache. Throws unless all of them are then cached. */
-export async function fill(sdk: SessionClient, sessions: readonly Seeded[]): Promise<void> {
+export async function fillCache(sdk: SessionClient, sessions: readonly Seeded[]): Promise<void> {
   await inLanes({ count: sessions.length, width: 256 }, (i) => sdk.validate(sessions[i]?.token));
   const missing = sessions.filter((session) => !accepts(sdk.peek(session.token), session));
   assert(missing.length === 0, `${missing.length} of ${sessions.length} sessions were not cached`);

@@ -9,14 +9,17 @@ import type { BareServer } from "./processes/bare-server.js";
 import { startRemote } from "./remote.js";
 import { openStream, revoke } from "./streams.js";
 
-/** A bare server, and the one revocation that it tells of again and again. */
-interface Bare extends Omit<AuthorityProcess, "port"> {
+/** A baseline server, and the recorded revocation event that it sends for every call. */
+interface RunningBareServer extends Omit<AuthorityProcess, "port"> {
   readonly session: Seeded;
   readonly message: Buffer;
 }
 
-/** Records the message in which an authority tells of a revocation, and starts a bare server with it. */
-export async function startBare(bench: Bench, authority: AuthorityProcess): Promise<Bare> {
+/** Records a revocation event of the authority, and starts a baseline server that replays it. */
+export async function startBareServer(
+  bench: Bench,
+  authority: AuthorityProcess,
+): Promise<RunningBareServer> {
   const [session] = await seedSessions(authority.address, 1);
   assert(session);
   const messages: Buffer[] = [];

@@ -9,16 +9,16 @@ import { type Seeded, seedSessions } from "../runner/seed.js";
 import type { Stage } from "./instance.js";
 import { validationOf } from "./requests.js";
 
-interface Echo {
+interface EchoServer {
   readonly address: string;
   readonly pid: number;
   readonly responseBytes: number;
 }
 
-/** Records a ValidateSession response of `stage`, and starts `echo-server.ts` with it. */
-export async function startEcho(bench: Bench, stage: Stage): Promise<Echo> {
-  const [session] = await seedSessions(stage.address, 1);
-  const reply = await replyBytes(stage, session);
+/** Records a ValidateSession response of `instance`, and starts `echo-server.ts` with it. */
+export async function startEcho(bench: Bench, instance: Stage): Promise<EchoServer> {
+  const [session] = await seedSessions(instance.address, 1);
+  const reply = await replyBytes(instance, session);
   const replyFile = join(bench.folder, "reply.bin");
   writeFileSync(replyFile, reply);
   const child = startBuilt(bench, "bench/load/processes/echo-server.ts", { args: [replyFile] });

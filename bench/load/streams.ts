@@ -5,9 +5,9 @@ import { WatchRevocationsRequest } from "@coatcheck/proto";
 
 import type { SessionApi } from "../../test/kit/clients/session-api.js";
 import { type Seeded, TENANT } from "../runner/seed.js";
-import { asItIs, connect, PATHS } from "./bare-service.js";
+import { connect, passThrough, PATHS } from "./bare-service.js";
 
-/** The first byte of a WatchRevocationsResponse that holds events: field 2, of a given length. */
+/** The first byte of a WatchRevocationsResponse with events: field 2, length-delimited. */
 const BATCH_TAG = 0x12;
 
 const REQUEST = Buffer.from(
@@ -22,7 +22,7 @@ export async function openStream(
   onEvents: (message: Buffer) => void,
 ): Promise<() => void> {
   const client = connect(address);
-  const stream = client.makeServerStreamRequest(PATHS.watch, asItIs, asItIs, REQUEST);
+  const stream = client.makeServerStreamRequest(PATHS.watch, passThrough, passThrough, REQUEST);
   stream.on("data", (message: Buffer) => {
     if (message[0] === BATCH_TAG) onEvents(message);
   });

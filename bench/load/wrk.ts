@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { startProcess } from "../../test/kit/process/child.js";
 import type { Bench } from "../runner/scenario.js";
 
-interface Requests {
+interface WrkOptions {
   readonly method: "GET" | "POST";
   readonly url: string;
   /** The cookies that the requests use in turn. */
@@ -15,8 +15,7 @@ interface Requests {
   readonly flags?: readonly string[];
 }
 
-/** The requests that were answered, and their latency. */
-export interface Served {
+export interface WrkResult {
   readonly count: number;
   readonly seconds: number;
   readonly p50Ms: number;
@@ -28,8 +27,8 @@ export interface Served {
  */
 export async function runWrk(
   bench: Bench,
-  { method, url, cookies, flags = [] }: Requests,
-): Promise<Served> {
+  { method, url, cookies, flags = [] }: WrkOptions,
+): Promise<WrkResult> {
   const file = join(bench.folder, `cookies-${randomUUID()}.txt`);
   writeFileSync(file, `${cookies.join("\n")}\n`);
   const load = ["-t1", "--timeout=30s", ...(bench.quick ? ["-c4", "-d1s"] : ["-c50", "-d2s"])];
@@ -46,7 +45,7 @@ export async function runWrk(
   const { code } = await wrk.exited;
   assert(code !== 127, "This scenario needs wrk: apt install wrk, or brew install wrk");
   const [line] = await wrk.waitForLine(/^\{.*/);
-  const done = JSON.parse(line) as Served & { failed: number };
-  assert(done.failed === 0, `${done.failed} of ${done.count} requests to ${url} failed`);
-  return done;
+  const result = JSON.parse(line) as WrkResult & { failed: number };
+  assert(result.failed === 0, `${result.failed} of ${result.count} requests to ${url} failed`);
+  return result;
 }

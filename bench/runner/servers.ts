@@ -5,7 +5,7 @@ import { freePort } from "../../test/kit/process/free-port.js";
 import { type BuildOptions, startBuilt } from "./builds.js";
 import type { Bench } from "./scenario.js";
 
-/** Returns a deployment whose clean-up steps run with those of the scenario. */
+/** Returns a deployment that stops with the scenario, in order with its other clean-up steps. */
 export function deploymentOf({ defer }: Bench): Deployment {
   return Object.assign(new Deployment(), { defer });
 }

@@ -16,7 +16,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-import { moveUnlessPresent, ROOT, runStep, say, withStagingFolder } from "./staging.mjs";
+import { moveUnlessPresent, report, ROOT, runStep, withStagingFolder } from "./staging.mjs";
 
 /**
  * @typedef {object} Manifest
@@ -51,11 +51,11 @@ export function installDependencies(only) {
     const target =
       statSync(join(ROOT, "node_modules"), { throwIfNoEntry: false }) ?? statSync(ROOT);
     if (target.dev !== statSync(staging).dev) {
-      say("Installing all locked dependencies (npm ci): node_modules is on another file system");
+      report("Installing all locked dependencies (npm ci): node_modules is on another file system");
       installIn(ROOT);
       return;
     }
-    say(`Installing the locked ${only === undefined ? "" : "runtime "}dependencies (npm ci)`);
+    report(`Installing the locked ${only === undefined ? "" : "runtime "}dependencies (npm ci)`);
     copyManifests(staging, manifest, wanted);
     installIn(staging);
 

@@ -3,7 +3,7 @@
 import { accessSync, constants, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-import { runStep, say } from "./staging.mjs";
+import { report, runStep } from "./staging.mjs";
 
 /**
  * Returns the shell command that starts a tool such as "server" or "cli". In it, `$files` is the
@@ -61,7 +61,7 @@ function installWithApt(files, scratch) {
   let apt = privateApt(join(scratch, "own"));
   let version = apt.newestRedis();
   if (version === undefined) {
-    say(`Redis: this distribution has no Redis ${REDIS_MAJOR_MIN}, so it comes from Debian 12`);
+    report(`Redis: this distribution has no Redis ${REDIS_MAJOR_MIN}, so it comes from Debian 12`);
     apt.unpack(join(scratch, "keys"), "debian-archive-keyring");
     writeFileSync(join(scratch, "sources.list"), `${DEBIAN_12}\n`);
     apt = privateApt(join(scratch, "debian"), [

@@ -6,7 +6,7 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
 import { installCommand, REDIS_MAJOR_MIN, SOURCES } from "./redis-sources.mjs";
-import { messageOf, moveUnlessPresent, ROOT, say, withStagingFolder } from "./staging.mjs";
+import { messageOf, moveUnlessPresent, report, ROOT, withStagingFolder } from "./staging.mjs";
 
 const FOLDER = join(ROOT, "dist/redis");
 const SERVER = "bin/redis-server";
@@ -16,10 +16,10 @@ const MISSING = "is not installed";
 export function provideRedis() {
   // The tests check a server that the user selected, and never replace it.
   if ((process.env["COATCHECK_TEST_REDIS_SERVER"] ?? "") !== "") return;
-  const fault = faultOf("redis-server");
-  if (fault === undefined) return;
-  if (faultOf(join(FOLDER, SERVER)) !== undefined) {
-    say(`Redis: redis-server ${fault}`);
+  const problem = whyUnusable("redis-server");
+  if (problem === undefined) return;
+  if (whyUnusable(join(FOLDER, SERVER)) !== undefined) {
+    report(`Redis: redis-server ${problem}`);
     rmSync(FOLDER, { recursive: true, force: true });
     if (!SOURCES.some(installFrom)) {
       throw new Error(
@@ -29,14 +29,14 @@ export function provideRedis() {
       );
     }
   }
-  if (fault !== MISSING) say(`Redis: using dist/redis, because the installed one ${fault}`);
+  if (problem !== MISSING) report(`Redis: using dist/redis, because the installed one ${problem}`);
   process.env["PATH"] = [join(FOLDER, "bin"), process.env["PATH"]].join(delimiter);
 }
 
 /** @param {import("./redis-sources.mjs").Source} source */
 function installFrom({ name, isAvailable, install }) {
   if (!isAvailable()) return false;
-  say(`Redis: setting it up in dist/redis from ${name}; nothing is installed on the system`);
+  report(`Redis: setting it up in dist/redis from ${name}; nothing is installed on the system`);
   try {
     withStagingFolder((staging) => {
       const folder = join(staging, "redis");
@@ -46,13 +46,13 @@ function installFrom({ name, isAvailable, install }) {
         const script = `#!/bin/sh\nfiles="\${0%/*}/../files"\n${command(tool)} "$@"\n`;
         writeFileSync(join(folder, `bin/redis-${tool}`), script, { mode: 0o755 });
       }
-      const fault = faultOf(join(folder, SERVER));
-      if (fault !== undefined) throw new Error(`its server ${fault}`);
+      const problem = whyUnusable(join(folder, SERVER));
+      if (problem !== undefined) throw new Error(`its server ${problem}`);
       moveUnlessPresent(folder, FOLDER);
     });
     return true;
   } catch (error) {
-    say(`Redis: cannot use ${name}: ${messageOf(error)}`);
+    report(`Redis: cannot use ${name}: ${messageOf(error)}`);
     return false;
   }
 }
@@ -62,7 +62,7 @@ function installFrom({ name, isAvailable, install }) {
  *
  * @param {string} server
  */
-function faultOf(server) {
+function whyUnusable(server) {
   const options = /** @type {const} */ ({ cwd: ROOT, encoding: "utf8", timeout: 60_000 });
   const { error, stdout, stderr } = spawnSync(server, ["--version"], options);
   if (error !== undefined) return MISSING;

@@ -67,7 +67,7 @@ export function runStep(program, args, { cwd = ROOT, env, capture = false } = {}
 }
 
 /** @param {string} line */
-export function say(line) {
+export function report(line) {
   process.stderr.write(`${line}\n`);
 }
 

@@ -5,18 +5,16 @@ const TIMEOUT_MS = 600_000;
 /** Far above the largest output, the server's bill of materials. */
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
-/** A program and its arguments. */
 type Command = readonly [program: string, ...args: string[]];
 
-/** The end of a command. */
-interface Ended {
+interface CommandResult {
   readonly stdout: string;
-  /** The command and all that it printed; undefined if it succeeded. */
+  /** The command and its output if it failed, and otherwise undefined. */
   readonly failure: string | undefined;
 }
 
 /** Runs a command that may fail, in the folder `cwd`. */
-export async function attempt([program, ...args]: Command, cwd: string): Promise<Ended> {
+export async function attempt([program, ...args]: Command, cwd: string): Promise<CommandResult> {
   // Under `npm run --silent`, npm would inherit the silence and fail without a reason.
   const env = { ...process.env, npm_config_loglevel: "warn" };
   const options = { cwd, env, timeout: TIMEOUT_MS, maxBuffer: OUTPUT_BYTES_MAX };

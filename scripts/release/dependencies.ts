@@ -9,27 +9,27 @@ import { tarballName, WORKSPACES, writeJson } from "./manifests.js";
 export type Audit = "passed" | "failed" | "unavailable";
 
 /**
- * Writes a CycloneDX bill of materials beside each tarball in `folder`, and audits them all.
- * Both are about what a user installs today, since our lock file does not reach users.
+ * Writes a CycloneDX SBOM beside each tarball in `folder`, and audits the dependencies. Both use
+ * freshly resolved versions, because users do not get our lock file.
  */
 export async function inspectDependencies(folder: string, version: string): Promise<Audit> {
-  const work = mkdtempSync(join(tmpdir(), "coatcheck-sbom-"));
+  const scratch = mkdtempSync(join(tmpdir(), "coatcheck-sbom-"));
   try {
-    // npm names the bill's root after the folder.
-    const project = join(work, "coatcheck");
+    // npm names the SBOM's root component after the folder.
+    const project = join(scratch, "coatcheck");
     mkdirSync(project);
     writeJson(join(project, "package.json"), { name: "coatcheck", version });
     for (const workspace of WORKSPACES) {
       const tarball = tarballName(workspace, version);
       cpSync(join(folder, tarball), join(project, tarball));
       await run(["npm", "install", "--package-lock-only", "--no-audit", `./${tarball}`], project);
-      const bill = await run(
+      const sbom = await run(
         ["npm", "sbom", "--package-lock-only", "--sbom-format=cyclonedx"],
         project,
       );
       writeFileSync(
         join(folder, tarball.replace(/tgz$/, "cdx.json")),
-        bill.replaceAll(`${project}/`, ""),
+        sbom.replaceAll(`${project}/`, ""),
       );
     }
     const { stdout } = await attempt(["npm", "audit", "--json"], project);
@@ -37,7 +37,7 @@ export async function inspectDependencies(folder: string, version: string): Prom
     if (audit !== "unavailable") writeFileSync(join(folder, "audit.json"), stdout);
     return audit;
   } finally {
-    rmSync(work, { recursive: true });
+    rmSync(scratch, { recursive: true });
   }
 }
 

@@ -24,8 +24,10 @@ export function relink(
       return link.replace(`](${to})`, `](${posix.relative(folder, packed)})`);
     }
     if (baseUrl !== undefined) return `[${label}](${baseUrl}/${target})`;
-    const place = `\`${target}\``;
-    return label === place ? `${place} in the repository` : `${label} (${place} in the repository)`;
+    const quotedPath = `\`${target}\``;
+    return label === quotedPath
+      ? `${quotedPath} in the repository`
+      : `${label} (${quotedPath} in the repository)`;
   });
 }
 

@@ -79,7 +79,7 @@ function pointToRepository(tree: string, workspace: Workspace, repository?: stri
   }
 }
 
-/** Links what is installed here, with the copy's workspaces in place of ours. */
+/** Links the installed dependencies into the copy, where `@coatcheck/*` points to its workspaces. */
 function linkDependencies(tree: string): void {
   const links = join(tree, "node_modules");
   mkdirSync(join(links, "@coatcheck"), { recursive: true });

@@ -8,7 +8,7 @@ import { writeJson } from "./manifests.js";
 const RECORD = "release.json";
 const CHECKSUMS = "SHA256SUMS";
 
-/** The facts about a packed release that decide if it may be published. */
+/** The properties of a packed release that decide whether it may be published. */
 export interface ReleaseRecord {
   readonly version: string;
   /** Undefined if the tree differed from its commit, or had none. */
@@ -40,7 +40,7 @@ export function obstaclesOf(record: ReleaseRecord, skipAudit: boolean): string[]
     !record.isInChangelog && `the changelog has no section ${record.version}: see --set-version`,
     record.audit === "failed" && "npm audit found a high or critical vulnerability: see audit.json",
     record.audit === "unavailable" && !skipAudit && "npm audit got no response from the registry",
-  ].filter((obstacle) => obstacle !== false);
+  ].filter((blocker) => blocker !== false);
 }
 
 /** The text that `sha256sum --check` reads. */

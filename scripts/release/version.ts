@@ -9,15 +9,16 @@ const SDK_FILE = "client/src/options/client-options.ts";
 const SDK_VERSION = /(?<=SDK_VERSION = ")[^"]+/;
 const FOLDERS = ["", ...WORKSPACES];
 
-/** The version of the tree at `root`. Throws if its parts name different ones. */
+/** Returns the version of the tree at `root`. Throws if its packages disagree. */
 export function readVersion(root: string): string {
-  const named = new Set([SDK_VERSION.exec(readFileSync(join(root, SDK_FILE), "utf8"))?.[0]]);
+  const versions = new Set([SDK_VERSION.exec(readFileSync(join(root, SDK_FILE), "utf8"))?.[0]]);
   for (const folder of FOLDERS) {
     const { version, peerDependencies = {} } = readManifest(root, folder);
-    named.add(version);
-    for (const name of ownPackages(peerDependencies)) named.add(peerDependencies[name]);
+    versions.add(version);
+    for (const name of ownPackages(peerDependencies)) versions.add(peerDependencies[name]);
   }
-  if (named.size > 1) throw new Error(`The versions are not in step: ${[...named].join(", ")}`);
+  if (versions.size > 1)
+    throw new Error(`The versions are not in step: ${[...versions].join(", ")}`);
   return readManifest(root).version;
 }
 

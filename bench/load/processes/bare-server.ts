@@ -1,5 +1,5 @@
-// The limit of the transport: grpc-js with nothing behind it. A RevokeSession writes the same
-// recorded bytes to every open stream, and an echo stream sends back what it gets.
+// The streaming baseline: grpc-js without application logic. RevokeSession writes the same recorded
+// bytes to every open watch stream, and the echo stream returns each message.
 
 import { promisify } from "node:util";
 
@@ -12,14 +12,14 @@ import {
   type ServerWritableStream,
 } from "@grpc/grpc-js";
 
-import { asItIs, PATHS } from "../bare-service.js";
-import { answerCalls } from "./answer-calls.js";
+import { passThrough, PATHS } from "../bare-service.js";
+import { serveCalls } from "./serve-calls.js";
 
 const message = Buffer.from(process.argv[2] ?? "", "base64");
-const found = Buffer.from(
+const revokeResponse = Buffer.from(
   RevokeSessionResponse.encode(RevokeSessionResponse.create({ found: true })).finish(),
 );
-const opened = Buffer.from(
+const openedMessage = Buffer.from(
   WatchRevocationsResponse.encode(
     WatchRevocationsResponse.create({ body: { $case: "opened", value: {} } }),
   ).finish(),
@@ -28,11 +28,11 @@ const streams: ServerWritableStream<Buffer, Buffer>[] = [];
 
 function watch(stream: ServerWritableStream<Buffer, Buffer>): void {
   streams.push(stream);
-  stream.write(opened);
+  stream.write(openedMessage);
 }
 
-function revoke(_call: unknown, answer: sendUnaryData<Buffer>): void {
-  answer(null, found);
+function revoke(_call: unknown, callback: sendUnaryData<Buffer>): void {
+  callback(null, revokeResponse);
   for (const stream of streams) stream.write(message);
 }
 
@@ -41,9 +41,9 @@ function echo(stream: ServerDuplexStream<Buffer, Buffer>): void {
 }
 
 const server = new Server({ "grpc.enable_channelz": 0 });
-server.register(PATHS.watch, watch, asItIs, asItIs, "serverStream");
-server.register(PATHS.revoke, revoke, asItIs, asItIs, "unary");
-server.register(PATHS.echo, echo, asItIs, asItIs, "bidi");
+server.register(PATHS.watch, watch, passThrough, passThrough, "serverStream");
+server.register(PATHS.revoke, revoke, passThrough, passThrough, "unary");
+server.register(PATHS.echo, echo, passThrough, passThrough, "bidi");
 
 const calls = {
   async listen() {
@@ -52,4 +52,4 @@ const calls = {
   },
 };
 export type BareServer = typeof calls;
-answerCalls(calls);
+serveCalls(calls);

@@ -8,7 +8,7 @@ import { pick } from "../../../test/kit/random/seeded-random.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { type Seeded, TENANT } from "../../runner/seed.js";
 import { accepts } from "../sdk.js";
-import { answerCalls } from "./answer-calls.js";
+import { serveCalls } from "./serve-calls.js";
 
 interface Load {
   readonly sessions: readonly Seeded[];
@@ -32,11 +32,11 @@ const calls = {
   /** Returns, for each interval, the share of the validations due in it that were served. */
   async offer({ sessions, perSecond, durationMs, deadlineMs, intervalMs }: Load) {
     const served = new Array<number>(durationMs / intervalMs).fill(0);
-    let wrong = 0;
+    let wrongResults = 0;
     const startMs = sharedMs();
     const localStartMs = performance.now();
     function countWrong(): void {
-      wrong += 1;
+      wrongResults += 1;
     }
     async function validate(dueMs: number): Promise<void> {
       const session = pick(Math.random, sessions);
@@ -58,9 +58,12 @@ const calls = {
       for (; index < end; index += 1) validate((index * 1000) / perSecond).catch(countWrong);
     }
     await sleep(deadlineMs);
-    assert(wrong === 0, `${wrong} validations of live sessions threw or had a wrong result`);
+    assert(
+      wrongResults === 0,
+      `${wrongResults} validations of live sessions threw or had a wrong result`,
+    );
     return { startMs, shares: served.map((each) => (each * served.length) / count) };
   },
 };
 export type BusyFleet = typeof calls;
-answerCalls(calls);
+serveCalls(calls);

@@ -9,10 +9,10 @@ import { SessionServiceService } from "@coatcheck/proto";
 import { heapBytes } from "../../../test/kit/process/heap-bytes.js";
 import { inLanes, timeEach } from "../../runner/concurrency.js";
 import { seedSessions } from "../../runner/seed.js";
-import { asItIs, connect } from "../bare-service.js";
+import { connect, passThrough } from "../bare-service.js";
 import { validationOf } from "../requests.js";
-import { accepts, fill, openSdk } from "../sdk.js";
-import { answerCalls } from "./answer-calls.js";
+import { accepts, fillCache, openSdk } from "../sdk.js";
+import { serveCalls } from "./serve-calls.js";
 
 const [address = "", size, echoAddress = address] = process.argv.slice(2);
 const sessions = await seedSessions(address, Number(size));
@@ -21,22 +21,22 @@ let sdks: SessionClient[] = [];
 
 async function miss(sdk: SessionClient, index: number): Promise<void> {
   const session = sessions[index] ?? assert.fail();
-  const answer = await sdk.validate(session.token);
-  assert(accepts(answer, session), "A validation did not return the expected session");
+  const result = await sdk.validate(session.token);
+  assert(accepts(result, session), "A validation did not return the expected session");
   assert(
-    answer.kind === "valid" && answer.source === "authority",
+    result.kind === "valid" && result.source === "authority",
     "A validation was a cache hit, but the cache should have been empty",
   );
 }
 
-async function onlySdk(): Promise<SessionClient> {
-  await calls.renew({ clients: 1 });
+async function newSingleClient(): Promise<SessionClient> {
+  await calls.replaceClients({ clients: 1 });
   return sdks[0] ?? assert.fail();
 }
 
 const calls = {
   /** Replaces the clients with new ones, which are connected and have nothing cached. */
-  async renew({ clients, ...options }: { clients: number; batching?: boolean }) {
+  async replaceClients({ clients, ...options }: { clients: number; batching?: boolean }) {
     await Promise.all(sdks.map((sdk) => sdk.close()));
     sdks = await Promise.all(Array.from({ length: clients }, () => openSdk(address, options)));
     await Promise.all(sdks.map((sdk) => sdk.list("nobody")));
@@ -59,7 +59,7 @@ const calls = {
       { count: sessions.length, width },
       () =>
         new Promise<void>((resolve, reject) => {
-          echo.makeUnaryRequest(path, asItIs, asItIs, request, (error) => {
+          echo.makeUnaryRequest(path, passThrough, passThrough, request, (error) => {
             if (error) reject(error);
             else resolve();
           });
@@ -68,27 +68,30 @@ const calls = {
     return { count: sessions.length };
   },
   async timeMisses(count: number) {
-    const sdk = await onlySdk();
+    const sdk = await newSingleClient();
     return await timeEach(count, (index) => miss(sdk, index));
   },
   async timeCreations(count: number) {
-    const sdk = await onlySdk();
+    const sdk = await newSingleClient();
     return await timeEach(count, () => sdk.create({ subject: randomUUID() }));
   },
   /** Returns the heap size in bytes of a cache entry, and of the session object within it. */
-  async weigh() {
-    const sdk = await onlySdk();
-    const empty = await heapBytes();
-    await fill(sdk, sessions);
-    const kept = sessions.map(({ token }) => {
-      const answer = sdk.peek(token);
-      return answer?.kind === "valid" && answer.session;
+  async measureEntryBytes() {
+    const sdk = await newSingleClient();
+    const emptyBytes = await heapBytes();
+    await fillCache(sdk, sessions);
+    const sessionObjects = sessions.map(({ token }) => {
+      const result = sdk.peek(token);
+      return result?.kind === "valid" && result.session;
     });
-    const full = await heapBytes();
-    await onlySdk();
-    const left = await heapBytes();
-    return { entry: (full - empty) / kept.length, session: (left - empty) / kept.length };
+    const fullBytes = await heapBytes();
+    await newSingleClient();
+    const retainedBytes = await heapBytes();
+    return {
+      entry: (fullBytes - emptyBytes) / sessionObjects.length,
+      session: (retainedBytes - emptyBytes) / sessionObjects.length,
+    };
   },
 };
 export type ColdSdk = typeof calls;
-answerCalls(calls);
+serveCalls(calls);

@@ -6,23 +6,25 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { inLanes } from "../../runner/concurrency.js";
 import { seedSessions, TENANT } from "../../runner/seed.js";
-import { accepts, fill, openSdk } from "../sdk.js";
-import { answerCalls } from "./answer-calls.js";
+import { accepts, fillCache, openSdk } from "../sdk.js";
+import { serveCalls } from "./serve-calls.js";
 
-type LookUp = (index: number) => Promise<string>;
-type Rivals = Record<"ioredis" | "nodeRedis" | "jose", LookUp> & { nodeRedisMisses(): number };
+type Lookup = (index: number) => Promise<string>;
+type OtherLibraries = Record<"ioredis" | "nodeRedis" | "jose", Lookup> & {
+  nodeRedisMisses(): number;
+};
 
 const [address = "", redisUrl = "", size] = process.argv.slice(2);
 const sessions = await seedSessions(address, Number(size));
 const sdk = await openSdk(address);
-await fill(sdk, sessions);
+await fillCache(sdk, sessions);
 const { misses } = sdk.status().counters;
 const byDigest = new Map(sessions.map((session) => [hash("sha256", session.token), session]));
 
 const { openLookUps } = (await import(import.meta.resolve("../../compare/lookups.mjs"))) as {
-  openLookUps: (url: string, records: readonly object[]) => Promise<Rivals>;
+  openLookUps: (url: string, records: readonly object[]) => Promise<OtherLibraries>;
 };
-const rivals = await openLookUps(
+const libraries = await openLookUps(
   redisUrl,
   sessions.map(({ token, ...ids }) => ({
     token,
@@ -48,13 +50,13 @@ const PASSES = {
   },
   async "node-redis cache"() {
     let index = 0;
-    for (const { subject } of sessions) assert((await rivals.nodeRedis(index++)) === subject);
+    for (const { subject } of sessions) assert((await libraries.nodeRedis(index++)) === subject);
   },
-  "ioredis GET + PEXPIRE": () => inFlight(rivals.ioredis),
-  "jose EdDSA": () => inFlight(rivals.jose),
+  "ioredis GET + PEXPIRE": () => lookUpConcurrently(libraries.ioredis),
+  "jose EdDSA": () => lookUpConcurrently(libraries.jose),
 };
 
-async function inFlight(lookUp: LookUp): Promise<void> {
+async function lookUpConcurrently(lookUp: Lookup): Promise<void> {
   await inLanes({ count: sessions.length, width: 300 }, async (index) => {
     assert((await lookUp(index)) === sessions[index]?.subject);
   });
@@ -62,11 +64,11 @@ async function inFlight(lookUp: LookUp): Promise<void> {
 
 const calls = {
   /** Looks up all sessions repeatedly, yielding between passes for background work. */
-  async run(way: keyof typeof PASSES, ms: number) {
+  async run(method: keyof typeof PASSES, ms: number) {
     const startMs = performance.now();
     let count = 0;
     for (; performance.now() - startMs < ms; count += sessions.length) {
-      await PASSES[way]();
+      await PASSES[method]();
       await nextTurn();
     }
     const seconds = (performance.now() - startMs) / 1000;
@@ -75,11 +77,11 @@ const calls = {
       "The SDK had a cache miss, but every lookup should be a hit",
     );
     assert(
-      rivals.nodeRedisMisses() === 0,
+      libraries.nodeRedisMisses() === 0,
       "node-redis had a cache miss, but every lookup should be a hit",
     );
     return { count, seconds };
   },
 };
-export type LookUps = typeof calls;
-answerCalls(calls);
+export type Lookups = typeof calls;
+serveCalls(calls);

@@ -5,13 +5,13 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 let prints = 0;
 
 process.on("SIGUSR2", async () => {
-  // Objects that end with a turn of the event loop, such as closed streams, free more in the next.
+  // Some objects, such as closed streams, become garbage only in a later event loop iteration.
   for (let round = 0; round < 3; round += 1) {
     globalThis.gc();
     await nextTurn();
   }
   const { heapUsed, external } = process.memoryUsage();
-  // Another thread returns the pages that were emptied.
+  // A background thread returns the freed pages to the operating system.
   await sleep(250);
   const rss = process.memoryUsage.rss();
   console.log(`memory ${prints++}: ${heapUsed + external} ${rss}`);

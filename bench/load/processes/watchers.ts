@@ -9,93 +9,98 @@ import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { inLanes } from "../../runner/concurrency.js";
 import type { Seeded } from "../../runner/seed.js";
-import { accepts, fill, openSdk } from "../sdk.js";
+import { accepts, fillCache, openSdk } from "../sdk.js";
 import { openStream } from "../streams.js";
-import { answerCalls } from "./answer-calls.js";
+import { serveCalls } from "./serve-calls.js";
 
 /** The number of clients that cache a session. Every client receives its revocation. */
-const HOLDERS = 10;
-const PATIENCE = { intervalMs: 100, timeoutMs: 240_000 };
+const CACHING_CLIENTS = 10;
+const POLLING = { intervalMs: 100, timeoutMs: 240_000 };
 
 /** The arrival times of one revocation, on the clock that all processes share. */
 interface Arrivals {
   readonly session: Seeded;
-  readonly heard: Set<number>;
+  readonly receivers: Set<number>;
   firstMs: number;
   lastMs: number;
 }
 
 const [address = "", kind] = process.argv.slice(2);
 const sdks: SessionClient[] = [];
-const awaited = new Map<string, Arrivals>();
-const complete = new EventEmitter();
-let size = 0;
-let holders = new Set<SessionClient>();
+const expected = new Map<string, Arrivals>();
+const completions = new EventEmitter();
+let watcherCount = 0;
+let cachingClients = new Set<SessionClient>();
 
-function note(watcher: number, arrivals: Arrivals | undefined): void {
-  assert(arrivals && !arrivals.heard.has(watcher), "A watcher received an unexpected revocation");
-  arrivals.heard.add(watcher);
-  if (arrivals.heard.size === 1) arrivals.firstMs = sharedMs();
-  if (arrivals.heard.size < size) return;
+function recordArrival(watcher: number, arrivals: Arrivals | undefined): void {
+  assert(
+    arrivals && !arrivals.receivers.has(watcher),
+    "A watcher received an unexpected revocation",
+  );
+  arrivals.receivers.add(watcher);
+  if (arrivals.receivers.size === 1) arrivals.firstMs = sharedMs();
+  if (arrivals.receivers.size < watcherCount) return;
   arrivals.lastMs = sharedMs();
-  complete.emit(arrivals.session.sessionId);
+  completions.emit(arrivals.session.sessionId);
 }
 
 async function addSdk(): Promise<void> {
-  const watcher = size++;
+  const watcher = watcherCount++;
   const sdk = await openSdk(address);
   sdks.push(sdk);
   sdk.onRevoked(({ target }) => {
-    const arrivals = target.kind === "session" ? awaited.get(target.sessionId) : undefined;
-    if (arrivals && holders.has(sdk)) {
+    const arrivals = target.kind === "session" ? expected.get(target.sessionId) : undefined;
+    if (arrivals && cachingClients.has(sdk)) {
       const { session } = arrivals;
       assert(!accepts(sdk.peek(session.token), session), "A revoked session is still accepted");
     }
-    note(watcher, arrivals);
+    recordArrival(watcher, arrivals);
   });
 }
 
 async function addStream(): Promise<void> {
-  const watcher = size++;
+  const watcher = watcherCount++;
   await openStream(address, (message) => {
     // Raw streams receive one revocation at a time.
-    const [next] = awaited.values();
-    note(watcher, next && message.includes(next.session.sessionId) ? next : undefined);
+    const [next] = expected.values();
+    recordArrival(watcher, next && message.includes(next.session.sessionId) ? next : undefined);
   });
 }
 
 const calls = {
   /** Adds watchers up to the given total, a few at a time to avoid a connection storm. */
   async growTo(count: number) {
-    await inLanes({ count: count - size, width: 20 }, kind === "sdk" ? addSdk : addStream);
-    holders = new Set(sdks.filter((_sdk, index) => index % Math.ceil(size / HOLDERS) === 0));
-    await calls.steady();
+    await inLanes({ count: count - watcherCount, width: 20 }, kind === "sdk" ? addSdk : addStream);
+    cachingClients = new Set(
+      sdks.filter((_sdk, index) => index % Math.ceil(watcherCount / CACHING_CLIENTS) === 0),
+    );
+    await calls.untilStreaming();
   },
   /** Caches the sessions in some of the clients. */
-  async hold(sessions: readonly Seeded[]) {
-    for (const sdk of holders) await fill(sdk, sessions);
+  async cacheSessions(sessions: readonly Seeded[]) {
+    for (const sdk of cachingClients) await fillCache(sdk, sessions);
   },
   /** Registers the expected revocations. An unexpected revocation ends the process. */
   expect(sessions: readonly Seeded[]) {
-    awaited.clear();
+    expected.clear();
     for (const session of sessions) {
-      awaited.set(session.sessionId, { session, heard: new Set(), firstMs: NaN, lastMs: NaN });
+      expected.set(session.sessionId, { session, receivers: new Set(), firstMs: NaN, lastMs: NaN });
     }
   },
   /** Waits for every expected revocation, and returns its first and last arrival times. */
   async arrivals() {
-    for (const [sessionId, { heard }] of awaited) {
-      if (heard.size < size) await once(complete, sessionId);
+    for (const [sessionId, { receivers }] of expected) {
+      if (receivers.size < watcherCount) await once(completions, sessionId);
     }
-    return [...awaited.values()].map(({ firstMs, lastMs }) => ({ firstMs, lastMs }));
+    return [...expected.values()].map(({ firstMs, lastMs }) => ({ firstMs, lastMs }));
   },
   /** Waits until each SDK has a stream and a valid lease. */
-  async steady() {
+  async untilStreaming() {
     for (const sdk of sdks) {
       await eventually(() => {
         const { state, isStreaming } = sdk.status();
         return isStreaming && state === "fresh";
-      }, PATIENCE);
+      }, POLLING);
     }
   },
   /** Sums the counters of all SDKs. */
@@ -112,4 +117,4 @@ const calls = {
   },
 };
 export type Watchers = typeof calls;
-answerCalls(calls);
+serveCalls(calls);

@@ -6,7 +6,7 @@ import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { LONGEST_BOUND } from "../../load/sdk.js";
-import { startBare } from "../../load/start-bare.js";
+import { startBareServer } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
@@ -65,11 +65,15 @@ export const scenario: Scenario = {
   async run(bench) {
     // Each SDK has two connections of its own here.
     const options = { env: LONGEST_BOUND, limits: { connections_max: 20_000 } };
-    const ofStreams = await startAuthority(bench, await startRedis(bench), options);
-    const ofSdks = await startAuthority(bench, await startRedis(bench), options);
-    const bare = await openSide(bench, await startBare(bench, ofStreams), "stream");
-    const streams = await openSide(bench, ofStreams, "stream");
-    const sdks = await openSide(bench, ofSdks, "sdk");
+    const streamAuthority = await startAuthority(bench, await startRedis(bench), options);
+    const sdkAuthority = await startAuthority(bench, await startRedis(bench), options);
+    const bare = await startWatchers(
+      bench,
+      await startBareServer(bench, streamAuthority),
+      "stream",
+    );
+    const streams = await startWatchers(bench, streamAuthority, "stream");
+    const sdks = await startWatchers(bench, sdkAuthority, "sdk");
     const sizes = bench.quick ? QUICK_SIZES : SIZES;
     const figures: Figure[] = [];
     const points = [];
@@ -83,13 +87,16 @@ export const scenario: Scenario = {
       });
       const target = watchers === 1_000 || bench.quick ? {} : undefined;
       for (const side of ["streams", "SDKs"] as const) {
-        const times = [lastOf("bare", rounds.bare, 99), lastOf(side, rounds[side], 99)] as const;
+        const times = [
+          timeToLast("bare", rounds.bare, 99),
+          timeToLast(side, rounds[side], 99),
+        ] as const;
         const name = `Baseline's p99 divided by Coatcheck's, with ${formatNumber(watchers)} ${side === "SDKs" ? "SDK clients" : "raw streams"}`;
         figures.push({ ...ratio(name, times, target), better: "higher" });
       }
       for (const side of ["bare", "streams", "SDKs"] as const) {
         figures.push(...figuresOf(`${side}, ${watchers}`, rounds[side]));
-        const y = median(lastOf(side, rounds[side], 50).samples);
+        const y = median(timeToLast(side, rounds[side], 50).samples);
         points.push({ series: LEGENDS[side], x: watchers, y });
       }
     }
@@ -116,7 +123,7 @@ export const scenario: Scenario = {
 };
 
 /** Starts the watchers of a server, and returns the function that runs a round with them. */
-async function openSide(
+async function startWatchers(
   bench: Bench,
   {
     address,
@@ -133,16 +140,16 @@ async function openSide(
       ? Array.from({ length }, () => recorded)
       : await seedSessions(address, length);
     await remote.call("growTo", watchers);
-    await remote.call("hold", sessions);
+    await remote.call("cacheSessions", sessions);
     return await measure({ server: child.pid, watchers: remote.child.pid }, async () => {
       const first = [];
       const last = [];
       for (const session of sessions) {
         await remote.call("expect", [session]);
-        const [[heard], calledMs] = await Promise.all([remote.call("arrivals"), call(session)]);
-        assert(heard);
-        first.push(heard.firstMs - calledMs);
-        last.push(heard.lastMs - calledMs);
+        const [[arrival], calledMs] = await Promise.all([remote.call("arrivals"), call(session)]);
+        assert(arrival);
+        first.push(arrival.firstMs - calledMs);
+        last.push(arrival.lastMs - calledMs);
       }
       return { count: length * watchers, first, last };
     });
@@ -156,7 +163,7 @@ async function openSide(
   }
 }
 
-function lastOf(side: string, rounds: readonly Round[], percent: number): Figure {
+function timeToLast(side: string, rounds: readonly Round[], percent: number): Figure {
   return latency(
     `${side}: last`,
     rounds.map(({ last }) => last),
@@ -171,8 +178,8 @@ function figuresOf(side: string, rounds: readonly Round[]): Figure[] {
       rounds.map(({ first }) => first),
       50,
     ),
-    lastOf(side, rounds, 50),
-    lastOf(side, rounds, 99),
+    timeToLast(side, rounds, 50),
+    timeToLast(side, rounds, 99),
     cpuOf(side, rounds, "server"),
     cpuOf(side, rounds, "watchers"),
   ];

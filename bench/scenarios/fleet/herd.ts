@@ -27,32 +27,32 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const [count, herds] = bench.quick ? [30, 1] : [2_000, 3];
+    const [count, roundCount] = bench.quick ? [30, 1] : [2_000, 3];
     const redis = await startRedis(bench);
     // Keep one instance running. Without an instance that has followed the log, the replacement
     // would start a new generation and reset every client.
     await startAuthority(bench, redis, { env: LONGEST_BOUND });
-    let replica = await startAuthority(bench, redis, { env: LONGEST_BOUND });
-    const { address, port } = replica;
+    let instance = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+    const { address, port } = instance;
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
     await sdks.call("growTo", count);
     const rounds = [];
-    for (const session of await seedSessions(address, herds)) {
-      bench.progress(`herd ${rounds.length + 1} of ${herds}`);
-      await sdks.call("hold", [session]);
+    for (const session of await seedSessions(address, roundCount)) {
+      bench.progress(`herd ${rounds.length + 1} of ${roundCount}`);
+      await sdks.call("cacheSessions", [session]);
       await sdks.call("expect", [session]);
       const before = await sdks.call("counters");
       sdks.child.pause();
-      await replica.child.kill();
-      replica = await startAuthority(bench, redis, { env: LONGEST_BOUND, port });
-      await revoke(replica.api, session);
-      const processes = { server: replica.child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
+      await instance.child.kill();
+      instance = await startAuthority(bench, redis, { env: LONGEST_BOUND, port });
+      await revoke(instance.api, session);
+      const processes = { server: instance.child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
       rounds.push(
         await measure(processes, async () => {
           const startMs = sharedMs();
           sdks.child.resume();
           await sdks.call("arrivals");
-          await sdks.call("steady");
+          await sdks.call("untilStreaming");
           return { count, ms: sharedMs() - startMs };
         }),
       );

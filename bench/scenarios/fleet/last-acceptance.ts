@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 
 import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
-import { asItIs, connect, PATHS } from "../../load/bare-service.js";
+import { connect, passThrough, PATHS } from "../../load/bare-service.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
 import { LONGEST_BOUND } from "../../load/sdk.js";
-import { startBare } from "../../load/start-bare.js";
+import { startBareServer } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
 import { paced } from "../../runner/concurrency.js";
 import { formatNumber } from "../../runner/report/format.js";
@@ -44,7 +44,7 @@ export const scenario: Scenario = {
     await service.call("growTo", 1);
     async function revokeAt(perSecond: number, count: number) {
       const sessions = await seedSessions(address, count);
-      await service.call("hold", sessions);
+      await service.call("cacheSessions", sessions);
       await service.call("expect", sessions);
       const calledMs: number[] = [];
       const okMs: number[] = [];
@@ -56,24 +56,24 @@ export const scenario: Scenario = {
         });
         return { count };
       });
-      const dropped = await service.call("arrivals");
+      const arrivals = await service.call("arrivals");
       function since(startsMs: readonly number[]): number[] {
-        return dropped.map(({ lastMs }, index) => Math.max(0, lastMs - (startsMs[index] ?? NaN)));
+        return arrivals.map(({ lastMs }, index) => Math.max(0, lastMs - (startsMs[index] ?? NaN)));
       }
       return { ...rate, afterCall: since(calledMs), afterOk: since(okMs) };
     }
-    const [few, some, many] = bench.quick ? [1, 40, 100] : [3, 400, 2_000];
-    const bare: number[][] = [];
-    const ours = await interleave(bench, 5, {
-      "1/s": ({ isWarmUp }) => revokeAt(1, isWarmUp ? 1 : few),
+    const [lowCount, mediumCount, highCount] = bench.quick ? [1, 40, 100] : [3, 400, 2_000];
+    const baselineTimes: number[][] = [];
+    const roundsByRate = await interleave(bench, 5, {
+      "1/s": ({ isWarmUp }) => revokeAt(1, isWarmUp ? 1 : lowCount),
       "200/s": async ({ isWarmUp }) => {
-        if (isWarmUp) await roundTrips(2_000, many);
-        else bare.push(await roundTrips(200, some));
-        return await revokeAt(200, some);
+        if (isWarmUp) await roundTrips(2_000, highCount);
+        else baselineTimes.push(await roundTrips(200, mediumCount));
+        return await revokeAt(200, mediumCount);
       },
-      "2000/s": () => revokeAt(2_000, many),
+      "2000/s": () => revokeAt(2_000, highCount),
     });
-    const roundTrip = latency("bare round trip", bare, 99);
+    const roundTrip = latency("bare round trip", baselineTimes, 99);
     return {
       figures: [
         ratio(
@@ -81,16 +81,16 @@ export const scenario: Scenario = {
           [
             latency(
               "ours",
-              ours["200/s"].map(({ afterOk }) => afterOk),
+              roundsByRate["200/s"].map(({ afterOk }) => afterOk),
               99,
             ),
             roundTrip,
           ],
           { atMost: 2 },
         ),
-        latency("bare round trip", bare, 50),
+        latency("bare round trip", baselineTimes, 50),
         roundTrip,
-        ...Object.entries(ours).flatMap(([side, rounds]) => {
+        ...Object.entries(roundsByRate).flatMap(([side, rounds]) => {
           const afterOk = rounds.map((round) => round.afterOk);
           const afterCall = rounds.map((round) => round.afterCall);
           const late = afterOk.map((all) => (100 * all.filter((ms) => ms > 0).length) / all.length);
@@ -111,7 +111,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         "An SDK client in its own process caches each session. The scenario records when the client stops accepting the session, and confirms that with `peek`. A value of 0 means that the client stopped accepting the session before the revocation call returned OK.",
-        `For the three rates in the table, in order, one round consists of ${few}, ${some} and ${formatNumber(many)} revocations, sent on a fixed schedule. The baseline is the round trip of a recorded message on a plain grpc-js stream, 200 times per second.`,
+        `For the three rates in the table, in order, one round consists of ${lowCount}, ${mediumCount} and ${formatNumber(highCount)} revocations, sent on a fixed schedule. The baseline is the round trip of a recorded message on a plain grpc-js stream, 200 times per second.`,
       ],
     };
   },
@@ -124,9 +124,9 @@ async function openEcho(
   bench: Bench,
   authority: AuthorityProcess,
 ): Promise<(perSecond: number, count: number) => Promise<number[]>> {
-  const { address, message } = await startBare(bench, authority);
+  const { address, message } = await startBareServer(bench, authority);
   const client = connect(address);
-  const stream = client.makeBidiStreamRequest(PATHS.echo, asItIs, asItIs);
+  const stream = client.makeBidiStreamRequest(PATHS.echo, passThrough, passThrough);
   bench.defer(() => {
     stream.on("error", () => undefined).cancel();
     client.close();

@@ -28,7 +28,7 @@ interface Instance {
   readonly fromSdks: TcpProxy;
 }
 
-interface Site {
+interface FaultContext {
   readonly failing: Instance;
   readonly healthy: Instance;
   readonly sessions: readonly Seeded[];
@@ -56,40 +56,45 @@ export const scenario: Scenario = {
       await startInstance(bench, redis),
     ];
     const sessions = await seedSessions(healthy.fromSdks.address, 64);
-    const site = { failing, healthy, sessions, durationMs: bench.quick ? 2_500 : 12_000 };
+    const context = { failing, healthy, sessions, durationMs: bench.quick ? 2_500 : 12_000 };
     const balancer = await deploymentOf(bench).startProxy({
       port: () => (randomInt(2) === 0 ? failing : healthy).fromSdks.port,
     });
-    const both = `ipv4:${failing.fromSdks.address},${healthy.fromSdks.address}`;
+    const bothAddresses = `ipv4:${failing.fromSdks.address},${healthy.fromSdks.address}`;
     const figures: Figure[] = [];
     for (const { name, isBalanced, fault } of CASES) {
       bench.progress(name);
       const { failedAtMs, leftAtMs } = await observe(
-        site,
-        isBalanced ? balancer.address : both,
+        context,
+        isBalanced ? balancer.address : bothAddresses,
         () => {
           failing.toRedis[fault]();
         },
       );
-      const late = failedAtMs.filter((atMs) => atMs > GRACE_MS).length;
+      const lateFailures = failedAtMs.filter((atMs) => atMs > GRACE_MS).length;
       figures.push(
-        { ...cost(`Calls that fail after 2 s, ${name}`, "", [late]), target: { atMost: 0 } },
+        {
+          ...cost(`Calls that fail after 2 s, ${name}`, "", [lateFailures]),
+          target: { atMost: 0 },
+        },
         cost(`last failure, ${name}`, "ms", [Math.max(0, ...failedAtMs)]),
         cost(`until all connections have left, ${name}`, "ms", [leftAtMs]),
       );
     }
     bench.progress("both instances");
-    const { dials } = await observe(site, balancer.address, () => {
+    const { newConnections } = await observe(context, balancer.address, () => {
       for (const { toRedis } of [failing, healthy]) toRedis.cut();
     });
     figures.push({
-      ...cost("New connections per client if both instances lose Redis", "", [dials / SDKS]),
+      ...cost("New connections per client if both instances lose Redis", "", [
+        newConnections / SDKS,
+      ]),
       target: { atMost: 10 },
     });
     return {
       figures,
       notes: [
-        `${SDKS} SDK clients with the default deadline and no cache each make a validation, a create and a revocation every ${CALL_INTERVAL_MS} ms. Half of them validate over the stream and half with unary calls. Failed Sync requests and watch streams count as failed calls. The single address is a TCP load balancer that picks an instance at random and has no health checks. Each fault lasts ${site.durationMs / 1000} s.`,
+        `${SDKS} SDK clients with the default deadline and no cache each make a validation, a create and a revocation every ${CALL_INTERVAL_MS} ms. Half of them validate over the stream and half with unary calls. Failed Sync requests and watch streams count as failed calls. The single address is a TCP load balancer that picks an instance at random and has no health checks. Each fault lasts ${context.durationMs / 1000} s.`,
       ],
     };
   },
@@ -104,15 +109,15 @@ async function startInstance(bench: Bench, redis: BenchRedis): Promise<Instance>
 }
 
 /** Injects a fault under load, and returns the times of the failures, in ms since it began. */
-async function observe(site: Site, target: string, inject: () => void) {
-  const { failing, healthy, sessions, durationMs } = site;
+async function observe(context: FaultContext, target: string, inject: () => void) {
+  const { failing, healthy, sessions, durationMs } = context;
   const sdks = await Promise.all(
     Array.from({ length: SDKS }, async (_, index) => {
       const options = { deadlineMs: 1_000, cacheEntriesMax: 0, batching: index % 2 === 0 };
       return await openSdk(target, options);
     }),
   );
-  function accepted(): number {
+  function acceptedConnections(): number {
     return failing.fromSdks.acceptedCount + healthy.fromSdks.acceptedCount;
   }
   const failedAtMs: number[] = [];
@@ -120,7 +125,7 @@ async function observe(site: Site, target: string, inject: () => void) {
   try {
     await eventually(() => sdks.every((sdk) => sdk.status().isStreaming));
     await Promise.allSettled(sdks.flatMap((sdk) => makeCalls(sdk, sessions)));
-    const [acceptedBefore, startMs] = [accepted(), performance.now()];
+    const [acceptedBefore, startMs] = [acceptedConnections(), performance.now()];
     function sinceMs(): number {
       return performance.now() - startMs;
     }
@@ -137,7 +142,7 @@ async function observe(site: Site, target: string, inject: () => void) {
       if (failing.fromSdks.connectionCount === 0) leftAtMs = Math.min(leftAtMs, sinceMs());
     }
     await Promise.all(calls);
-    return { failedAtMs, leftAtMs, dials: accepted() - acceptedBefore };
+    return { failedAtMs, leftAtMs, newConnections: acceptedConnections() - acceptedBefore };
   } finally {
     await Promise.all(sdks.map((sdk) => sdk.close()));
     for (const { toRedis } of [failing, healthy]) toRedis.heal();

@@ -113,12 +113,12 @@ async function runRound(bench: Bench, plan: typeof FULL) {
   return {
     shares,
     pinning,
-    coldMs: settlingMs(shares.slice(0, plan.coldMs / INTERVAL_MS)),
-    resumedMs: Math.max(0, startMs + settlingMs(shares) - resumedAtMs),
+    coldMs: recoveryMs(shares.slice(0, plan.coldMs / INTERVAL_MS)),
+    resumedMs: Math.max(0, startMs + recoveryMs(shares) - resumedAtMs),
   };
 }
 
 /** The end of the last interval in which too few validations were served. */
-function settlingMs(shares: readonly number[]): number {
+function recoveryMs(shares: readonly number[]): number {
   return (shares.findLastIndex((share) => share < SERVED_MIN) + 1) * INTERVAL_MS;
 }

@@ -9,10 +9,7 @@ import type { Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { cost } from "../../runner/statistics.js";
 
-/**
- * The bound L in ms. At the default of 3 s, 2,000 SDKs would be more than their one process can
- * run.
- */
+/** The staleness bound L. At the default of 3 s, one process could not run 2,000 SDK clients. */
 const BOUND_MS = 10_000;
 
 export const scenario: Scenario = {
@@ -67,7 +64,7 @@ export const scenario: Scenario = {
             return { count: after.syncs - before.syncs - failed };
           }),
       });
-      await sdks.call("steady");
+      await sdks.call("untilStreaming");
       return { size, syncs, memory: await readMemory(child) };
     }
     const few = await observe(bench.quick ? 10 : 500);

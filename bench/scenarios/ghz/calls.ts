@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 
 import { seedLoad } from "../../ghz/seed-load.js";
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
-import { ghzFigures, ghzRound, lengthFlags } from "../../load/ghz-rounds.js";
+import { durationFlags, ghzFigures, ghzRound } from "../../load/ghz-rounds.js";
 import { seedHotSet, startStage } from "../../load/instance.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates } from "../../runner/rounds.js";
@@ -34,38 +34,38 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const stage = await startStage(bench);
+    const instance = await startStage(bench);
     const config = { policies: { default: { touch_interval: "0s" } } };
-    const wide = await startStage(bench, { name: "uniform", config });
-    const copies = await seedByCopying(bench, wide, bench.quick ? 1_000 : 100_000);
-    const sessions = await seedHotSet(bench, stage);
-    await seedLoad(stage, "validate-hot", { sessions });
-    await seedLoad(stage, "batch", { sessions });
-    await seedLoad(stage, "create", { subjects: bench.quick ? 20 : undefined });
+    const uniformInstance = await startStage(bench, { name: "uniform", config });
+    const copies = await seedByCopying(bench, uniformInstance, bench.quick ? 1_000 : 100_000);
+    const sessions = await seedHotSet(bench, instance);
+    await seedLoad(instance, "validate-hot", { sessions });
+    await seedLoad(instance, "batch", { sessions });
+    await seedLoad(instance, "create", { subjects: bench.quick ? 20 : undefined });
 
-    function timed(load: string) {
+    function timedRound(load: string) {
       return async (round: { isWarmUp: boolean }) =>
-        await ghzRound(stage, load, lengthFlags(bench, round));
+        await ghzRound(instance, load, durationFlags(bench, round));
     }
-    function usedUp(load: string) {
+    function singleUseRound(load: string) {
       return async () => {
-        await seedLoad(stage, load, { subjects: bench.quick ? 50 : 2_000 });
-        return await ghzRound(stage, load);
+        await seedLoad(instance, load, { subjects: bench.quick ? 50 : 2_000 });
+        return await ghzRound(instance, load);
       };
     }
     const rounds = await interleave(bench, 3, {
-      "validate-hot": timed("validate-hot"),
+      "validate-hot": timedRound("validate-hot"),
       "validate-uniform": async (round) => {
         // ghz always starts at the first request and a round sends only some, so pick a new order.
-        await seedLoad(wide, "validate-uniform", {
+        await seedLoad(uniformInstance, "validate-uniform", {
           sessions: copies.map((each) => copies[randomInt(copies.length)] ?? each),
         });
-        return await ghzRound(wide, "validate-uniform", lengthFlags(bench, round));
+        return await ghzRound(uniformInstance, "validate-uniform", durationFlags(bench, round));
       },
-      batch: timed("batch"),
-      create: timed("create"),
-      rotate: usedUp("rotate"),
-      revoke: usedUp("revoke"),
+      batch: timedRound("batch"),
+      create: timedRound("create"),
+      rotate: singleUseRound("rotate"),
+      revoke: singleUseRound("revoke"),
     });
     const others = ["validate-uniform", "batch", "create", "rotate", "revoke"] as const;
     return {

@@ -57,15 +57,17 @@ export const scenario: Scenario = {
   async run(bench) {
     findGhz();
     const limits = bench.quick ? {} : DEFAULT_LIMITS;
-    const stage = await startStage(bench, { limits, nodeArgs: ["--jitless"] });
-    const { server, Redis } = stage.processes;
+    const instance = await startStage(bench, { limits, nodeArgs: ["--jitless"] });
+    const { server, Redis } = instance.processes;
     const cores = pinToCores({ "the authority": server }, { ghz: process.pid, Redis });
-    await seedLoad(stage, LOAD, { sessions: await seedHotSet(bench, stage) });
+    await seedLoad(instance, LOAD, { sessions: await seedHotSet(bench, instance) });
     const sides = Object.entries(CASES).map(([name, flagsAt]) => {
       async function side({ isWarmUp }: { isWarmUp: boolean }): Promise<Record<Quantity, number>> {
         const seconds = bench.quick || isWarmUp ? 1 : 6;
-        const { perSecond } = await ghzRound(stage, LOAD, [`--duration=${Math.min(2, seconds)}s`]);
-        return await overload(stage, flagsAt(perSecond), { capacity: perSecond, seconds });
+        const { perSecond } = await ghzRound(instance, LOAD, [
+          `--duration=${Math.min(2, seconds)}s`,
+        ]);
+        return await overload(instance, flagsAt(perSecond), { capacity: perSecond, seconds });
       }
       return [name, side] as const;
     });
@@ -91,13 +93,13 @@ function atRate(perSecond: number): string[] {
 }
 
 async function overload(
-  stage: Stage,
+  instance: Stage,
   flags: readonly string[],
   { capacity, seconds }: { readonly capacity: number; readonly seconds: number },
 ): Promise<Record<Quantity, number>> {
-  const sendPriorityCalls = await preparePriorityCalls(stage, seconds);
+  const sendPriorityCalls = await preparePriorityCalls(instance, seconds);
   const [{ calls }, priority] = await Promise.all([
-    runGhz(filesOf(stage, LOAD, LOAD).config, [
+    runGhz(filesOf(instance, LOAD, LOAD).config, [
       ...flags,
       `--timeout=${DEADLINE_MS}ms`,
       `--duration=${seconds}s`,

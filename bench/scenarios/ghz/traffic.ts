@@ -3,7 +3,7 @@ import { bySecond, latencyOf } from "../../ghz/latencies.js";
 import { readCounts } from "../../ghz/outcomes.js";
 import { runLoad } from "../../ghz/run-load.js";
 import { seedLoad } from "../../ghz/seed-load.js";
-import { lengthFlags } from "../../load/ghz-rounds.js";
+import { durationFlags } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/instance.js";
 import { startCpuCount } from "../../runner/cpu.js";
 import { formatNumber } from "../../runner/report/format.js";
@@ -42,28 +42,28 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     // A stream must open within L/6, which a busy machine may miss with the default L.
-    const stage = await startStage(bench, {
+    const instance = await startStage(bench, {
       env: bench.quick ? { COATCHECK_MAX_STALENESS: "30000" } : {},
     });
     async function run(load: string, flags: readonly string[]) {
       bench.progress(load);
-      await seedLoad(stage, load, { subjects: bench.quick ? 20 : undefined });
-      await eventually(async () => (await readCounts([stage.connection]))["watchers"] === 0);
-      const cpuSince = startCpuCount(stage.processes);
-      const reports = await runLoad(stage, load, { flags });
+      await seedLoad(instance, load, { subjects: bench.quick ? 20 : undefined });
+      await eventually(async () => (await readCounts([instance.connection]))["watchers"] === 0);
+      const cpuSince = startCpuCount(instance.processes);
+      const reports = await runLoad(instance, load, { flags });
       const seconds = Math.max(...reports.map((report) => report.seconds));
       const busy = Object.entries(cpuSince()).map(([name, us]) =>
         cost(`${load}: ${name} busy`, "% of a core", [us / seconds / 1e4]),
       );
       return { reports, busy };
     }
-    const few = ["--duration=0s", "--total=20", "--concurrency=20", "--timeout=5s"];
-    const watch = await run("watch", bench.quick ? few : []);
-    await run("validate-hot", lengthFlags(bench, { isWarmUp: true }));
-    const mixed = await run("mixed", bench.quick ? few : []);
+    const quickFlags = ["--duration=0s", "--total=20", "--concurrency=20", "--timeout=5s"];
+    const watch = await run("watch", bench.quick ? quickFlags : []);
+    await run("validate-hot", durationFlags(bench, { isWarmUp: true }));
+    const mixed = await run("mixed", bench.quick ? quickFlags : []);
     const stepped = await run(
       "stepped",
-      bench.quick ? few : ["--duration=10s", "--load-step-duration=1s"],
+      bench.quick ? quickFlags : ["--duration=10s", "--load-step-duration=1s"],
     );
 
     const unary = mixed.reports.filter(({ name }) => name !== "watch");

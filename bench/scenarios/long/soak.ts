@@ -15,7 +15,7 @@ import { cost, fitSlope, ratio } from "../../runner/statistics.js";
  */
 const WARM_UP_SHARE = 1 / 2;
 /** The sessions that are created, rotated and revoked in a second. */
-const LIVES_PER_SECOND = 20;
+const LIFECYCLES_PER_SECOND = 20;
 const LABELS = { server: "Authority", SDK: "SDK", rss: "resident memory", heap: "heap" };
 
 export const scenario: Scenario = {
@@ -52,55 +52,57 @@ export const scenario: Scenario = {
   async run(bench) {
     const count = bench.quick ? 100 : 10_000;
     bench.progress(`creating two sets of ${count} sessions`);
-    const plain = await storeSessions(bench, count, {});
-    const plainAtFirst = await plain();
+    const measureMinimal = await storeSessions(bench, count, {});
+    const initialMinimal = await measureMinimal();
     const attributes = Object.fromEntries(attributesOf(200));
-    const usual = await storeSessions(bench, count, { device: DEVICE, attributes });
-    const usualAtFirst = await usual();
+    const measureTypical = await storeSessions(bench, count, { device: DEVICE, attributes });
+    const initialTypical = await measureTypical();
     const { figures, plots, notes } = await soak(bench);
     return {
       figures: [
         ...figures,
-        ...bytesFigures("no attributes", [plainAtFirst, await plain()], { atMost: 1_000 }),
-        ...bytesFigures("a device and 200 B", [usualAtFirst, await usual()]),
+        ...bytesFigures("no attributes", [initialMinimal, await measureMinimal()], {
+          atMost: 1_000,
+        }),
+        ...bytesFigures("a device and 200 B", [initialTypical, await measureTypical()]),
       ],
       plots,
       notes: [
         ...notes,
-        `To measure Redis memory, a separate deployment holds ${exact(count)} sessions of each kind. The figure is the growth of \`used_memory\` per session, so it includes every key. A session uses less memory after ten minutes, because the record that makes its creation idempotent expires then.`,
+        `To measure Redis memory, a separate deployment holds ${formatCount(count)} sessions of each kind. The figure is the growth of \`used_memory\` per session, so it includes every key. A session uses less memory after ten minutes, because the record that makes its creation idempotent expires then.`,
       ],
     };
   },
 };
 
 async function soak(bench: Bench): Promise<Required<Findings>> {
-  const [turns, intervalMs] = bench.quick ? [16, 200] : [60, 10_000];
+  const [sampleCount, intervalMs] = bench.quick ? [16, 200] : [60, 10_000];
   const { address, child } = await startAuthority(bench, await startRedis(bench), {
     env: { COATCHECK_MAX_STALENESS: "10s" },
     // The default ring would still be filling at the end.
     limits: { watch_ring_events: 256 },
     nodeArgs: MEMORY_FLAGS,
   });
-  const options = { args: [address, String(LIVES_PER_SECOND)], nodeArgs: MEMORY_FLAGS };
+  const options = { args: [address, String(LIFECYCLES_PER_SECOND)], nodeArgs: MEMORY_FLAGS };
   const load = await startRemote<SoakLoad>(bench, "soak-load", options);
   const startMs = performance.now();
   const readings: { minute: number; server: Memory; SDK: Memory }[] = [];
-  for (let turn = 1; turn <= turns; turn += 1) {
-    await sleep(Math.max(0, startMs + turn * intervalMs - performance.now()));
+  for (let sample = 1; sample <= sampleCount; sample += 1) {
+    await sleep(Math.max(0, startMs + sample * intervalMs - performance.now()));
     const minute = (performance.now() - startMs) / 60_000;
     readings.push({ minute, server: await readMemory(child), SDK: await readMemory(load.child) });
-    if (turn % 6 === 0) bench.progress(`minute ${minute.toFixed(1)}`);
+    if (sample % 6 === 0) bench.progress(`minute ${minute.toFixed(1)}`);
   }
-  const { lives, validations, watchers, unavailable } = await load.call("counts");
+  const { lifecycles, validations, watchers, unavailable } = await load.call("counts");
   assert(
-    bench.quick || Math.min(lives, validations, watchers) > 0,
+    bench.quick || Math.min(lifecycles, validations, watchers) > 0,
     "A part of the load did not run",
   );
   const lines = (["server", "SDK"] as const).flatMap((process) =>
     (["rss", "heap"] as const).map((kind) => {
       const series = `${LABELS[process]} ${LABELS[kind]}`;
       const points = readings.map((at) => ({ series, x: at.minute, y: at[process][kind] / 1e6 }));
-      return { series, kind, points, ...fitSlope(points.slice(turns * WARM_UP_SHARE)) };
+      return { series, kind, points, ...fitSlope(points.slice(sampleCount * WARM_UP_SHARE)) };
     }),
   );
   return {
@@ -121,23 +123,23 @@ async function soak(bench: Bench): Promise<Required<Findings>> {
       },
     ],
     notes: [
-      `The load generator created, rotated and revoked ${exact(lives)} sessions (${exact((LIVES_PER_SECOND * turns * intervalMs) / 1000)} were planned), and a second client checked each step. Another ${exact(validations)} validations were correct, and ${exact(watchers)} short-lived clients each connected, received a revocation and closed. During the run, ${unavailable} validations returned \`unavailable\` and needed a retry.`,
+      `The load generator created, rotated and revoked ${formatCount(lifecycles)} sessions (${formatCount((LIFECYCLES_PER_SECOND * sampleCount * intervalMs) / 1000)} were planned), and a second client checked each step. Another ${formatCount(validations)} validations were correct, and ${formatCount(watchers)} short-lived clients each connected, received a revocation and closed. During the run, ${unavailable} validations returned \`unavailable\` and needed a retry.`,
       "Memory growth is the slope of a line fitted to the second half of the run. The first half is excluded, because the caches (500 entries) and event buffers (256 events) are still filling. The instance also retains five minutes of revocations, to replay them after a Redis failover.",
     ],
   };
 }
 
-function exact(count: number): string {
+function formatCount(count: number): string {
   return count.toLocaleString("en-US");
 }
 
 function bytesFigures(
   shape: string,
-  [atFirst, later]: readonly [SessionBytes, SessionBytes],
+  [initial, later]: readonly [SessionBytes, SessionBytes],
   bound: Target = {},
 ): Figure[] {
   const name = `Redis memory per session with ${shape}`;
-  const first = cost(`${name}: when created`, "B", [atFirst.all]);
+  const first = cost(`${name}: when created`, "B", [initial.all]);
   const lasting = cost(`${name}: after 10 minutes`, "B", [later.all]);
   return [
     first,

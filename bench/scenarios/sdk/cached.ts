@@ -1,5 +1,5 @@
 import { needRivals } from "../../compare/apps.js";
-import type { LookUps } from "../../load/processes/lookups.js";
+import type { Lookups } from "../../load/processes/lookups.js";
 import { startRemote } from "../../load/remote.js";
 import { LONGEST_BOUND } from "../../load/sdk.js";
 import { type BuildOptions, NO_SLOWER, RELEASE } from "../../runner/builds.js";
@@ -9,7 +9,7 @@ import type { Figure, Scenario, Target } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { ratio } from "../../runner/statistics.js";
 
-type Way = Parameters<LookUps["run"]>[0];
+type LookupMethod = Parameters<Lookups["run"]>[0];
 
 export const scenario: Scenario = {
   title: "Cache hits",
@@ -39,10 +39,10 @@ export const scenario: Scenario = {
     const redis = await startRedis(bench);
     const { address } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
     const args = [address, redis.url, String(sessions)];
-    const service = await startRemote<LookUps>(bench, "lookups", { args });
-    function side(way: Way, others = {}) {
+    const service = await startRemote<Lookups>(bench, "lookups", { args });
+    function side(method: LookupMethod, others = {}) {
       const processes = { service: service.child.pid, ...others };
-      return () => measure(processes, () => service.call("run", way, ms));
+      return () => measure(processes, () => service.call("run", method, ms));
     }
     const rounds = await interleave(bench, 9, {
       validate: side("validate"),
@@ -55,14 +55,14 @@ export const scenario: Scenario = {
     });
     // Both builds get a process that runs only `peek`, so that V8 optimizes them alike.
     async function peekOf(options: BuildOptions) {
-      const remote = await startRemote<LookUps>(bench, "lookups", { args, ...options });
+      const remote = await startRemote<Lookups>(bench, "lookups", { args, ...options });
       return () => measure({ service: remote.child.pid }, () => remote.call("run", "peek", ms));
     }
     const builds = await interleave(bench, 15, {
       "peek of this build": await peekOf({}),
       "peek of the release": await peekOf({ build: "release" }),
     });
-    function compare(ours: Way, other: Way, target?: Target): Figure {
+    function compare(ours: LookupMethod, other: LookupMethod, target?: Target): Figure {
       const name = `Rate of cached ${ours}, relative to ${other}`;
       return ratio(name, rates(rounds, ours, other), target);
     }

@@ -63,17 +63,17 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const count = bench.quick ? 256 : 5_120;
-    const stage = await startStage(bench, { env: LONGEST_BOUND });
-    const echo = await startEcho(bench, stage);
-    const args = [stage.address, String(count), echo.address];
+    const instance = await startStage(bench, { env: LONGEST_BOUND });
+    const echo = await startEcho(bench, instance);
+    const args = [instance.address, String(count), echo.address];
     const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args });
-    const processes = { service: service.child.pid, ...stage.processes };
+    const processes = { service: service.child.pid, ...instance.processes };
     const pinning = pinToCores(
       { "the server": [processes.server, echo.pid] },
       { "the clients": processes.service },
     );
     async function validate(options: { clients: number; batching: boolean }) {
-      await service.call("renew", options);
+      await service.call("replaceClients", options);
       return await measure(processes, () => service.call("validateInTurn", CONCURRENCY));
     }
     const rounds = await interleave(bench, ROUNDS, {
@@ -85,12 +85,14 @@ export const scenario: Scenario = {
       "batching off": () => validate({ clients: 1, batching: false }),
     });
     const calls = bench.quick ? 10 : 300;
-    const lone = await interleave(bench, 3, {
+    const singleCallTimes = await interleave(bench, 3, {
       miss: () => service.call("timeMisses", calls),
       create: () => service.call("timeCreations", calls),
-      "PING of Redis": () => timeEach(calls, () => stage.redis.admin.ping()),
+      "PING of Redis": () => timeEach(calls, () => instance.redis.admin.ping()),
     });
-    const { memory } = await interleave(bench, 3, { memory: () => service.call("weigh") });
+    const { memory } = await interleave(bench, 3, {
+      memory: () => service.call("measureEntryBytes"),
+    });
     return {
       figures: [
         ratio(
@@ -100,7 +102,7 @@ export const scenario: Scenario = {
         ),
         ...(await compareBuilds(bench)),
         ...throughputFigures(rounds),
-        ...Object.entries(lone).flatMap(([name, times]) =>
+        ...Object.entries(singleCallTimes).flatMap(([name, times]) =>
           [50, 99].map((percent) => latency(`single ${name}`, times, percent)),
         ),
         cost(
@@ -148,15 +150,15 @@ async function compareBuilds(bench: Bench): Promise<Figure[]> {
 /** Starts the authority and the clients of a build. Each round validates other sessions. */
 async function startClients(bench: Bench, build: BuildOptions) {
   const [clients, perRound, warmUp] = bench.quick ? [3, 10, 0] : [CLIENTS, 100, 300];
-  const stage = await startStage(bench, {
+  const instance = await startStage(bench, {
     name: build.build ?? "current",
     env: LONGEST_BOUND,
     ...build,
   });
-  const args = [stage.address, String(warmUp + ROUNDS * perRound)];
+  const args = [instance.address, String(warmUp + ROUNDS * perRound)];
   const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args, ...build });
-  await service.call("renew", { clients });
-  const processes = { service: service.child.pid, ...stage.processes };
+  await service.call("replaceClients", { clients });
+  const processes = { service: service.child.pid, ...instance.processes };
   pinToCores({ server: processes.server }, { service: processes.service });
   let validated = 0;
   return async ({ isWarmUp }: { isWarmUp: boolean }) => {

@@ -7,7 +7,7 @@ import { PROXIES, startProxy } from "../../../test/kit/reverse-proxies/start-pro
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { logIn, startApp } from "../../compare/apps.js";
 import { LONGEST_BOUND } from "../../load/sdk.js";
-import { runWrk, type Served } from "../../load/wrk.js";
+import { runWrk, type WrkResult } from "../../load/wrk.js";
 import { startBuilt } from "../../runner/builds.js";
 import { inLanes } from "../../runner/concurrency.js";
 import type { Processes } from "../../runner/cpu.js";
@@ -33,9 +33,9 @@ interface Side {
   readonly processes: Processes;
 }
 
-type Rounds = Record<string, (Served & Throughput)[]>;
+type Rounds = Record<string, (WrkResult & Throughput)[]>;
 
-const RIVAL = "nginx with express-session";
+const EXPRESS_SESSION = "nginx with express-session";
 
 export const scenario: Scenario = {
   title: "The edge behind a proxy",
@@ -65,25 +65,25 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const users = bench.quick ? 10 : 1_000;
-    const sides = await openSides(bench, users);
+    const sides = await startSides(bench, users);
     for (const { name, url, baseline } of sides) {
       if (baseline !== undefined) assert.equal((await fetch(url)).status, 401, name);
     }
-    const full = await load(bench, sides, { rounds: 4, flags: [] });
-    const few = sides.filter(({ name }) => !/assertions|^the edge/.test(name));
-    const lone = await load(bench, few, { rounds: 3, flags: ["-c1", "-d1s"] });
-    function compare(over: string, under?: string): Figure[] {
-      return under === undefined
+    const saturated = await load(bench, sides, { rounds: 4, flags: [] });
+    const latencySides = sides.filter(({ name }) => !/assertions|^the edge/.test(name));
+    const singleConnection = await load(bench, latencySides, { rounds: 3, flags: ["-c1", "-d1s"] });
+    function compare(side: string, other?: string): Figure[] {
+      return other === undefined
         ? []
-        : [ratio(`Rate of ${over}, relative to ${under}`, rates(full, over, under))];
+        : [ratio(`Rate of ${side}, relative to ${other}`, rates(saturated, side, other))];
     }
     return {
       figures: [
-        ...compare("nginx with the edge", RIVAL),
+        ...compare("nginx with the edge", EXPRESS_SESSION),
         ...sides.flatMap(({ name, baseline }) => compare(name, baseline)),
-        ...sides.flatMap((side) => latencies(side, full, "50 connections")),
-        ...few.flatMap((side) => latencies(side, lone, "1 connection")),
-        ...throughputFigures(full),
+        ...sides.flatMap((side) => latencies(side, saturated, "50 connections")),
+        ...latencySides.flatMap((side) => latencies(side, singleConnection, "1 connection")),
+        ...throughputFigures(saturated),
       ],
       notes: [
         `Each proxy runs its configuration from \`server/edge\` with one worker, in front of an nginx that returns 200. wrk sends the cookies of ${formatNumber(users)} users in turn. No request with a cookie failed, and a request without a cookie was rejected.`,
@@ -99,12 +99,12 @@ async function load(
   sides: readonly Side[],
   { rounds, flags }: { rounds: number; flags: string[] },
 ): Promise<Rounds> {
-  const sent = { method: "GET", flags: [...flags, "-H", "X-Forwarded-Method: GET"] } as const;
+  const request = { method: "GET", flags: [...flags, "-H", "X-Forwarded-Method: GET"] } as const;
   const runs = sides.map(
     (side) =>
       [
         side.name,
-        () => measure(side.processes, () => runWrk(bench, { ...side, ...sent })),
+        () => measure(side.processes, () => runWrk(bench, { ...side, ...request })),
       ] as const,
   );
   if (!bench.quick) return await interleave(bench, rounds, Object.fromEntries(runs));
@@ -116,37 +116,37 @@ async function load(
 }
 
 /** Returns a side's latency. If it has a baseline, that latency is subtracted in each round. */
-function latencies({ name, baseline }: Side, rounds: Rounds, width: string): Figure[] {
+function latencies({ name, baseline }: Side, rounds: Rounds, concurrency: string): Figure[] {
   const kind = baseline === undefined ? "latency" : "added latency";
   return (["p50", "p99"] as const).map((percentile) => {
     const key = `${percentile}Ms` as const;
     const samples = rounds[name]?.map(
       (round, at) => round[key] - (rounds[baseline ?? ""]?.[at]?.[key] ?? 0),
     );
-    return cost(`${name}: ${kind} at ${width}, ${percentile}`, "ms", samples ?? []);
+    return cost(`${name}: ${kind} at ${concurrency}, ${percentile}`, "ms", samples ?? []);
   });
 }
 
-async function openSides(bench: Bench, users: number): Promise<Side[]> {
+async function startSides(bench: Bench, users: number): Promise<Side[]> {
   const { port: service } = await startProxy(bench, "nginx", {
     ...{ http: 1, grpc: 1, service: 1 },
     edit: (text) => text.replace("if ($is_ambiguous) { return 400; }", "return 200 ok;"),
   });
-  const { http, grpc, cookies, processes } = await openEdge(bench, users);
+  const { http, grpc, cookies, processes } = await startEdge(bench, users);
   const auth = `http://127.0.0.1:${http}/v1/auth`;
   const sides: Side[] = [
     { name: "the edge alone", url: `${auth}/user`, cookies, processes },
     { name: "the edge alone, with assertions", url: `${auth}/payment`, cookies, processes },
-    await openRival(bench, users, service),
+    await startExpressSession(bench, users, service),
   ];
   for (const name of PROXIES) {
     const { port, child } = await startProxy(bench, name, { http, grpc, service });
     const [origin, baseline] = [`http://127.0.0.1:${port}`, `${name} alone`];
-    const asking = { baseline, cookies, processes: { proxy: child.pid, ...processes } };
+    const withCheck = { baseline, cookies, processes: { proxy: child.pid, ...processes } };
     sides.push(
       { name: baseline, url: `${origin}/login`, cookies, processes: { proxy: child.pid } },
-      { ...asking, name: `${name} with the edge`, url: `${origin}/` },
-      { ...asking, name: `${name} with assertions`, url: `${origin}/payment` },
+      { ...withCheck, name: `${name} with the edge`, url: `${origin}/` },
+      { ...withCheck, name: `${name} with assertions`, url: `${origin}/payment` },
     );
   }
   return sides;
@@ -156,9 +156,9 @@ async function openSides(bench: Bench, users: number): Promise<Side[]> {
  * Starts an edge whose rule `payment` differs from `user` only by adding assertions, and fills its
  * cache.
  */
-async function openEdge(bench: Bench, users: number) {
+async function startEdge(bench: Bench, users: number) {
   const redis = await startRedis(bench);
-  const replica = await startAuthority(bench, redis, { env: bench.quick ? LONGEST_BOUND : {} });
+  const authority = await startAuthority(bench, redis, { env: bench.quick ? LONGEST_BOUND : {} });
   const { privateKey } = generateKeyPairSync("ed25519");
   writeFileSync(join(bench.folder, "key.pem"), privateKey.export({ type: "pkcs8", format: "pem" }));
   const file = join(bench.folder, "edge.yaml");
@@ -166,27 +166,27 @@ async function openEdge(bench: Bench, users: number) {
   const assertions = { issuer: "https://shop.example", key_files: ["key.pem"] };
   writeFileSync(file, JSON.stringify({ tenant: TENANT, rules, assertions }));
   const edge = startBuilt(bench, "server/src/cli/coatcheck.ts", {
-    args: ["edge", file, `--target=${replica.address}`, "--http=0", "--grpc=0"],
+    args: ["edge", file, `--target=${authority.address}`, "--http=0", "--grpc=0"],
     nodeArgs: profileFlags(bench, "edge"),
   });
   bench.defer(() => edge.kill("SIGTERM"));
   const [, http = "", grpc] = await edge.waitForLine(/listens: http \S+:(\d+), grpc \S+:(\d+)/);
-  const cookies = (await seedSessions(replica.address, users)).map(
+  const cookies = (await seedSessions(authority.address, users)).map(
     ({ token }) => `__Host-session=${token}`,
   );
   await inLanes({ count: users, width: 16 }, (at) =>
     eventually(async () => {
       const headers = { cookie: cookies[at] ?? "", "x-forwarded-method": "GET" };
-      const answer = await fetch(`http://127.0.0.1:${http}/v1/auth/payment`, { headers });
-      return answer.headers.get("x-session-assertion")?.startsWith("ey");
+      const response = await fetch(`http://127.0.0.1:${http}/v1/auth/payment`, { headers });
+      return response.headers.get("x-session-assertion")?.startsWith("ey");
     }),
   );
-  const processes = { edge: edge.pid, "server and Redis": [replica.child.pid, redis.pid] };
+  const processes = { edge: edge.pid, "server and Redis": [authority.child.pid, redis.pid] };
   return { http: Number(http), grpc: Number(grpc), cookies, processes };
 }
 
 /** Starts the same nginx, but with a protected Express page as its session check. */
-async function openRival(bench: Bench, users: number, service: number): Promise<Side> {
+async function startExpressSession(bench: Bench, users: number, service: number): Promise<Side> {
   const redis = await startRedis(bench);
   const app = await startApp(bench, "express-session", [redis.url]);
   const cookies: string[] = [];
@@ -201,7 +201,7 @@ async function openRival(bench: Bench, users: number, service: number): Promise<
   });
   const processes = { proxy: child.pid, app: app.child.pid, Redis: redis.pid };
   return {
-    name: RIVAL,
+    name: EXPRESS_SESSION,
     baseline: "nginx alone",
     url: `http://127.0.0.1:${port}/`,
     cookies,

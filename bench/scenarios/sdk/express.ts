@@ -38,34 +38,38 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const users = bench.quick ? 10 : 1_000;
-    const ours = await openSite(bench, "express-adapter", users);
-    const usual = await openSite(bench, "express-session", users);
-    const cached = await openSite(bench, "node-redis", users);
+    const adapter = await startAppWithStore(bench, "express-adapter", users);
+    const expressSession = await startAppWithStore(bench, "express-session", users);
+    const nodeRedis = await startAppWithStore(bench, "node-redis", users);
     const bare = await startApp(bench, "no-sessions", []);
-    const tuned = await startApp(bench, "no-sessions", ["", "dictionary-mode"]);
-    const sites = [ours, usual, cached];
+    const bareTuned = await startApp(bench, "no-sessions", ["", "dictionary-mode"]);
+    const apps = [adapter, expressSession, nodeRedis];
     const pinning = pinToCores(
       {
-        "the applications": [bare.child.pid, tuned.child.pid, ...sites.map(({ appPid }) => appPid)],
+        "the applications": [
+          bare.child.pid,
+          bareTuned.child.pid,
+          ...apps.map(({ appPid }) => appPid),
+        ],
       },
       // wrk inherits the core of this process.
-      { wrk: process.pid, "the stores": sites.flatMap(({ storePids }) => storePids) },
+      { wrk: process.pid, "the stores": apps.flatMap(({ storePids }) => storePids) },
     );
     const rounds = {
       ...(await interleave(bench, 5, {
-        "pages with no sessions": pagesOf(bench, bare, ours.cookies),
-        "pages with the adapter": ours.pages,
-        "pages with no sessions in dictionary mode": pagesOf(bench, tuned, ours.cookies),
-        "pages with express-session": usual.pages,
-        "pages with the node-redis cache": cached.pages,
+        "pages with no sessions": pagesOf(bench, bare, adapter.cookies),
+        "pages with the adapter": adapter.pages,
+        "pages with no sessions in dictionary mode": pagesOf(bench, bareTuned, adapter.cookies),
+        "pages with express-session": expressSession.pages,
+        "pages with the node-redis cache": nodeRedis.pages,
       })),
       ...(await interleave(bench, 3, {
-        "logins with the adapter": ours.logins,
-        "logins with express-session": usual.logins,
+        "logins with the adapter": adapter.logins,
+        "logins with express-session": expressSession.logins,
       })),
     };
-    function compare(over: keyof typeof rounds, under: typeof over, target?: Target): Figure {
-      return ratio(`Rate of ${over}, relative to ${under}`, rates(rounds, over, under), target);
+    function compare(side: keyof typeof rounds, other: typeof side, target?: Target): Figure {
+      return ratio(`Rate of ${side}, relative to ${other}`, rates(rounds, side, other), target);
     }
     return {
       figures: [
@@ -94,7 +98,7 @@ function pagesOf(bench: Bench, { child, origin }: App, cookies: readonly string[
 }
 
 /** Starts an application with its store, logs users in, and returns the rounds that it can run. */
-async function openSite(bench: Bench, name: string, users: number) {
+async function startAppWithStore(bench: Bench, name: string, users: number) {
   const redis = await startRedis(bench);
   const env = bench.quick ? LONGEST_BOUND : {};
   const authority =

@@ -29,11 +29,11 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const stage = await startStage(bench);
-    const sessions = await seedHotSet(bench, stage);
+    const instance = await startStage(bench);
+    const sessions = await seedHotSet(bench, instance);
     const bare = await bareReadsOf(
-      stage.redis,
-      await captureValidation(stage, sessions.slice(0, 1)),
+      instance.redis,
+      await captureValidation(instance, sessions.slice(0, 1)),
     );
     const mixed = batchRequests(sessions);
     const sorted = batchRequests(
@@ -43,7 +43,7 @@ export const scenario: Scenario = {
     );
     function side(requests: Requests) {
       return async (round: { isWarmUp: boolean }): Promise<Throughput> =>
-        await leanRound([stage], {
+        await leanRound([instance], {
           requests,
           concurrency: CONCURRENCY,
           seconds: roundSeconds(bench, round),
@@ -51,7 +51,7 @@ export const scenario: Scenario = {
     }
     const rounds = await interleave(bench, 7, {
       "all partitions": side(mixed),
-      "bare reads": async () => await replay(stage.redis, bare, bench.quick ? 2_000 : 100_000),
+      "bare reads": async () => await replay(instance.redis, bare, bench.quick ? 2_000 : 100_000),
       "one partition": side(sorted),
     });
     return {

@@ -1,5 +1,5 @@
 import { callersSection, newServiceKey } from "../../../test/kit/deployment/callers.js";
-import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
+import { compareInstances, ghzFigures } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/instance.js";
 import { rates, serverTimes } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
@@ -11,8 +11,8 @@ export const scenario: Scenario = {
   question: "How much do service keys and TLS slow down validation?",
   tables: [],
   async run(bench) {
-    const open = await startStage(bench);
-    const { redis } = open;
+    const withoutAuth = await startStage(bench);
+    const { redis } = withoutAuth;
     const key = newServiceKey();
     const others = Array.from({ length: 19 }, newServiceKey);
     const config = callersSection(
@@ -26,15 +26,15 @@ export const scenario: Scenario = {
     const ca = deploymentOf(bench).certificateAuthority();
     const { certPath, keyPath } = ca.issue({ names: "DNS:localhost" });
     const env = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
-    const keyed = await startStage(bench, { name: "keys", redis, config });
-    const secured = await startStage(bench, { name: "tls", redis, config, env, ca: ca.path });
-    for (const { connection } of [keyed, secured])
+    const withKeys = await startStage(bench, { name: "keys", redis, config });
+    const withTls = await startStage(bench, { name: "tls", redis, config, env, ca: ca.path });
+    for (const { connection } of [withKeys, withTls])
       connection.metadata.set("authorization", `Bearer ${key}`);
 
-    const rounds = await compareReplicas(bench, redis, {
-      keys: keyed,
-      without: open,
-      "keys and TLS": secured,
+    const rounds = await compareInstances(bench, redis, {
+      keys: withKeys,
+      without: withoutAuth,
+      "keys and TLS": withTls,
     });
     return {
       figures: [

@@ -5,7 +5,7 @@ import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/ins
 import { LeanConnection } from "../../load/lean-connection.js";
 import { openLoop } from "../../load/open-loop.js";
 import {
-  answered,
+  countSuccesses,
   DEADLINE_MS,
   DEFAULT_LIMITS,
   latencies,
@@ -77,29 +77,29 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const stage = await startStage(bench, { limits: bench.quick ? {} : DEFAULT_LIMITS });
-    const { server, Redis } = stage.processes;
+    const instance = await startStage(bench, { limits: bench.quick ? {} : DEFAULT_LIMITS });
+    const { server, Redis } = instance.processes;
     const cores = pinToCores({ "the authority": server }, { "the generator": process.pid, Redis });
-    const requests = validateRequests(await seedHotSet(bench, stage));
+    const requests = validateRequests(await seedHotSet(bench, instance));
     async function measureCapacity(seconds: number): Promise<Throughput> {
-      const sendPriorityCalls = await preparePriorityCalls(stage, seconds);
+      const sendPriorityCalls = await preparePriorityCalls(instance, seconds);
       // The stream limits may still be low from the previous load.
       const load = { requests, concurrency: 256, seconds, mayFail: true };
       const [capacity] = await Promise.all([
-        measure({}, () => closedLoop([stage.address], load)),
+        measure({}, () => closedLoop([instance.address], load)),
         sendPriorityCalls(),
       ]);
       return capacity;
     }
     await measureCapacity(roundSeconds(bench, { isWarmUp: true }));
-    const calmMib = peakMemoryMib(server);
+    const atCapacityMib = peakMemoryMib(server);
     const cases = Object.entries(CASES).filter(([name]) => !bench.quick || name === "3 ×");
     const sides = cases.map(([name, { load, connections, goodput }]) => {
       async function side({ isWarmUp }: { isWarmUp: boolean }): Promise<Step> {
         // A full garbage collection comes every few seconds, and both phases must include one.
         const seconds = bench.quick || isWarmUp ? 0.3 : goodput === undefined ? 1.5 : 6;
         const capacity = await measureCapacity((seconds * 2) / 3);
-        return await runStep(stage, { requests, capacity, load, connections, seconds });
+        return await runStep(instance, { requests, capacity, load, connections, seconds });
       }
       return [name, side] as const;
     });
@@ -109,7 +109,7 @@ export const scenario: Scenario = {
         ...targetFigures(steps),
         ratio(
           "Peak memory under overload, relative to the peak at capacity",
-          [memory("under overload", peakMemoryMib(server)), memory("at capacity", calmMib)],
+          [memory("under overload", peakMemoryMib(server)), memory("at capacity", atCapacityMib)],
           { atMost: 2 },
         ),
         memory("under overload", peakMemoryMib(server)),
@@ -202,19 +202,19 @@ interface StepOptions extends Case {
   readonly seconds: number;
 }
 
-async function runStep(stage: Stage, options: StepOptions): Promise<Step> {
-  const { address, connection } = stage;
+async function runStep(instance: Stage, options: StepOptions): Promise<Step> {
+  const { address, connection } = instance;
   const { requests, capacity, seconds } = options;
-  const sendPriorityCalls = await preparePriorityCalls(stage, seconds);
+  const sendPriorityCalls = await preparePriorityCalls(instance, seconds);
   const before = await readCounts([connection]);
   const connections: LeanConnection[] = [];
   // Connect one at a time, so that the listener's backlog cannot overflow.
   while (connections.length < options.connections) {
     const next = new LeanConnection(address, requests.path, DEADLINE_MS);
     connections.push(next);
-    await next.greeted;
+    await next.ready;
   }
-  const cpuSince = startCpuCount(stage.processes);
+  const cpuSince = startCpuCount(instance.processes);
   const [calls, priority] = await Promise.all([
     openLoop(connections, { requests, perSecond: options.load * capacity.perSecond, seconds }),
     sendPriorityCalls(),
@@ -222,7 +222,7 @@ async function runStep(stage: Stage, options: StepOptions): Promise<Step> {
   const { server: serverUs = NaN } = cpuSince();
   for (const each of connections) each.close();
 
-  const expected = { VALID: answered(calls), events: priority["revocations answered"] };
+  const expected = { VALID: countSuccesses(calls), events: priority["revocations answered"] };
   const after = await eventually(async () => await readCounts([connection]));
   checkOutcomes({ before, after, expected, hasFailures: true });
 
@@ -230,7 +230,7 @@ async function runStep(stage: Stage, options: StepOptions): Promise<Step> {
   const steady = calls.filter(
     ({ endMs }) => endMs / 1000 >= seconds - steadySeconds && endMs / 1000 < seconds,
   );
-  const goodput = answered(steady, DEADLINE_MS) / steadySeconds;
+  const goodput = countSuccesses(steady, DEADLINE_MS) / steadySeconds;
   const sent = latencies(calls);
   return {
     ...priority,

@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import { freePort } from "../../../test/kit/process/free-port.js";
 import { metricValue, scrape } from "../../../test/kit/telemetry/prometheus.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { compareReplicas, ghzFigures } from "../../load/ghz-rounds.js";
+import { compareInstances, ghzFigures } from "../../load/ghz-rounds.js";
 import { startStage } from "../../load/instance.js";
 import { rates, serverTimes } from "../../runner/rounds.js";
 import type { Bench, Scenario } from "../../runner/scenario.js";
@@ -18,7 +18,7 @@ export const scenario: Scenario = {
     const receiver = await startReceiver(bench);
     const plain = await startStage(bench);
     const metricsAddress = `127.0.0.1:${await freePort()}`;
-    const observed = await startStage(bench, {
+    const instrumented = await startStage(bench, {
       name: "telemetry",
       redis: plain.redis,
       env: {
@@ -32,7 +32,10 @@ export const scenario: Scenario = {
         OTEL_BSP_SCHEDULE_DELAY: "500",
       },
     });
-    const rounds = await compareReplicas(bench, plain.redis, { without: plain, with: observed });
+    const rounds = await compareInstances(bench, plain.redis, {
+      without: plain,
+      with: instrumented,
+    });
 
     const { text } = await scrape(metricsAddress);
     if ((metricValue(text, "coatcheck_validations_total", { outcome: "valid" }) ?? 0) === 0) {
@@ -62,7 +65,7 @@ export const scenario: Scenario = {
   },
 };
 
-/** Takes OTLP over HTTP, and counts the exports of traces that name the method. */
+/** Starts an OTLP/HTTP receiver that counts the trace exports that mention ValidateSession. */
 async function startReceiver(bench: Bench): Promise<{ url: string; exports: number }> {
   const port = await freePort();
   const receiver = { url: `http://127.0.0.1:${port}`, exports: 0 };

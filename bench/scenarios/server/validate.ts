@@ -2,7 +2,7 @@ import { checkStatuses } from "../../ghz/outcomes.js";
 import { runGhz } from "../../ghz/program.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { closedLoop, leanRound } from "../../load/closed-loop.js";
-import { ghzFigures, ghzRound, lengthFlags, measureGhz } from "../../load/ghz-rounds.js";
+import { durationFlags, ghzFigures, ghzRound, measureGhz } from "../../load/ghz-rounds.js";
 import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
 import { validateRequests } from "../../load/requests.js";
 import { startEcho } from "../../load/start-echo.js";
@@ -32,23 +32,25 @@ export const scenario: Scenario = {
     const { redis } = seeder;
     const sessions = await seedHotSet(bench, seeder);
     const echo = await startEcho(bench, seeder);
-    const stage = await startStage(bench, { redis });
+    const instance = await startStage(bench, { redis });
     const release = await startStage(bench, { name: "release", redis, build: "release" });
     await seeder.child.kill();
-    const [config = ""] = await seedLoad(stage, "validate-hot", { sessions });
+    const [config = ""] = await seedLoad(instance, "validate-hot", { sessions });
     await seedLoad(release, "validate-hot", { sessions });
     const pinning = pinToCores(
-      { "the servers": [stage.child.pid, release.child.pid, echo.pid], Redis: redis.pid },
+      { "the servers": [instance.child.pid, release.child.pid, echo.pid], Redis: redis.pid },
       // ghz inherits the core of this process.
       { "the load generator": process.pid },
     );
 
     const ghz = await interleave(bench, 7, {
-      release: async (round) => await ghzRound(release, "validate-hot", lengthFlags(bench, round)),
-      validate: async (round) => await ghzRound(stage, "validate-hot", lengthFlags(bench, round)),
+      release: async (round) =>
+        await ghzRound(release, "validate-hot", durationFlags(bench, round)),
+      validate: async (round) =>
+        await ghzRound(instance, "validate-hot", durationFlags(bench, round)),
       echo: async (round) =>
         await measureGhz({ server: echo.pid }, async () => {
-          const report = await runGhz(config, [...lengthFlags(bench, round), echo.address]);
+          const report = await runGhz(config, [...durationFlags(bench, round), echo.address]);
           checkStatuses(report, "OK", false);
           return report;
         }),
@@ -58,7 +60,7 @@ export const scenario: Scenario = {
       seconds: roundSeconds(bench, { isWarmUp: false }),
     };
     const lean = await interleave(bench, 3, {
-      "validate, lean": async (): Promise<Throughput> => await leanRound([stage], load),
+      "validate, lean": async (): Promise<Throughput> => await leanRound([instance], load),
       "echo, lean": async () =>
         await measure(
           { server: echo.pid, generator: process.pid },

@@ -1,9 +1,5 @@
-/*
- * Makes frames of HTTP/2 byte by byte, for clients that do what no library does: read nothing,
- * or send what is of no use.
- */
+// Builds raw HTTP/2 frames, for test clients that misbehave in ways that no library allows.
 
-/** The bytes that a client begins with. */
 export const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 
 const TYPES = {
@@ -16,7 +12,7 @@ const TYPES = {
   CONTINUATION: 9,
 } as const;
 
-/** Flags of frames; a frame of another type may read the same bit in its own way. */
+/** The meaning of a bit depends on the frame type. */
 export const FLAGS = { END_STREAM: 1, ACK: 1, END_HEADERS: 4 } as const;
 
 /** Makes one frame. `stream` is 0 for the connection itself. */
@@ -32,18 +28,17 @@ export function frame(
     readonly payload?: Buffer;
   } = {},
 ): Buffer {
-  const head = Buffer.alloc(9);
-  head.writeUIntBE(payload.length, 0, 3);
-  head.writeUInt8(TYPES[type], 3);
-  head.writeUInt8(flags, 4);
-  head.writeUInt32BE(stream, 5);
-  return Buffer.concat([head, payload]);
+  const header = Buffer.alloc(9);
+  header.writeUIntBE(payload.length, 0, 3);
+  header.writeUInt8(TYPES[type], 3);
+  header.writeUInt8(flags, 4);
+  header.writeUInt32BE(stream, 5);
+  return Buffer.concat([header, payload]);
 }
 
-/** The largest window there is. */
+/** The largest flow-control window that HTTP/2 allows. */
 export const WINDOW_MAX = 2 ** 31 - 1;
 
-/** Makes a frame that lets the other end send that much more. */
 export function windowUpdate(stream: number, bytes: number): Buffer {
   const payload = Buffer.alloc(4);
   payload.writeUInt32BE(bytes);
@@ -54,16 +49,16 @@ export function windowUpdate(stream: number, bytes: number): Buffer {
 export function settings(values: readonly (readonly [number, number])[]): Buffer {
   const payload = Buffer.concat(
     values.map(([id, value]) => {
-      const one = Buffer.alloc(6);
-      one.writeUInt16BE(id);
-      one.writeUInt32BE(value, 2);
-      return one;
+      const setting = Buffer.alloc(6);
+      setting.writeUInt16BE(id);
+      setting.writeUInt32BE(value, 2);
+      return setting;
     }),
   );
   return frame("SETTINGS", { payload });
 }
 
-/** Encodes headers plainly: no table and no Huffman code. */
+/** Encodes headers as HPACK literals, without indexing or Huffman coding. */
 export function headerBlock(headers: Readonly<Record<string, string>>): Buffer {
   return Buffer.concat(
     Object.entries(headers).flatMap(([name, value]) => [
@@ -74,7 +69,7 @@ export function headerBlock(headers: Readonly<Record<string, string>>): Buffer {
   );
 }
 
-/** The head of a gRPC call. */
+/** Encodes the request headers of a gRPC call. */
 export function callHeaders(path: string): Buffer {
   return headerBlock({
     ":method": "POST",
@@ -95,10 +90,10 @@ function literal(text: string): Buffer {
   return Buffer.concat([Buffer.from([...length, rest]), bytes]);
 }
 
-/** A message as gRPC frames it. */
+/** Prefixes a message with gRPC's compression flag and length. */
 export function grpcMessage(message: Uint8Array, isCompressed = false): Buffer {
-  const head = Buffer.alloc(5);
-  head.writeUInt8(isCompressed ? 1 : 0, 0);
-  head.writeUInt32BE(message.length, 1);
-  return Buffer.concat([head, message]);
+  const header = Buffer.alloc(5);
+  header.writeUInt8(isCompressed ? 1 : 0, 0);
+  header.writeUInt32BE(message.length, 1);
+  return Buffer.concat([header, message]);
 }

@@ -14,8 +14,8 @@ export function erase(
   { admin }: SessionApi,
   request: Partial<EraseSubjectRequest>,
 ): Promise<EraseSubjectResponse> {
-  const whole = EraseSubjectRequest.create({ tenantId: "acme", ...request });
-  return invoke(admin.eraseSubject.bind(admin), whole);
+  const message = EraseSubjectRequest.create({ tenantId: "acme", ...request });
+  return invoke(admin.eraseSubject.bind(admin), message);
 }
 
 /** Reads one page of the export of a subject of the tenant acme. */
@@ -23,8 +23,8 @@ export function exportPage(
   { admin }: SessionApi,
   request: Partial<ExportSubjectRequest>,
 ): Promise<ExportSubjectResponse> {
-  const whole = ExportSubjectRequest.create({ tenantId: "acme", ...request });
-  return invoke(admin.exportSubject.bind(admin), whole);
+  const message = ExportSubjectRequest.create({ tenantId: "acme", ...request });
+  return invoke(admin.exportSubject.bind(admin), message);
 }
 
 /** Reads all pages of an export. The sessions are keyed by id. */
@@ -34,7 +34,7 @@ export async function exportAll(api: SessionApi, subject: string) {
   let pageToken = "";
   do {
     const page = await exportPage(api, { subject, pageToken });
-    for (const one of page.sessions) sessions.set(one.session?.sessionId ?? "", one);
+    for (const exported of page.sessions) sessions.set(exported.session?.sessionId ?? "", exported);
     events.push(...page.auditEvents);
     pageToken = page.nextPageToken;
   } while (pageToken !== "");

@@ -3,12 +3,12 @@ import { ProviderLogin, RevocationReason, RevokeProviderSessionsRequest } from "
 import { invoke, type SessionApi } from "./session-api.js";
 
 /** Returns the claims of a token that the provider issued `second` seconds after a fixed time. */
-export function claims(given: Partial<ProviderLogin>, second = 0): ProviderLogin {
+export function claims(overrides: Partial<ProviderLogin>, second = 0): ProviderLogin {
   return ProviderLogin.create({
     issuer: "https://id.example.com",
     clientId: "shop",
     issuedAt: { seconds: BigInt(1_700_000_000 + second), nanos: 0 },
-    ...given,
+    ...overrides,
   });
 }
 

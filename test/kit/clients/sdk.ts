@@ -21,18 +21,18 @@ export function createTestClient(
   });
 }
 
-/** Validates until the answer comes from memory, which is when it was kept. */
+/** Validates the token until the result is a cache hit. */
 export async function warmCache(service: TenantSessions, token: string): Promise<void> {
   await eventually(async () => {
-    const answer = await service.validate(token);
-    return answer.kind === "valid" && answer.source === "cache";
+    const result = await service.validate(token);
+    return result.kind === "valid" && result.source === "cache";
   });
 }
 
 /**
- * Polls memory alone until it no longer accepts the token, and returns how many ms after `sinceMs`
- * it last did. That is from before the look, so where the process stood still, the time is too
- * short and never too long. A peek never asks the authority.
+ * Polls the cache until it stops accepting the token, and returns the time of the last acceptance,
+ * in ms after `sinceMs`. The clock is read before each poll, so a process stall can only shorten
+ * the result. `peek` never calls the authority.
  */
 export async function msUntilDropped(
   service: TenantSessions,
@@ -42,9 +42,9 @@ export async function msUntilDropped(
   let acceptedAtMs = sinceMs;
   await eventually(
     () => {
-      const lookedAtMs = performance.now();
+      const polledAtMs = performance.now();
       if (service.peek(token)?.kind !== "valid") return true;
-      acceptedAtMs = lookedAtMs;
+      acceptedAtMs = polledAtMs;
       return false;
     },
     { intervalMs: 1 },
@@ -52,8 +52,8 @@ export async function msUntilDropped(
   return acceptedAtMs - sinceMs;
 }
 
-/** A one-word summary of an answer, for assertions that read well. */
+/** Validates the token, and returns the result's kind, or its outcome if the token is invalid. */
 export async function validationOutcome(service: TenantSessions, token: string): Promise<string> {
-  const answer = await service.validate(token);
-  return answer.kind === "invalid" ? answer.outcome : answer.kind;
+  const result = await service.validate(token);
+  return result.kind === "invalid" ? result.outcome : result.kind;
 }

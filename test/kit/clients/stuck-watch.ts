@@ -7,17 +7,16 @@ import {
 
 import { grpcMessage } from "./http2-frames.js";
 
-/** The options of a stuck watch. */
 interface StuckWatchOptions {
-  /** The bytes that the server may send before any is read. 0: not even the first message. */
+  /** The flow-control window. 0 blocks even the first message. */
   readonly windowBytes?: number;
   /** A WatchRevocationsRequest. @default an empty one */
   readonly request?: Uint8Array;
 }
 
 /**
- * A client that opens a stream and reads nothing of it, so that HTTP/2 flow control stops the
- * server. (A client of grpc-js takes everything off the socket, whether or not anybody reads.)
+ * A client that opens a watch stream and never reads it, so that HTTP/2 flow control blocks the
+ * server. A grpc-js client would drain the socket even if the application did not read.
  */
 export class StuckWatch {
   readonly #session: ClientHttp2Session;
@@ -41,18 +40,18 @@ export class StuckWatch {
     this.#stream.end(grpcMessage(request ?? Buffer.alloc(0)));
   }
 
-  /** Calls back when the server begins to answer. Headers pass whatever the window. */
+  /** Calls `listener` when the response headers arrive. Flow control does not apply to them. */
   onResponse(listener: () => void): void {
     this.#stream.once("response", listener);
   }
 
-  /** The HTTP/2 code that the server reset the stream with, once it has. */
+  /** Waits until the stream closes, and returns its RST_STREAM code. */
   async resetCode(): Promise<number | undefined> {
     await this.#closed;
     return this.#stream.rstCode;
   }
 
-  /** Starts to read, and gives the status that the stream ends with. */
+  /** Reads the stream to its end, and returns its gRPC status. */
   async status(): Promise<string> {
     const trailers = new Promise<string>((resolve) => {
       this.#stream.once("trailers", (headers: IncomingHttpHeaders) => {

@@ -1,4 +1,4 @@
-/** The members of a generated enum with their numbers, in order, but for UNRECOGNIZED. */
+/** Returns the names and numbers of a generated enum in order, without UNRECOGNIZED. */
 export function enumMembers(
   members: Readonly<Record<string, string | number>>,
 ): [string, number][] {

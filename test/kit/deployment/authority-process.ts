@@ -45,7 +45,7 @@ export async function startAuthorityProcess(
       COATCHECK_DANGEROUS_REDIS: "1",
       COATCHECK_NAMESPACE: options.namespace,
       COATCHECK_LOG_LEVEL: "warn",
-      COATCHECK_CONFIG: `${ROOT}test/kit/deployment/patient.yaml`,
+      COATCHECK_CONFIG: `${ROOT}test/kit/deployment/relaxed-limits.yaml`,
       ...options.env,
     },
     nodeArgs: options.nodeArgs ?? [],

@@ -52,7 +52,7 @@ export interface ProcessOptions extends Pick<ChildOptions, "env" | "nodeArgs"> {
   readonly namespace?: string;
   /** @default a free port */
   readonly port?: number;
-  /** The content of the configuration file. @default patient.yaml, which tolerates a busy machine */
+  /** The content of the configuration file. @default relaxed-limits.yaml */
   readonly configuration?: object | string;
   /** @default the timeout of `waitForLine` */
   readonly startTimeoutMs?: number;
@@ -96,10 +96,10 @@ export class Deployment implements AsyncDisposable {
     const file = configuration === undefined ? undefined : this.configurationFile(configuration);
     const store = redis && { dangerousRedis: true, namespace: this.namespace, ...redis };
     const authority = await createAuthority({
-      createStore: (given) =>
+      createStore: (defaults) =>
         store === undefined
-          ? storeUnderTest.create(given)
-          : createRedisStore({ ...given, ...store }),
+          ? storeUnderTest.create(defaults)
+          : createRedisStore({ ...defaults, ...store }),
       configurationPath: file?.path,
       limits: { eventLoopDelayMaxMs: 0, storeWaitMaxMs: 10_000, ...limits },
       ...rest,
@@ -123,7 +123,7 @@ export class Deployment implements AsyncDisposable {
       COATCHECK_LOG_LEVEL: "warn",
       COATCHECK_CONFIG:
         configuration === undefined
-          ? `${ROOT}test/kit/deployment/patient.yaml`
+          ? `${ROOT}test/kit/deployment/relaxed-limits.yaml`
           : this.configurationFile(configuration).path,
       COATCHECK_REDIS_URL: redisUrl,
       ...(redisUrl !== undefined && {

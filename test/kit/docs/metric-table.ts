@@ -3,7 +3,6 @@ import { join } from "node:path";
 
 import { ROOT } from "../process/child.js";
 
-/** One row of a table of metrics. */
 export interface MetricRow {
   readonly name: string;
   readonly kind: string;

@@ -71,7 +71,7 @@ describe("TcpProxy", () => {
     await new Promise((resolve) => server.close(resolve));
   });
 
-  it("forwards both ways and counts", () => {
+  it("forwards both ways, and counts bytes and connections", () => {
     expect(proxy.bytes).toEqual({ "client-to-server": 1, "server-to-client": 6 });
     expect(proxy.connectionCount).toBe(1);
     expect(proxy.acceptedCount).toBe(1);
@@ -91,7 +91,7 @@ describe("TcpProxy", () => {
     await eventually(() => client.received === "echo:b");
   });
 
-  it("holds one direction without closing anything, and loses no byte", async () => {
+  it("stalls one direction without closing anything, and loses no byte", async () => {
     proxy.stall("server-to-client");
     client.socket.write("b");
     await eventually(() => atServer === "ab");
@@ -103,7 +103,7 @@ describe("TcpProxy", () => {
     await eventually(() => client.received === "echo:aecho:b");
   });
 
-  it("holds the end of a stalled connection behind its bytes", async () => {
+  it("delivers a stalled connection's FIN only after its queued bytes", async () => {
     let serverSawEnd = false;
     serverSockets[0]?.on("end", () => (serverSawEnd = true));
     proxy.stall("client-to-server");

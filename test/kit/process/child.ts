@@ -7,24 +7,23 @@ import { compiledEntry, compileTree } from "./compile.js";
 /** The repository's root folder, ending in a slash. */
 export const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 
-/** The options of a child besides its entry. */
 export interface ChildOptions {
   readonly args?: readonly string[];
   /** Added to this process's environment; `undefined` removes a variable. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** Flags for node itself, such as `--expose-gc`. */
   readonly nodeArgs?: readonly string[];
-  /** Given, the process has a channel: it hears what `send` sends, and this hears what it says. */
+  /** If set, the child gets an IPC channel, which `send` also needs. */
   readonly onMessage?: (message: unknown) => void;
-  /** All of its standard input. @default nothing */
+  /** The complete standard input. @default none */
   readonly input?: string | undefined;
-  /** A descriptor or socket that gets both of its outputs. @default they are collected */
+  /** The destination of stdout and stderr. @default collected in `Child` */
   readonly output?: number | Stream | undefined;
   /** Runs it through tsx, as `npm start` does. @default true, except for the server's entries */
   readonly fromSource?: boolean;
 }
 
-/** The end of a process: one of the two is null. */
+/** Either `code` or `signal` is null. */
 export interface ChildExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -32,7 +31,7 @@ export interface ChildExit {
 
 const running = new Set<ChildProcess>();
 
-// A child must not outlive the test process, however that ends short of SIGKILL.
+// A child must not outlive the test process. This cannot cover a SIGKILL of the test process.
 process.once("exit", () => {
   for (const child of running) child.kill("SIGKILL");
 });
@@ -40,9 +39,9 @@ process.once("exit", () => {
 let compiledRoot = process.env["COATCHECK_TEST_BUILD"];
 
 /**
- * Starts a TypeScript entry (a path from the repository's root) as a process of its own. Its pid
- * is the entry's own: no wrapper in between. The server runs compiled, because tsx more than
- * doubles its start-up time.
+ * Starts a TypeScript entry, given by its path from the repository's root. There is no wrapper
+ * process, so signals reach the entry. The server runs compiled, because tsx more than doubles its
+ * start-up time.
  */
 export function startChild(entry: string, options: ChildOptions = {}): Child {
   const { args = [], nodeArgs = [], fromSource = !entry.startsWith("server/src/") } = options;
@@ -80,7 +79,6 @@ export function startProcess(
   return new Child(child, `${command} ${args.join(" ")}`);
 }
 
-/** A running child process. */
 export class Child {
   /** Settles when the process has ended and its output is complete. */
   readonly exited: Promise<ChildExit>;
@@ -123,7 +121,6 @@ export class Child {
     return pid;
   }
 
-  /** True once the process has ended. */
   get hasEnded(): boolean {
     return this.#ended;
   }
@@ -146,9 +143,9 @@ export class Child {
     return await new Promise((resolve, reject) => {
       const stop = (): void => {
         clearTimeout(timer);
-        this.#listeners.delete(look);
+        this.#listeners.delete(check);
       };
-      const look = (): void => {
+      const check = (): void => {
         const match = this.#match(pattern);
         if (match !== undefined) resolve(match);
         else if (this.#ended) reject(this.#failure(`ended before it printed ${String(pattern)}`));
@@ -159,17 +156,17 @@ export class Child {
         stop();
         reject(this.#failure(`did not print ${String(pattern)} within ${timeoutMs} ms`));
       }, timeoutMs);
-      this.#listeners.add(look);
-      look();
+      this.#listeners.add(check);
+      check();
     });
   }
 
-  /** Tells it something over its channel. One that has ended hears nothing. */
+  /** Sends an IPC message. Does nothing if the process has ended. */
   send(message: object): void {
     if (this.#process.connected) this.#process.send(message);
   }
 
-  /** Sends a signal and waits for the end. SIGKILL, the default, is `kill -9`. */
+  /** Sends a signal, and waits until the process has exited. */
   async kill(signal: NodeJS.Signals = "SIGKILL"): Promise<ChildExit> {
     this.#process.kill(signal);
     return await this.exited;
@@ -180,7 +177,6 @@ export class Child {
     this.#process.kill("SIGSTOP");
   }
 
-  /** Lets a frozen process go on (SIGCONT). */
   resume(): void {
     this.#process.kill("SIGCONT");
   }
@@ -198,7 +194,7 @@ export class Child {
     return undefined;
   }
 
-  #failure(what: string): Error {
-    return new Error(`${this.#title} ${what}\n${this.#stdout}\n${this.#stderr}`);
+  #failure(reason: string): Error {
+    return new Error(`${this.#title} ${reason}\n${this.#stdout}\n${this.#stderr}`);
   }
 }

@@ -1,4 +1,3 @@
-/** Prints a line for whoever runs a command. */
 export function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }

@@ -1,12 +1,11 @@
 import { type ChildExit, startChild } from "./child.js";
 
-/** The outcome of one run of the operator's command. */
 export interface CliResult extends ChildExit {
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** Runs `coatcheck` as an operator does, in a process of its own, with what is typed into it. */
+/** Runs the `coatcheck` command in a child process, with `input` as its standard input. */
 export async function runCli(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},

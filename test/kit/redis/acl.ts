@@ -8,14 +8,14 @@ import { type RedisServer, startRedis } from "./start-redis.js";
 const NAME = "coatcheck";
 
 /** The rules of the documented ACL line, from the key pattern on. */
-export const ACL_RULES: readonly string[] = readWords(/^ACL SETUSER coatcheck on >PASSWORD (.+)$/m);
+export const ACL_RULES: readonly string[] = readRules(/^ACL SETUSER coatcheck on >PASSWORD (.+)$/m);
 
 /** The additional rules that the manual gives for a cluster. */
-export const CLUSTER_ACL_RULES: readonly string[] = readWords(/ A cluster needs `(.+?)` as well\./);
+export const CLUSTER_ACL_RULES: readonly string[] = readRules(/ A cluster needs `(.+?)` as well\./);
 
-function readWords(shape: RegExp): readonly string[] {
+function readRules(pattern: RegExp): readonly string[] {
   const page = readFileSync(`${ROOT}docs/operations/redis.md`, "utf8");
-  const [, words] = shape.exec(page) ?? [];
+  const [, words] = pattern.exec(page) ?? [];
   if (words === undefined) throw new Error("Cannot find the rights in docs/operations/redis.md");
   return words.split(" ");
 }
@@ -26,14 +26,14 @@ interface RestrictedRedis {
   /** The URL with that user. */
   readonly url: string;
   /** Removes or grants permissions, such as `-info`. */
-  change(...rights: readonly string[]): Promise<void>;
+  change(...rules: readonly string[]): Promise<void>;
   /** Returns the lines of CLIENT LIST. */
   clients(): Promise<readonly string[]>;
   close(): Promise<void>;
 }
 
 // A test's namespace is "t", ten characters and a colon.
-const TEST_RIGHTS = ACL_RULES.map((word) => word.replace(/^([~&])cc:/, "$1t*:"));
+const TEST_RULES = ACL_RULES.map((word) => word.replace(/^([~&])cc:/, "$1t*:"));
 
 /**
  * Creates the restricted user, and returns a URL that logs in as it. Returns `url` unchanged if an
@@ -42,7 +42,7 @@ const TEST_RIGHTS = ACL_RULES.map((word) => word.replace(/^([~&])cc:/, "$1t*:"))
 export async function withLeastPrivilege(url: string): Promise<string> {
   const admin = new Redis(url);
   try {
-    await admin.call("ACL", "SETUSER", NAME, "on", ">password", ...TEST_RIGHTS);
+    await admin.call("ACL", "SETUSER", NAME, "on", ">password", ...TEST_RULES);
   } catch {
     return url;
   } finally {
@@ -61,7 +61,7 @@ export async function startRestrictedRedis(): Promise<RestrictedRedis> {
   async function change(...words: readonly string[]): Promise<void> {
     await admin.call("ACL", "SETUSER", NAME, ...words);
   }
-  await change("on", ">password", ...TEST_RIGHTS);
+  await change("on", ">password", ...TEST_RULES);
   return {
     server,
     url: `redis://${NAME}:password@127.0.0.1:${server.port}`,

@@ -58,18 +58,20 @@ export class TestRedisMissing extends Error {
 async function fromUrl(): Promise<AcquiredRedis | undefined> {
   const url = process.env["COATCHECK_TEST_REDIS_URL"];
   if (url === undefined || url === "") return undefined;
-  const product = checked("COATCHECK_TEST_REDIS_URL", await productAt(url));
+  const product = requireSupported("COATCHECK_TEST_REDIS_URL", await productAt(url));
   return { url, product, source: "COATCHECK_TEST_REDIS_URL", release: () => Promise.resolve() };
 }
 
 async function fromProgram(): Promise<AcquiredRedis | undefined> {
   const program = configuredProgram();
   if (program === undefined) return undefined;
-  return await started(checked("COATCHECK_TEST_REDIS_SERVER", productOfProgram(program)));
+  return await startLocal(
+    requireSupported("COATCHECK_TEST_REDIS_SERVER", productOfProgram(program)),
+  );
 }
 
 /** Fails the run unless the server that the variable selects is usable. */
-function checked(variable: string, product: RedisProduct | undefined): RedisProduct {
+function requireSupported(variable: string, product: RedisProduct | undefined): RedisProduct {
   if (product !== undefined && product.major >= REDIS_MAJOR_MIN) return product;
   const found = product === undefined ? "no server" : `${product.name} ${product.version}`;
   throw new TestRedisMissing(
@@ -88,9 +90,9 @@ async function fromContainer(): Promise<AcquiredRedis | undefined> {
     return undefined;
   }
   const { RedisContainer } = await import("@testcontainers/redis");
-  const starting = new RedisContainer(IMAGE).withStartupTimeout(30_000).start();
+  const pendingContainer = new RedisContainer(IMAGE).withStartupTimeout(30_000).start();
   try {
-    const container = await Promise.race([starting, failAfter(CONTAINER_TIMEOUT_MS)]);
+    const container = await Promise.race([pendingContainer, failAfter(CONTAINER_TIMEOUT_MS)]);
     const url = container.getConnectionUrl();
     const product = await productAt(url);
     if (product === undefined) throw new Error(`nothing answers at ${url}`);
@@ -106,7 +108,7 @@ async function fromContainer(): Promise<AcquiredRedis | undefined> {
     const reason = error instanceof Error ? error.message : String(error);
     process.stdout.write(`Redis: no container of ${IMAGE} (${reason.split("\n", 1).join("")})\n`);
     // Stop the container if it starts after the timeout.
-    starting.then(
+    pendingContainer.then(
       async (late) => await late.stop(),
       () => undefined,
     );
@@ -122,10 +124,10 @@ async function failAfter(ms: number): Promise<never> {
 async function fromLocalServer(): Promise<AcquiredRedis | undefined> {
   const product = productOfProgram(REDIS_PROGRAM);
   if (product === undefined || product.major < REDIS_MAJOR_MIN) return undefined;
-  return await started(product);
+  return await startLocal(product);
 }
 
-async function started(product: RedisProduct): Promise<AcquiredRedis> {
+async function startLocal(product: RedisProduct): Promise<AcquiredRedis> {
   const server = await startRedis();
   return {
     url: server.url,

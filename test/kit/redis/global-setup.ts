@@ -14,13 +14,13 @@ interface ProvidingProject {
   provide(key: "redisUrl", value: string): void;
 }
 
-interface Shared {
+interface SharedRedis {
   users: number;
   readonly redis: Promise<AcquiredRedis>;
 }
 
 // Each project loads this module separately, but all of them share one Redis.
-const holder = globalThis as { coatcheckTestRedis?: Shared | undefined };
+const holder = globalThis as { coatcheckTestRedis?: SharedRedis | undefined };
 
 /** Runs once in each project that uses Redis, before its tests. */
 export async function setup(project: ProvidingProject): Promise<void> {

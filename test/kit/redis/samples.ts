@@ -52,7 +52,7 @@ export function tlsConfig(ca: TestCa, names: string): RedisConfig {
 /** Starts Redis nodes and Sentinels from the files in server/redis, and stops them together. */
 export class SampleRedis {
   readonly #folder = mkdtempSync(join(tmpdir(), "coatcheck-samples-"));
-  readonly #started: RedisTopology[] = [];
+  readonly #topologies: RedisTopology[] = [];
 
   constructor() {
     for (const name of ["redis.conf", "cluster.conf", "users.acl"]) {
@@ -95,19 +95,19 @@ export class SampleRedis {
   ): Promise<readonly [SampleNode, ...SampleNode[]]> {
     const config = { ...this.#include("cluster.conf"), ...overrides };
     const cluster = await startRedis({ topology: "cluster", ...size, config, login: ADMIN });
-    this.#started.push(cluster);
+    this.#topologies.push(cluster);
     const [first, ...others] = cluster.servers;
     return [nodeOf(first), ...others.map(nodeOf)];
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#started.map((each) => each.close()));
+    await Promise.all(this.#topologies.map((each) => each.close()));
     rmSync(this.#folder, { recursive: true, force: true });
   }
 
   async #start(options: RedisServerOptions): Promise<SampleNode> {
     const server = await startRedis({ ...options, login: ADMIN });
-    this.#started.push(server);
+    this.#topologies.push(server);
     return nodeOf(server);
   }
 

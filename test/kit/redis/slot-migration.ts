@@ -23,11 +23,11 @@ export class SlotMigration {
   static async of({ servers }: RedisCluster, key: string): Promise<SlotMigration> {
     const admins = servers.map(({ admin }) => admin);
     const slot = Number(await admins[0]?.call("CLUSTER", "KEYSLOT", key));
-    const holds = await Promise.all(
+    const hasKey = await Promise.all(
       admins.map(async (admin) => await admin.exists(key).then(Boolean, () => false)),
     );
-    const at = holds.indexOf(true);
-    const nodes = [...admins.slice(at), ...admins.slice(0, at)];
+    const sourceIndex = hasKey.indexOf(true);
+    const nodes = [...admins.slice(sourceIndex), ...admins.slice(0, sourceIndex)];
     const [source = "", target = ""] = await Promise.all(
       nodes.slice(0, 2).map(async (node) => String(await node.call("CLUSTER", "MYID"))),
     );

@@ -5,7 +5,7 @@ import { delimiter, join } from "node:path";
 
 import { ROOT } from "../process/child.js";
 
-/* Finds the real programs, or installs them once. Each function returns the path of one. */
+// Each function returns the path of a program, and installs the program first if necessary.
 
 const FOLDER = join(ROOT, "node_modules/.cache/coatcheck-proxies");
 /** Enough to build Caddy on a slow machine. */
@@ -45,7 +45,7 @@ export function caddy(): string {
   return onPath("caddy") ?? fromCondaForge("caddy", CADDY) ?? buildCaddy();
 }
 
-/** Undefined where it would have to be built. */
+/** Returns undefined if no prebuilt binary is available. */
 export function traefik(): string | undefined {
   return onPath("traefik") ?? fromCondaForge("traefik", "3.7.1");
 }
@@ -68,7 +68,7 @@ function fromCondaForge(name: string, version: string): string | undefined {
     });
     return `${folder}/bin/${name}`;
   } catch {
-    // It has printed why. The channel does not have every program for every machine.
+    // micromamba has printed the reason. conda-forge lacks some programs on some platforms.
     return undefined;
   }
 }

@@ -9,7 +9,7 @@ import { caddy, envoy, nginx, traefik } from "./programs.js";
 export const PROXIES = ["nginx", "Caddy", "Envoy"] as const;
 export type ProxyName = (typeof PROXIES)[number] | "Traefik";
 
-/** A private folder, and a way to have things ended. */
+/** A temporary directory, and a function that registers clean-up steps. */
 export interface Scope {
   readonly folder: string;
   readonly defer: (cleanUp: () => unknown) => void;
@@ -29,7 +29,10 @@ const FILES = {
   Traefik: "traefik.yaml",
 };
 
-/** Starts a proxy on its shipped file with other ports, and waits until it listens. `edit` is for benchmarks. */
+/**
+ * Starts a proxy with its configuration from server/edge on other ports, and waits until it
+ * listens. Benchmarks change the configuration with `edit`.
+ */
 export async function startProxy(
   scope: Scope,
   name: ProxyName,
@@ -48,14 +51,14 @@ export async function startProxy(
   scope.defer(() => child.kill());
   await eventually(async () => {
     if (child.hasEnded) return true;
-    // Traefik listens before it has routes. No proxy asks anybody about this path.
+    // Traefik listens before it has routes. No proxy calls an upstream for this path.
     return (await fetch(`http://127.0.0.1:${port}/;`, { method: "HEAD" })).status !== 404;
   });
   if (child.hasEnded) throw new Error(`${name} did not start: ${child.stderr}`);
   return { port, child };
 }
 
-/** Runs each as one process with one worker. */
+/** Runs a proxy as one process with one worker. */
 export function launch(name: ProxyName, file: string, port: number): Child {
   const folder = dirname(file);
   switch (name) {

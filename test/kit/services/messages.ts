@@ -1,27 +1,26 @@
 import type { Freshness, Validation } from "@coatcheck/client";
 
-/** The questions of the parent process to a service, and the answers. */
+/** The IPC calls from the parent process to a service. */
 export interface ServiceCalls {
-  /** Validates each token once, some at a time. */
+  /** Validates each token once per round, with limited concurrency. */
   validateAll: {
-    readonly ask: { readonly tokens: readonly string[]; readonly rounds: number };
-    readonly answer: {
+    readonly request: { readonly tokens: readonly string[]; readonly rounds: number };
+    readonly result: {
       readonly validations: number;
       readonly fromCache: number;
       readonly seconds: number;
     };
   };
-  /** Validates one token. */
-  validate: { readonly ask: { readonly token: string }; readonly answer: ValidationSummary };
-  /** Reports the moment the session is gone from this service's cache. */
+  validate: { readonly request: { readonly token: string }; readonly result: ValidationSummary };
+  /** Resolves once the service's cache stops accepting the session. */
   reportDrop: {
-    readonly ask: { readonly sessionId: string; readonly token: string };
-    readonly answer: Instant;
+    readonly request: { readonly sessionId: string; readonly token: string };
+    readonly result: Instant;
   };
-  /** Resolves once the SDK is in one of these states. */
+  /** Resolves once the SDK is in this state. */
   awaitState: {
-    readonly ask: { readonly state: Freshness; readonly streaming?: boolean };
-    readonly answer: Instant;
+    readonly request: { readonly state: Freshness; readonly streaming?: boolean };
+    readonly result: Instant;
   };
 }
 
@@ -37,19 +36,16 @@ export interface ValidationSummary {
   readonly outcome: string;
 }
 
-/** The name of a call. */
 export type CallName = keyof ServiceCalls;
 
-/** One call on its way to a service. */
 export interface CallMessage<Name extends CallName = CallName> {
   readonly id: number;
   readonly name: Name;
-  readonly ask: ServiceCalls[Name]["ask"];
+  readonly request: ServiceCalls[Name]["request"];
 }
 
-/** The reply of a service: the answer, or the reason for none. */
-export interface AnswerMessage {
+export interface ReplyMessage {
   readonly id: number;
-  readonly answer?: unknown;
-  readonly problem?: string;
+  readonly result?: unknown;
+  readonly error?: string;
 }

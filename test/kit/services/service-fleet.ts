@@ -1,9 +1,8 @@
 import type { Child } from "../process/child.js";
 import { eventually } from "../time/eventually.js";
 
-/** The orders that a process of services is started with. */
 export interface FleetOptions {
-  /** The replicas, as gRPC names them. */
+  /** The gRPC target of the authority instances. */
   readonly target: string;
   readonly services: number;
   /** The sessions that each of the services validates. */
@@ -13,34 +12,34 @@ export interface FleetOptions {
   readonly loginsPerSecond: number;
 }
 
-/** One line of a process of services: sums over all of them since its start, or its present state. */
+/** A line of the fleet's output. Counters are totals over all services since the process started. */
 export interface FleetReport {
   readonly atMs: number;
-  /** True once the load has ended and every call of it was answered. */
+  /** True once the load has stopped and all its calls have completed. */
   readonly isIdle: boolean;
   readonly services: number;
   /** The services with an open stream. */
   readonly streaming: number;
-  /** The services whose memory may answer. */
+  /** The services with a valid cache lease. */
   readonly fresh: number;
   readonly streamsOpened: number;
   readonly resets: number;
-  /** Validations by their answer. */
+  /** Validations by result. */
   readonly valid: number;
   readonly invalid: number;
   readonly unavailable: number;
-  /** Validations that memory answered. */
+  /** Cache hits. */
   readonly hits: number;
-  /** The start of the last validation that was answered "valid". */
+  /** The start time of the last validation that returned "valid". */
   readonly lastValidAtMs: number;
-  /** The revocations that were answered with OK. */
+  /** The revocations that returned OK. */
   readonly revoked: number;
-  /** The revocations that each service has heard of: the least and the most of any. */
+  /** The fewest and the most revocation events that any service received. */
   readonly receivedMin: number;
   readonly receivedMax: number;
-  /** The median time from a revocation's call until a service heard of it, since the last line. */
+  /** The median time from a revocation call until a service received it, since the last report. */
   readonly receivedAfterMs: number | null;
-  /** Logins of which a step failed or was answered wrongly, by message. */
+  /** Counts of logins with a failed step or a wrong result, by error message. */
   readonly failures: Readonly<Record<string, number>>;
 }
 
@@ -55,7 +54,7 @@ export function lastJsonLine({ stdout }: Child): unknown {
   return JSON.parse(stdout.slice(stdout.lastIndexOf("\n", end - 1) + 1, end));
 }
 
-/** Many services in a process of its own, each with an SDK: see `services-process.ts`. */
+/** A process with many SDK clients. Its entry is test/guarantee/crowd/services-process.ts. */
 export class ServiceFleet {
   readonly child: Child;
   readonly options: FleetOptions;
@@ -65,30 +64,29 @@ export class ServiceFleet {
     this.options = options;
   }
 
-  /** Every line so far. */
   get reports(): readonly FleetReport[] {
-    const whole = this.child.stdout.split("\n").slice(0, -1);
-    return whole.map((line) => JSON.parse(line) as FleetReport);
+    const lines = this.child.stdout.split("\n").slice(0, -1);
+    return lines.map((line) => JSON.parse(line) as FleetReport);
   }
 
-  /** The last line. Throws where there is none yet. */
+  /** Throws if there is no report yet. */
   get latest(): FleetReport {
     return lastJsonLine(this.child) as FleetReport;
   }
 
-  /** The time of the last line after `sinceMs` in which a service had no stream, or no fresh memory. */
+  /** The time of the last report after `sinceMs` in which a service lacked a stream or a lease. */
   unsteadyUntilMs(sinceMs: number): number {
     const unsteady = this.reports.filter((report) => !this.#isSteady(report));
     return Math.max(sinceMs, ...unsteady.map(({ atMs }) => atMs));
   }
 
-  /** Waits until every service has a stream and a fresh memory, as a line from now on says. */
+  /** Waits for a new report in which every service has a stream and a valid lease. */
   async untilSteady(timeoutMs = 300_000): Promise<FleetReport> {
     const sinceMs = sharedMs();
     return await this.until((report) => report.atMs > sinceMs && this.#isSteady(report), timeoutMs);
   }
 
-  /** Waits for a line that `check` is true of, and returns it. */
+  /** Waits for a report that satisfies `check`, and returns it. */
   async until(check: (report: FleetReport) => boolean, timeoutMs = 120_000): Promise<FleetReport> {
     const options = { timeoutMs, intervalMs: 50 };
     return await eventually(() => {
@@ -98,7 +96,7 @@ export class ServiceFleet {
     }, options);
   }
 
-  /** Ends the load and waits until every call was answered. The services go on listening. */
+  /** Stops the load and waits for its calls to complete. The watch streams stay open. */
   async endLoad(): Promise<FleetReport> {
     process.kill(this.child.pid, "SIGTERM");
     return await this.until(({ isIdle }) => isIdle);
@@ -109,7 +107,6 @@ export class ServiceFleet {
   }
 }
 
-/** Writes a time for people. */
 export function formatSeconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
 }

@@ -4,25 +4,22 @@ import { createSessionClient, type SessionClient } from "@coatcheck/client";
 import { endWithParent } from "../process/end-with-parent.js";
 import { eventually } from "../time/eventually.js";
 import type {
-  AnswerMessage,
   CallMessage,
   CallName,
+  ReplyMessage,
   ServiceCalls,
   ValidationSummary,
 } from "./messages.js";
 
-/*
- * A microservice that links the SDK, as a process of its own. It answers the parent process's
- * questions over the IPC channel. Of the authority it knows the address alone.
- */
+// A service process that uses the SDK, and serves its parent's calls over the IPC channel.
 
 const CONCURRENCY = 32;
 const POLLING = { intervalMs: 1, timeoutMs: Infinity };
 
 type Handlers = {
   readonly [Name in CallName]: (
-    ask: ServiceCalls[Name]["ask"],
-  ) => Promise<ServiceCalls[Name]["answer"]>;
+    request: ServiceCalls[Name]["request"],
+  ) => Promise<ServiceCalls[Name]["result"]>;
 };
 
 const [clientName = "service", target = "", watchTarget = ""] = process.argv.slice(2);
@@ -40,7 +37,7 @@ const handlers: Handlers = {
     const startedMs = systemClock.monotonicMs();
     for (let round = 0; round < rounds; round += 1) {
       for (let at = 0; at < tokens.length; at += CONCURRENCY) {
-        fromCache += await validateSome(tokens.slice(at, at + CONCURRENCY));
+        fromCache += await countCacheHits(tokens.slice(at, at + CONCURRENCY));
       }
     }
     return {
@@ -49,9 +46,9 @@ const handlers: Handlers = {
       seconds: (systemClock.monotonicMs() - startedMs) / 1000,
     };
   },
-  validate: ({ token }) => seen(client, token),
+  validate: ({ token }) => summarizeValidation(client, token),
   reportDrop: async ({ token }) => {
-    // A peek never asks the authority: it answers what the cache would accept right now.
+    // `peek` reads only the cache, and never calls the authority.
     await eventually(() => client.peek(token)?.kind !== "valid", POLLING);
     return { atMs: machineNowMs() };
   },
@@ -64,17 +61,17 @@ const handlers: Handlers = {
   },
 };
 
-/** Validates all at once; returns how many of the answers came from memory. */
-async function validateSome(tokens: readonly string[]): Promise<number> {
-  const answers = await Promise.all(tokens.map((token) => client.validate(token)));
-  const sources = answers.map((answer) => {
-    if (answer.kind !== "valid") throw new Error(`Expected a valid session, got ${answer.kind}`);
-    return answer.source;
+/** Validates the tokens concurrently, and returns the number of cache hits. */
+async function countCacheHits(tokens: readonly string[]): Promise<number> {
+  const results = await Promise.all(tokens.map((token) => client.validate(token)));
+  const sources = results.map((result) => {
+    if (result.kind !== "valid") throw new Error(`Expected a valid session, got ${result.kind}`);
+    return result.source;
   });
   return sources.filter((source) => source === "cache").length;
 }
 
-async function seen(sdk: SessionClient, token: string): Promise<ValidationSummary> {
+async function summarizeValidation(sdk: SessionClient, token: string): Promise<ValidationSummary> {
   const validation = await sdk.validate(token);
   return {
     kind: validation.kind,
@@ -83,16 +80,18 @@ async function seen(sdk: SessionClient, token: string): Promise<ValidationSummar
   };
 }
 
-async function answer<Name extends CallName>(message: CallMessage<Name>): Promise<AnswerMessage> {
+async function handleCall<Name extends CallName>(
+  message: CallMessage<Name>,
+): Promise<ReplyMessage> {
   try {
-    return { id: message.id, answer: await handlers[message.name](message.ask) };
+    return { id: message.id, result: await handlers[message.name](message.request) };
   } catch (error) {
-    return { id: message.id, problem: error instanceof Error ? error.message : String(error) };
+    return { id: message.id, error: error instanceof Error ? error.message : String(error) };
   }
 }
 
 process.on("message", (message: CallMessage) => {
-  answer(message).then(
+  handleCall(message).then(
     (reply) => process.send?.(reply),
     (error: unknown) => {
       throw error;
@@ -101,4 +100,4 @@ process.on("message", (message: CallMessage) => {
 });
 endWithParent();
 await client.ready();
-process.send?.({ id: 0 } satisfies AnswerMessage);
+process.send?.({ id: 0 } satisfies ReplyMessage);

@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from "node:child_process";
 
-import type { AnswerMessage, CallMessage, CallName, ServiceCalls } from "./messages.js";
+import type { CallMessage, CallName, ReplyMessage, ServiceCalls } from "./messages.js";
 
 /** A child process with an IPC channel. */
 export interface ForkedProcess {
@@ -17,8 +17,8 @@ export interface ServiceProcess extends ForkedProcess {
   readonly name: string;
   call<Name extends CallName>(
     name: Name,
-    ask: ServiceCalls[Name]["ask"],
-  ): Promise<ServiceCalls[Name]["answer"]>;
+    request: ServiceCalls[Name]["request"],
+  ): Promise<ServiceCalls[Name]["result"]>;
 }
 
 /** The authority's address for unary calls, and for the revocation stream. */
@@ -57,12 +57,12 @@ export async function startServiceProcess(
     args: [name, targets.target, targets.watchTarget],
   });
   const { child, ended } = forked;
-  const waiting = new Map<number, (message: AnswerMessage) => void>();
-  child.on("message", (message: AnswerMessage) => waiting.get(message.id)?.(message));
+  const waiting = new Map<number, (message: ReplyMessage) => void>();
+  child.on("message", (message: ReplyMessage) => waiting.get(message.id)?.(message));
   let lastId = 0;
-  function reply(id: number): Promise<AnswerMessage> {
+  function reply(id: number): Promise<ReplyMessage> {
     return Promise.race([
-      new Promise<AnswerMessage>((resolve) => {
+      new Promise<ReplyMessage>((resolve) => {
         waiting.set(id, resolve);
       }),
       ended,
@@ -73,15 +73,15 @@ export async function startServiceProcess(
   return {
     ...forked,
     name,
-    call: async (callName, ask) => {
+    call: async (callName, request) => {
       lastId += 1;
-      const answered = reply(lastId);
-      child.send({ id: lastId, name: callName, ask } satisfies CallMessage);
-      const { answer, problem } = await answered;
-      if (problem !== undefined) {
-        throw new Error(`the service "${name}" failed: ${problem}`);
+      const pendingReply = reply(lastId);
+      child.send({ id: lastId, name: callName, request } satisfies CallMessage);
+      const { result, error } = await pendingReply;
+      if (error !== undefined) {
+        throw new Error(`the service "${name}" failed: ${error}`);
       }
-      return answer as ServiceCalls[typeof callName]["answer"];
+      return result as ServiceCalls[typeof callName]["result"];
     },
   };
 }

@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 
-interface Stored {
+interface RecordedSession {
   /** The serializer (java, json) and the repository (default, indexed). */
   readonly setup: string;
   readonly scenario: string;
@@ -21,7 +21,7 @@ interface Stored {
 const file = readFileSync(new URL("sessions.json.gz", import.meta.url));
 
 /** The recorded sessions whose key still existed. */
-export const SPRING_RECORDS = (JSON.parse(gunzipSync(file).toString()) as Stored[])
+export const SPRING_RECORDS = (JSON.parse(gunzipSync(file).toString()) as RecordedSession[])
   .filter(({ ttlMs }) => ttlMs !== -2)
   .map(({ hash, ...record }) => ({
     ...record,

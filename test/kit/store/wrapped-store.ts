@@ -24,7 +24,7 @@ type CreateStore = NonNullable<AuthorityOptions["createStore"]>;
  */
 export const storeUnderTest: { create: CreateStore } = { create: createMemoryStore };
 
-/** A store whose methods are its own, so that a test can replace some of them. */
+/** Copies a store's methods into a plain object, so that a test can spread and override them. */
 export function boundStore(store: Store): Store {
   return {
     kind: store.kind,

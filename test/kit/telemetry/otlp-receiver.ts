@@ -1,6 +1,5 @@
 import { createRequire } from "node:module";
 
-/** A span as it arrived. */
 interface ReceivedSpan {
   readonly name: string;
   readonly kind: string;
@@ -39,17 +38,16 @@ interface Library {
   readonly normalizeMetrics: (request: unknown) => Export;
 }
 
-/** A receiver of OTLP, and what it got. */
 export interface OtlpReceiver extends AsyncDisposable {
-  /** The variables that make an authority send here. */
+  /** The environment variables that make an authority export to this receiver. */
   readonly env: Readonly<Record<string, string>>;
   readonly exports: readonly Export[];
   spans(): ReceivedSpan[];
 }
 
 /**
- * Starts Elastic's receiver, which decodes by the official schemas of OTLP. One at a time: all
- * receivers of a process hear what any of them gets.
+ * Starts Elastic's mock receiver, which decodes with the official OTLP schemas. Run only one at a
+ * time, because every receiver in a process sees the exports sent to any of them.
  */
 export async function startOtlpReceiver(protocol = "http/protobuf"): Promise<OtlpReceiver> {
   const library = createRequire(import.meta.url)("@elastic/mockotlpserver") as Library;

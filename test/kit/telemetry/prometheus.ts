@@ -1,22 +1,19 @@
 import { get } from "node:http";
 
-/** One series of a scrape. */
 interface Series {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
 }
 
-/** A scrape as it was answered. */
-interface ScrapeAnswer {
+interface ScrapeResponse {
   readonly status: number;
   readonly contentType: string;
   readonly text: string;
 }
 
-/** Asks a metrics listener. */
-export async function scrape(address: string, path = "/metrics"): Promise<ScrapeAnswer> {
-  return await new Promise<ScrapeAnswer>((resolve, reject) => {
+export async function scrape(address: string, path = "/metrics"): Promise<ScrapeResponse> {
+  return await new Promise<ScrapeResponse>((resolve, reject) => {
     get(`http://${address}${path}`, (response) => {
       let text = "";
       response.setEncoding("utf8").on("data", (chunk: string) => {
@@ -33,7 +30,7 @@ export async function scrape(address: string, path = "/metrics"): Promise<Scrape
   });
 }
 
-/** The series in the text format of Prometheus. Throws at a line that is none. */
+/** Parses the Prometheus text format. Throws for a malformed line. */
 export function parseSeries(text: string): Series[] {
   return text
     .split("\n")
@@ -58,7 +55,7 @@ export function declaredMetrics(text: string): Map<string, string> {
   );
 }
 
-/** The value of the one series with a name and these labels; undefined where there is none. */
+/** Returns the value of the matching series, if there is one. Throws if several match. */
 export function metricValue(
   text: string,
   name: string,

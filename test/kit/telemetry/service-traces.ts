@@ -7,10 +7,10 @@ import {
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
 
-/** OpenTelemetry as a service has it. */
+/** The tracing setup of a service that uses the SDK. */
 interface ServiceTraces extends Disposable {
   readonly tracerProvider: Provider;
-  /** Runs `work` in a trace of its own, whose first span has that name. */
+  /** Runs `work` in a new trace, under a root span called `name`. */
   request<Result>(name: string, work: () => Promise<Result>): Promise<Result>;
   /** The spans that have ended, in that order. */
   spans(): ReadableSpan[];

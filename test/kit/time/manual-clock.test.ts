@@ -3,14 +3,14 @@ import { describe, expect, it } from "vitest";
 import { ManualClock } from "./manual-clock.js";
 
 describe("ManualClock", () => {
-  it("runs due timers in the order of their instants, each at its own", () => {
+  it("runs due timers in order, each at its due time", () => {
     const clock = new ManualClock();
     const startMs = clock.monotonicMs();
     const ran: [string, number][] = [];
     clock.setTimer(20, () => ran.push(["later", clock.monotonicMs() - startMs]));
     clock.setTimer(10, () => {
       ran.push(["sooner", clock.monotonicMs() - startMs]);
-      clock.setTimer(5, () => ran.push(["set on the way", clock.monotonicMs() - startMs]));
+      clock.setTimer(5, () => ran.push(["nested", clock.monotonicMs() - startMs]));
     });
     clock.setTimer(31, () => ran.push(["not due", 0]));
 
@@ -18,13 +18,13 @@ describe("ManualClock", () => {
 
     expect(ran).toEqual([
       ["sooner", 10],
-      ["set on the way", 15],
+      ["nested", 15],
       ["later", 20],
     ]);
     expect(clock.timerCount).toBe(1);
   });
 
-  it("runs nothing that was cancelled", () => {
+  it("does not run a cancelled timer", () => {
     const clock = new ManualClock();
     const timer = clock.setTimer(1, () => expect.unreachable());
 
@@ -35,7 +35,7 @@ describe("ManualClock", () => {
     expect(clock.timerCount).toBe(0);
   });
 
-  it("gives an async loop all the turns that fall into the time", async () => {
+  it("runs every iteration of an async loop that is due", async () => {
     const clock = new ManualClock();
     let turns = 0;
     async function loop(): Promise<void> {
@@ -53,7 +53,7 @@ describe("ManualClock", () => {
     await looping;
   });
 
-  it("steps the wall clock alone", () => {
+  it("steps the wall clock without moving the monotonic clock", () => {
     const clock = new ManualClock(5_000);
 
     clock.advance(10);

@@ -1,6 +1,6 @@
 import { type Clock, systemClock } from "@coatcheck/client";
 
-/** The system's clock, which can be put forward. */
+/** The system clock plus an adjustable offset. */
 export class ShiftedClock implements Clock {
   shiftMs = 0;
   readonly monotonicMs = (): number => systemClock.monotonicMs() + this.shiftMs;

@@ -1,12 +1,12 @@
 import { readdirSync, renameSync, writeFileSync } from "node:fs";
 
-/** The wall clock of one process, which can be stepped while it runs. Its monotonic clock is true. */
+/** Steps a child process's wall clock with libfaketime. Its monotonic clock is not affected. */
 export class WallClock {
   /** The environment that makes a process read this clock. */
   readonly env: Readonly<Record<string, string>>;
   readonly #file: string;
 
-  /** A clock that is right. `file` is where its error is written. */
+  /** Starts with no offset. libfaketime reads the offset from `file`. */
   constructor(file: string) {
     this.#file = file;
     this.step(0);
@@ -17,7 +17,7 @@ export class WallClock {
             LD_PRELOAD: PRELOADED,
             FAKETIME_TIMESTAMP_FILE: file,
             FAKETIME_DONT_FAKE_MONOTONIC: "1",
-            // It reads the file once a second.
+            // libfaketime rereads the file once a second.
             FAKETIME_CACHE_DURATION: "1",
           };
   }
@@ -27,7 +27,7 @@ export class WallClock {
     return PRELOADED !== undefined;
   }
 
-  /** Sets the clock so many seconds off the true time. The process notices within two seconds. */
+  /** Sets the offset from the real time. It takes effect within two seconds. */
   step(seconds: number): void {
     writeFileSync(`${this.#file}.next`, `${seconds < 0 ? "" : "+"}${String(seconds)}\n`);
     renameSync(`${this.#file}.next`, this.#file);
@@ -35,8 +35,8 @@ export class WallClock {
 }
 
 /**
- * The libraries to load before all others. The C library comes second, so that its malloc serves
- * from the beginning: the one of Redis asks for the time before libfaketime can tell it.
+ * The value of LD_PRELOAD. It includes libc so that libc's malloc is used from the start: Redis's
+ * own allocator reads the time before libfaketime is initialized.
  */
 const PRELOADED = findPreloaded();
 
@@ -49,7 +49,7 @@ function findPreloaded(): string | undefined {
       if (readdirSync(path).includes("libfaketime.so.1"))
         return `${path}/libfaketime.so.1:${libc ?? ""}`;
     } catch {
-      // There is none for this architecture.
+      // libfaketime is not installed for this architecture.
     }
   }
   return undefined;

@@ -12,7 +12,7 @@ import { validateRequests } from "../../../bench/load/requests.js";
 import { seedSessions } from "../../../bench/runner/seed.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 
-function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
+function outcomeCheck(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () => void {
   return () => {
     checkOutcomes({
       before: { VALID: 5, REVOKED: 1 },
@@ -25,23 +25,23 @@ function checking(observed: Partial<Parameters<typeof checkOutcomes>[0]>): () =>
 
 describe("the outcome check of a load test", () => {
   it("requires the expected counters to rise by the exact amount, and no other counter to rise", () => {
-    expect(checking({ after: { VALID: 15, REVOKED: 1 } })).not.toThrow();
-    expect(checking({ after: { VALID: 14 } })).toThrow("VALID rose by 9 instead of 10");
-    expect(checking({ after: { VALID: 16 } })).toThrow("VALID rose by 11");
-    expect(checking({ after: { VALID: 15, MALFORMED: 1 } })).toThrow("MALFORMED rose by 1");
-    expect(checking({ before: {} })).toThrow("VALID rose by 0");
+    expect(outcomeCheck({ after: { VALID: 15, REVOKED: 1 } })).not.toThrow();
+    expect(outcomeCheck({ after: { VALID: 14 } })).toThrow("VALID rose by 9 instead of 10");
+    expect(outcomeCheck({ after: { VALID: 16 } })).toThrow("VALID rose by 11");
+    expect(outcomeCheck({ after: { VALID: 15, MALFORMED: 1 } })).toThrow("MALFORMED rose by 1");
+    expect(outcomeCheck({ before: {} })).toThrow("VALID rose by 0");
   });
 
   it("tolerates failed calls that the authority counted, but not malformed tokens", () => {
-    expect(checking({ hasFailures: true, after: { VALID: 16 } })).not.toThrow();
-    expect(checking({ hasFailures: true, after: { VALID: 16, MALFORMED: 1 } })).toThrow(
+    expect(outcomeCheck({ hasFailures: true, after: { VALID: 16 } })).not.toThrow();
+    expect(outcomeCheck({ hasFailures: true, after: { VALID: 16, MALFORMED: 1 } })).toThrow(
       "MALFORMED",
     );
   });
 
   it("accepts higher counts on a shared authority, but not lower counts", () => {
-    expect(checking({ isShared: true, after: { VALID: 16, MALFORMED: 1 } })).not.toThrow();
-    expect(checking({ isShared: true, after: { VALID: 14 } })).toThrow("VALID");
+    expect(outcomeCheck({ isShared: true, after: { VALID: 16, MALFORMED: 1 } })).not.toThrow();
+    expect(outcomeCheck({ isShared: true, after: { VALID: 14 } })).toThrow("VALID");
   });
 
   it("accepts failed calls only in an overload test, and rejects a run without a successful call", () => {
@@ -76,10 +76,12 @@ describe("the outcome check of a load test", () => {
       checkOutcomes({ before, after: await readCounts([connection]), expected: { VALID: count } });
     }
     const sessions = await seedSessions(authority.address, 2);
-    const cut = sessions.map((each) => ({ ...each, token: each.token.slice(1) }));
+    const truncated = sessions.map((each) => ({ ...each, token: each.token.slice(1) }));
 
     await run(validateRequests(sessions));
-    await expect(run(validateRequests(cut))).rejects.toThrow("MALFORMED rose by 50 instead of 0");
+    await expect(run(validateRequests(truncated))).rejects.toThrow(
+      "MALFORMED rose by 50 instead of 0",
+    );
     await expect(run({ ...validateRequests(sessions), path: "/no/method" })).rejects.toThrow(
       "/no/method failed",
     );

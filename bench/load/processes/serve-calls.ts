@@ -1,11 +1,10 @@
 /** The functions that a process offers to its scenario. Arguments and results travel as JSON. */
 export type Calls = Readonly<Record<string, (...args: never[]) => unknown>>;
 
-/** The result of a call, or its failure. */
-export type Answer = { readonly value?: unknown } | { readonly error: string };
+export type CallResult = { readonly value?: unknown } | { readonly error: string };
 
-/** Answers the calls of `startRemote`, and ends the process when the caller has gone. */
-export function answerCalls(calls: Calls): void {
+/** Serves the calls of `startRemote`, and exits when the parent process disconnects. */
+export function serveCalls(calls: Calls): void {
   process.on("message", ({ name, args }: { name: string; args: never[] }) => {
     Promise.resolve()
       .then(() => calls[name]?.(...args))
