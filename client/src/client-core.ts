@@ -1,19 +1,19 @@
 import { instantOf } from "./base/instant.js";
 import type { Changes } from "./cache/log-follower.js";
 import { ValidationCache } from "./cache/validation-cache.js";
-import { AwaitedEnds, type EndedSession } from "./follow/expiry-tracker.js";
+import { ExpiryTracker, type EndedSession } from "./follow/expiry-tracker.js";
 import { Followers } from "./follow/followers.js";
 import type { FollowerState } from "./follow/session-check.js";
 import { Mutations } from "./mutations/mutations.js";
 import type { ObservedDelay } from "./mutations/revocations.js";
-import { OwnCalls } from "./mutations/tenant-calls.js";
+import { TenantCalls } from "./mutations/tenant-calls.js";
 import {
   INITIAL_STALENESS_MS,
   SDK_VERSION,
   type ResolvedOptions,
   STALENESS_MIN_MS,
 } from "./options/client-options.js";
-import { RevocationWatch } from "./sync/cache-synchronizer.js";
+import { CacheSynchronizer } from "./sync/cache-synchronizer.js";
 import { readStatus, type ClientStatus } from "./telemetry/client-status.js";
 import { Listeners } from "./telemetry/listeners.js";
 import { registerMetrics } from "./telemetry/register-metrics.js";
@@ -31,7 +31,7 @@ import { Watchers } from "./watch/watchers.js";
  * The state that all of a client's tenants share: connections, watch stream, Sync loop and cache.
  */
 export class ClientCore {
-  readonly watch: RevocationWatch;
+  readonly synchronizer: CacheSynchronizer;
   readonly validator: Validator;
   readonly followers: Followers;
   readonly watchers: Watchers;
@@ -42,7 +42,7 @@ export class ClientCore {
   readonly #cache: ValidationCache;
   readonly #touches: TouchReporter;
   readonly #refusals: TenantRefusals;
-  readonly #ends: AwaitedEnds;
+  readonly #expiryTracker: ExpiryTracker;
   readonly #endListeners: Listeners<EndedSession>;
   readonly #unregister: (() => void) | undefined;
   readonly #counters = createValidationCounters();
@@ -56,7 +56,7 @@ export class ClientCore {
     this.#endListeners = new Listeners("onEnded", logger);
     this.#transport = options.transport ?? createGrpcTransport(options);
     this.#cache = new ValidationCache(options.cache);
-    this.watch = new RevocationWatch({
+    this.synchronizer = new CacheSynchronizer({
       transport: this.#transport,
       cache: this.#cache,
       clock,
@@ -75,18 +75,18 @@ export class ClientCore {
     const reporting = { ...context, clock, flushMs: options.touchFlushMs, deadlineMs };
     this.#touches = new TouchReporter({ ...reporting, randomness, touchesMax: options.touchesMax });
     this.#refusals = new TenantRefusals(reporting);
-    this.#ends = this.#createEnds();
+    this.#expiryTracker = this.#createExpiryTracker();
     const identity = { clientName, instanceId, sdkVersion: SDK_VERSION };
     const transport = this.#transport;
     this.watchers = new Watchers({ transport, clock, randomness, identity }, this.#cache);
     this.validator = new Validator({
       ...context,
       options,
-      watch: this.watch,
+      synchronizer: this.synchronizer,
       touches: this.#touches,
       refusals: this.#refusals,
       onResponse: (request, reply) => {
-        this.#ends.onResponse(request, reply);
+        this.#expiryTracker.onResponse(request, reply);
         this.watchers.onResponse(reply);
       },
     });
@@ -100,12 +100,12 @@ export class ClientCore {
   }
 
   /** Creates the helper for one tenant's calls. It holds no resources and needs no closing. */
-  callsOf(tenantId: string): OwnCalls {
-    return new OwnCalls({
+  callsOf(tenantId: string): TenantCalls {
+    return new TenantCalls({
       options: { ...this.#options, tenantId },
       transport: this.#transport,
       cache: this.#cache,
-      watch: this.watch,
+      synchronizer: this.synchronizer,
       onChanges: this.#onChanges,
       warned: this.#warned,
     });
@@ -116,11 +116,11 @@ export class ClientCore {
    * listener.
    */
   onEnded(listener: (ended: EndedSession) => unknown): () => void {
-    if (!this.isClosed) this.#ends.start();
+    if (!this.isClosed) this.#expiryTracker.start();
     const remove = this.#endListeners.add(listener);
     return () => {
       remove();
-      if (this.#endListeners.count === 0) this.#ends.stop();
+      if (this.#endListeners.count === 0) this.#expiryTracker.stop();
     };
   }
 
@@ -132,11 +132,11 @@ export class ClientCore {
     return readStatus(
       {
         cache: this.#cache,
-        watch: this.watch,
+        synchronizer: this.synchronizer,
         counters: this.#counters,
         inFlight: this.validator.inFlight,
         followers: this.followers.count,
-        awaitedEnds: this.#ends.counts,
+        awaitedEnds: this.#expiryTracker.counts,
       },
       instantOf(this.#options.clock),
     );
@@ -148,10 +148,10 @@ export class ClientCore {
   }
 
   async #close(): Promise<void> {
-    this.watch.close();
+    this.synchronizer.close();
     this.watchers.close();
     this.followers.close();
-    this.#ends.stop();
+    this.#expiryTracker.stop();
     this.#endListeners.clear();
     this.revocationListeners.clear();
     this.#unregister?.();
@@ -170,23 +170,24 @@ export class ClientCore {
       followersMax: options.followersMax,
       unprovenMaxMs: options.followUnprovenMaxMs,
       queries: {
-        fromCache: (follower) => validator.validateCached(follower.token, peekOf(follower), scope),
+        fromCache: (follower) =>
+          validator.validateCached(follower.token, recheckOptionsOf(follower), scope),
         fromAuthority: async (follower) =>
-          await validator.validate(follower.token, peekOf(follower), scope),
+          await validator.validate(follower.token, recheckOptionsOf(follower), scope),
         validateFollowed: async (followed, minRevision) =>
           await validator.validateFollowed(followed, minRevision),
         read: async ({ tenantId, sessionId }) =>
           await new Mutations(this.callsOf(tenantId)).get(sessionId, {}),
       },
       partitions: () => this.#cache.partitions,
-      boundMs: () => this.watch.boundMs,
-      isCovered: (tenantId) => this.watch.coverage.includes(tenantId),
+      boundMs: () => this.synchronizer.boundMs,
+      isCovered: (tenantId) => this.synchronizer.coverage.includes(tenantId),
     });
   }
 
-  #createEnds(): AwaitedEnds {
+  #createExpiryTracker(): ExpiryTracker {
     const { clock, awaitedEndsMax, deadlineMs } = this.#options;
-    return new AwaitedEnds({
+    return new ExpiryTracker({
       clock,
       cache: this.#cache,
       sessionsMax: awaitedEndsMax,
@@ -203,12 +204,12 @@ export class ClientCore {
 
   readonly #onChanges = (changes: Changes): void => {
     this.followers.onChanges(changes);
-    this.#ends.onChanges(changes);
+    this.#expiryTracker.onChanges(changes);
     this.revocationListeners.onChanges(changes, () => this.#cache.position());
   };
 }
 
 /** Returns the options for revalidating a followed token, which must not count as activity. */
-function peekOf({ tenantId, minRevision }: FollowerState): ValidateOptions {
+function recheckOptionsOf({ tenantId, minRevision }: FollowerState): ValidateOptions {
   return { tenantId, touch: false, ...(minRevision === undefined ? {} : { minRevision }) };
 }

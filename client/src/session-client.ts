@@ -39,7 +39,7 @@ import type {
 import { Mutations } from "./mutations/mutations.js";
 import type { SubjectLike, WithSubjectLike } from "./mutations/owner.js";
 import { Revocations } from "./mutations/revocations.js";
-import type { OwnCalls } from "./mutations/tenant-calls.js";
+import type { TenantCalls } from "./mutations/tenant-calls.js";
 import {
   READY,
   type ReadyOptions,
@@ -318,7 +318,7 @@ class AuthorityClient implements SessionClient {
   }
 
   /** The call helper for the only tenant. Throws if the client serves several. */
-  get #calls(): OwnCalls {
+  get #calls(): TenantCalls {
     return this.#core.callsOf(chooseTenant(this.#scope.tenantIds));
   }
 
@@ -340,7 +340,7 @@ class AuthorityClient implements SessionClient {
     options?: ValidateOptions,
   ): Promise<Validation> {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
-    this.#core.watch.start();
+    this.#core.synchronizer.start();
     const result = this.#core.validator.validate(token, options, this.#scope);
     // Not `instanceof`: a service may have replaced the global Promise, as zone.js does.
     return ("validation" in result ? result : await result).validation;
@@ -351,7 +351,7 @@ class AuthorityClient implements SessionClient {
     options?: ValidateOptions,
   ): Promise<Validation> {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
-    this.#core.watch.start();
+    this.#core.synchronizer.start();
     const { tenantIds } = this.#scope;
     const scope = { tenantIds, isAny: tenantIds.length !== 1 };
     return (await this.#core.validator.validate(token, options, scope)).validation;
@@ -359,7 +359,7 @@ class AuthorityClient implements SessionClient {
 
   peek(token: TokenLike | null | undefined, options?: ValidateOptions): Validation | undefined {
     if (this.#core.isClosed) return { kind: "unavailable", reason: "closed" };
-    this.#core.watch.start();
+    this.#core.synchronizer.start();
     return this.#core.validator.validateCached(token, options, this.#scope)?.validation;
   }
 
@@ -438,14 +438,14 @@ class AuthorityClient implements SessionClient {
 
   follow(token: TokenLike | null | undefined): Follow {
     const tenantId = chooseTenant(this.#scope.tenantIds);
-    this.#core.watch.start();
+    this.#core.synchronizer.start();
     return this.#core.followers.follow(Token.charactersOf(token) ?? token, tenantId);
   }
 
   async ready(input: ReadyOptions = {}): Promise<void> {
     const options = readOptions(input, READY);
     await this.#open(async () => {
-      await this.#core.watch.ready(options.signal);
+      await this.#core.synchronizer.ready(options.signal);
     });
   }
 
@@ -459,7 +459,7 @@ class AuthorityClient implements SessionClient {
   ): () => void {
     readArgument(listener, "listener", callable);
     const { onGap } = readOptions(options, ON_REVOKED);
-    this.#core.watch.start();
+    this.#core.synchronizer.start();
     return this.#core.revocationListeners.add((event) => {
       const isInScope = event.tenantId === "" || isServed(this.#scope.tenantIds, event.tenantId);
       return isInScope ? listener(event) : undefined;

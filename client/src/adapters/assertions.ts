@@ -2,8 +2,8 @@ import { createRemoteJWKSet, customFetch, errors, jwtVerify, type JWTVerifyGetKe
 
 import { type Clock, systemClock } from "../base/clock.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
-import { name, within, withMethods } from "../options/option-validators.js";
-import { readOptions, type Shape } from "../options/read-options.js";
+import { name, numberInRange, withMethods } from "../options/option-validators.js";
+import { readOptions, type Schema } from "../options/read-options.js";
 
 /**
  * The `typ` header of a session assertion. It prevents any other JWT from being accepted as one
@@ -99,12 +99,12 @@ export type Verification =
       readonly reason: "keys" | "clock";
     };
 
-const VERIFIER: Shape<VerifierOptions> = {
+const VERIFIER: Schema<VerifierOptions> = {
   jwksUrl: name,
   issuer: name,
   audience: name,
-  clockToleranceMs: within(0, 1_000, "ms"),
-  keysMaxAgeMs: within(0, 600_000, "ms"),
+  clockToleranceMs: numberInRange(0, 1_000, "ms"),
+  keysMaxAgeMs: numberInRange(0, 600_000, "ms"),
   clock: withMethods<Clock>("a Clock", ["monotonicMs"]),
 };
 

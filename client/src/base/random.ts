@@ -10,7 +10,6 @@ export interface Randomness {
   secret(): Buffer;
 }
 
-/** The default source of randomness. */
 export const systemRandomness: Randomness = {
   fraction: () => Math.random(),
   requestId: () => randomUUID(),

@@ -22,8 +22,7 @@ interface Cutoff {
   readonly end: SessionEnd;
 }
 
-/** The effect of an event that ends many sessions. */
-export interface Cut {
+export interface CutoffEffect {
   /** True if the event raised a bound or is the first of its scope. */
   readonly isNew: boolean;
   /** True if a session has ended by this event, or by an earlier one of the same scope. */
@@ -45,26 +44,27 @@ export class Cutoffs {
    * Adds an event and returns its effect, which is usable even if the cutoff was evicted
    * immediately.
    */
-  apply(event: RevocationEvent): Cut {
+  apply(event: RevocationEvent): CutoffEffect {
     const scope = scopeOf(event);
     if (scope === undefined) return { isNew: false, hasEnded: () => false };
-    const known = this.#records.get(scope);
-    const next = merge(known, event);
+    const existing = this.#records.get(scope);
+    const next = merge(existing, event);
     this.#records.set(scope, next);
     return {
       isNew:
-        known === undefined ||
-        known.issuedBefore !== next.issuedBefore ||
-        known.createdBeforeMs !== next.createdBeforeMs,
+        existing === undefined ||
+        existing.issuedBefore !== next.issuedBefore ||
+        existing.createdBeforeMs !== next.createdBeforeMs,
       hasEnded: (session, issued) =>
-        scopesCovering(session, issued.partition).includes(scope) && isUnder(next, session, issued),
+        scopesCovering(session, issued.partition).includes(scope) &&
+        isEndedBy(next, session, issued),
     };
   }
 
   /** Returns when and why a cutoff ended the session; undefined if none did. */
   endOf(session: Session, issued: Revision): SessionEnd | undefined {
     for (const cutoff of this.#covering(session, issued.partition)) {
-      if (isUnder(cutoff, session, issued)) return cutoff.end;
+      if (isEndedBy(cutoff, session, issued)) return cutoff.end;
     }
     return undefined;
   }
@@ -94,19 +94,21 @@ export class Cutoffs {
   }
 }
 
-function merge(known: Cutoff | undefined, event: RevocationEvent): Cutoff {
+function merge(existing: Cutoff | undefined, event: RevocationEvent): Cutoff {
   const createdBeforeMs = event.target.kind === "tenant" ? event.target.createdBeforeMs : undefined;
   // An event with `createdBeforeMs` applies only to sessions created before that time.
   const bound = createdBeforeMs === undefined ? (event.cutoff ?? event.revision) : undefined;
-  const raises = bound !== undefined && isAbove(bound, known?.issuedBefore);
+  const raisesBound = bound !== undefined && isAbove(bound, existing?.issuedBefore);
   return {
-    issuedBefore: raises ? bound : known?.issuedBefore,
+    issuedBefore: raisesBound ? bound : existing?.issuedBefore,
     createdBeforeMs: Math.max(
-      known?.createdBeforeMs ?? Number.NEGATIVE_INFINITY,
+      existing?.createdBeforeMs ?? Number.NEGATIVE_INFINITY,
       createdBeforeMs ?? Number.NEGATIVE_INFINITY,
     ),
-    except: raises ? exempt(event, known) : bindExempt(known?.except ?? new Map(), event, bound),
-    latest: laterRevision(known?.latest, event.revision),
+    except: raisesBound
+      ? exemptionsOf(event, existing)
+      : applyToExemptions(existing?.except ?? new Map(), event, bound),
+    latest: laterRevision(existing?.latest, event.revision),
     end: {
       reason: event.reason,
       atMs: event.revokedAtMs,
@@ -116,12 +118,11 @@ function merge(known: Cutoff | undefined, event: RevocationEvent): Cutoff {
   };
 }
 
-function isAbove(bound: Revision, known: Revision | undefined): boolean {
-  return known === undefined || compareRevisions(bound, known) > 0;
+function isAbove(bound: Revision, existing: Revision | undefined): boolean {
+  return existing === undefined || compareRevisions(bound, existing) > 0;
 }
 
-/** True if a cutoff has ended a session of its scope. */
-function isUnder(cutoff: Cutoff, session: Session, issued: Revision): boolean {
+function isEndedBy(cutoff: Cutoff, session: Session, issued: Revision): boolean {
   if (session.createdAtMs < cutoff.createdBeforeMs) return true;
   const bound = boundFor(session.sessionId, cutoff);
   return bound !== undefined && compareRevisions(issued, bound) < 0;
@@ -132,19 +133,19 @@ function boundFor(sessionId: string, cutoff: Cutoff): Revision | undefined {
   return cutoff.except.has(sessionId) ? cutoff.except.get(sessionId) : cutoff.issuedBefore;
 }
 
-function exempt(
+function exemptionsOf(
   event: RevocationEvent,
-  known: Cutoff | undefined,
+  existing: Cutoff | undefined,
 ): ReadonlyMap<string, Revision | undefined> {
   const ids = event.target.kind === "subject" ? event.target.except : [];
-  return new Map(ids.map((id) => [id, known && boundFor(id, known)]));
+  return new Map(ids.map((id) => [id, existing && boundFor(id, existing)]));
 }
 
 /**
  * Applies an older event that arrived late to the exempted sessions. The result is the same as if
  * the events had arrived in order: a later exemption does not undo an earlier cutoff.
  */
-function bindExempt(
+function applyToExemptions(
   exempted: Cutoff["except"],
   { target }: RevocationEvent,
   bound: Revision | undefined,

@@ -46,7 +46,7 @@ type Index<Key> = Map<Key, string | Set<string>>;
 
 /**
  * The cache entries by session id, with indexes by digest, subject and partition. When the table is
- * full, it evicts an approximately least recently used entry (see `use`).
+ * full, it evicts an approximately least recently used entry (see `markUsed`).
  */
 export class EntryTable<
   Item extends Pick<CacheEntry, "snapshot"> & { readonly digest?: string } = CacheEntry,
@@ -55,12 +55,12 @@ export class EntryTable<
   readonly #bySubject: Index<string> = new Map();
   readonly #byPartition: Index<number> = new Map();
   readonly #byDigest = new Map<number, Item>();
-  readonly #quarter: number;
+  readonly #quarterCapacity: number;
   /** The number of times that any entry was moved to the newest position. */
   #renewals = 0;
 
   constructor(capacity: number, onEvict?: (entry: Item) => void) {
-    this.#quarter = Math.floor(capacity / 4);
+    this.#quarterCapacity = Math.floor(capacity / 4);
     this.#entries = new BoundedMap(capacity, (entry) => {
       this.#unindex(entry);
       onEvict?.(entry);
@@ -79,8 +79,8 @@ export class EntryTable<
    * Marks an entry as recently used. An entry in the newest quarter of the capacity is not moved:
    * it is far from eviction, and moving it costs more than the lookup.
    */
-  use(entry: Item & Pick<CacheEntry, "renewal">): void {
-    if (entry.renewal > 0 && this.#renewals - entry.renewal < this.#quarter) return;
+  markUsed(entry: Item & Pick<CacheEntry, "renewal">): void {
+    if (entry.renewal > 0 && this.#renewals - entry.renewal < this.#quarterCapacity) return;
     this.#renewals += 1;
     entry.renewal = this.#renewals;
     this.#entries.refresh(entry.snapshot.session.sessionId, entry);
@@ -108,7 +108,7 @@ export class EntryTable<
    * cannot.
    */
   findByDigest(digest: string): Item | undefined {
-    const entry = this.#byDigest.get(startOf(digest));
+    const entry = this.#byDigest.get(digestPrefix(digest));
     return entry?.digest === digest ? entry : undefined;
   }
 
@@ -152,14 +152,14 @@ export class EntryTable<
 
   #index(entry: Item): void {
     const { sessionId, subject } = entry.snapshot.session;
-    if (entry.digest !== undefined) this.#byDigest.set(startOf(entry.digest), entry);
+    if (entry.digest !== undefined) this.#byDigest.set(digestPrefix(entry.digest), entry);
     add(this.#bySubject, subject, sessionId);
     add(this.#byPartition, partitionOf(sessionId), sessionId);
   }
 
   #unindex(entry: Item): void {
     const { sessionId, subject } = entry.snapshot.session;
-    if (entry.digest !== undefined) this.#byDigest.delete(startOf(entry.digest));
+    if (entry.digest !== undefined) this.#byDigest.delete(digestPrefix(entry.digest));
     remove(this.#bySubject, subject, sessionId);
     remove(this.#byPartition, partitionOf(sessionId), sessionId);
   }
@@ -168,7 +168,7 @@ export class EntryTable<
 /**
  * Returns the first 30 bits of a digest. A Map looks up a small integer faster than a new string.
  */
-function startOf(digest: string): number {
+function digestPrefix(digest: string): number {
   const low = digest.charCodeAt(0) | (digest.charCodeAt(1) << 8) | (digest.charCodeAt(2) << 16);
   return low | ((digest.charCodeAt(3) & 0x3f) << 24);
 }

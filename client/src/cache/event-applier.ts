@@ -17,17 +17,17 @@ export interface LateAccepts {
 /** Applies log events to the cache: records each event and drops the entries that it affects. */
 export class EventApplier {
   readonly #entries: EntryTable;
-  readonly #known: KnownRevocations;
+  readonly #revocations: KnownRevocations;
   readonly #raiseFloor: (revision: Revision) => void;
   #lateAccepts: LateAccepts = { count: 0, ageMaxMs: 0 };
 
   constructor(
     entries: EntryTable,
-    known: KnownRevocations,
+    revocations: KnownRevocations,
     raiseFloor: (revision: Revision) => void,
   ) {
     this.#entries = entries;
-    this.#known = known;
+    this.#revocations = revocations;
     this.#raiseFloor = raiseFloor;
   }
 
@@ -41,12 +41,16 @@ export class EventApplier {
     if (event.target.kind === "session") {
       const { sessionId } = event.target;
       const { revision, tenantId } = event;
-      const isNew = this.#known.addTombstone(sessionId, { revision, tenantId, end: endOf(event) });
+      const isNew = this.#revocations.addTombstone(sessionId, {
+        revision,
+        tenantId,
+        end: endOf(event),
+      });
       this.#recordLateAccept(this.#entries.drop(sessionId), event);
       return isNew;
     }
-    const { isNew, hasEnded } = this.#known.cut(event);
-    for (const { snapshot } of this.#entriesUnder(event)) {
+    const { isNew, hasEnded } = this.#revocations.addCutoff(event);
+    for (const { snapshot } of this.#candidateEntries(event)) {
       if (!hasEnded(snapshot.session, snapshot.issued)) continue;
       this.#recordLateAccept(this.#entries.drop(snapshot.session.sessionId), event);
     }
@@ -56,7 +60,7 @@ export class EventApplier {
   #applyChange(event: RevocationEvent): boolean {
     if (event.target.kind === "session") {
       const { sessionId } = event.target;
-      this.#known.mark(sessionId, event.revision);
+      this.#revocations.mark(sessionId, event.revision);
       const asOf = this.#entries.get(sessionId)?.snapshot.asOf;
       // An entry that was computed at or after the change already reflects it.
       if (asOf !== undefined && compareRevisions(asOf, event.revision) < 0) {
@@ -65,12 +69,12 @@ export class EventApplier {
       return true;
     }
     this.#raiseFloor(event.revision);
-    for (const { snapshot } of this.#entriesUnder(event))
+    for (const { snapshot } of this.#candidateEntries(event))
       this.#entries.drop(snapshot.session.sessionId);
     return true;
   }
 
-  #entriesUnder(event: RevocationEvent): readonly CacheEntry[] {
+  #candidateEntries(event: RevocationEvent): readonly CacheEntry[] {
     const { partition } = event.revision;
     if (event.target.kind !== "subject") return this.#entries.ofPartition(partition);
     const entries = this.#entries.ofSubject(event.tenantId, event.target.subject);

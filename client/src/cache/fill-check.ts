@@ -52,30 +52,31 @@ interface CacheState {
   /** The partition of the session. */
   readonly state: PartitionState;
   readonly entries: EntryTable;
-  readonly known: KnownRevocations;
+  readonly revocations: KnownRevocations;
   readonly order: MutationOrder;
   /** The authority's latest rejection of the same token. */
-  readonly no: ResponseOrder | undefined;
+  readonly denial: ResponseOrder | undefined;
 }
 
 /**
  * Returns the reason why an accepted response must not be cached; undefined if it may be. A newer
  * event or response may have arrived while it was in flight.
  */
-export function refusalToKeep(
+export function findFillRefusal(
   { request, snapshot: { session, asOf }, reply }: AcceptedResponse,
-  { state, entries, known, order, no }: CacheState,
+  { state, entries, revocations, order, denial }: CacheState,
 ): FillRefusal | undefined {
   if (!reply.cacheable) return "not-cacheable";
   if (state.applied === undefined) return "no-position";
   if (asOf.generation !== state.applied.generation) return "other-generation";
   if (isBelow(asOf, state.floor)) return "below-floor";
-  if (isBelow(asOf, known.markOf(session.sessionId))) return "marked";
-  if (isBelow(asOf, known.latestCutoffCovering(session, asOf.partition))) return "below-cutoff";
-  if (!order.isAfterAll(request.sessionId, request.tick)) return "own-mutation";
+  if (isBelow(asOf, revocations.markOf(session.sessionId))) return "marked";
+  if (isBelow(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
+    return "below-cutoff";
+  if (!order.isAfterMutations(request.sessionId, request.tick)) return "own-mutation";
   const entry = entries.get(session.sessionId);
   const cached = entry && { asOf: entry.snapshot.asOf, sentTick: entry.sentTick };
-  const isOld = isNewer(cached, asOf, request) || isNewer(no, asOf, request);
+  const isOld = isNewer(cached, asOf, request) || isNewer(denial, asOf, request);
   return isOld ? "newer-answer" : undefined;
 }
 

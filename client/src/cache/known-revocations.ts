@@ -2,7 +2,7 @@ import { BoundedMap } from "../base/bounded-map.js";
 import type { RevocationEvent } from "../base/event.js";
 import { laterRevision, type Revision } from "../base/revision.js";
 import type { Session, SessionEnd } from "../base/session.js";
-import { type Cut, Cutoffs } from "./cutoffs.js";
+import { type CutoffEffect, Cutoffs } from "./cutoffs.js";
 
 /**
  * The record that a session has ended. The cache rejects the session without calling the authority.
@@ -27,7 +27,7 @@ interface KnownRevocationLimits {
  * Dropping a cache entry is not enough, because a validation that was in flight when the event
  * arrived would put it back. Each event is therefore recorded as a tombstone (one session ended), a
  * mark (responses before this revision are out of date) or a cutoff (a group of sessions ended).
- * When a record is evicted, its revision is passed to `onForget`, which must prevent any response
+ * When a record is evicted, its revision is passed to `onEvict`, which must prevent any response
  * computed before that revision from being cached.
  */
 export class KnownRevocations {
@@ -35,12 +35,12 @@ export class KnownRevocations {
   readonly #marks: BoundedMap<string, Revision>;
   readonly #cutoffs: Cutoffs;
 
-  constructor(limits: KnownRevocationLimits, onForget: (revision: Revision) => void) {
+  constructor(limits: KnownRevocationLimits, onEvict: (revision: Revision) => void) {
     this.#tombstones = new BoundedMap(limits.tombstonesMax, (tombstone) => {
-      onForget(tombstone.revision);
+      onEvict(tombstone.revision);
     });
-    this.#marks = new BoundedMap(limits.marksMax, onForget);
-    this.#cutoffs = new Cutoffs(limits.cutoffsMax, onForget);
+    this.#marks = new BoundedMap(limits.marksMax, onEvict);
+    this.#cutoffs = new Cutoffs(limits.cutoffsMax, onEvict);
   }
 
   get tombstoneCount(): number {
@@ -56,13 +56,13 @@ export class KnownRevocations {
 
   /** Records a tombstone. Returns true if the session had none. */
   addTombstone(sessionId: string, tombstone: Tombstone): boolean {
-    const known = this.#tombstones.get(sessionId);
+    const existing = this.#tombstones.get(sessionId);
     this.#tombstones.set(sessionId, {
-      revision: laterRevision(known?.revision, tombstone.revision),
-      end: known?.end ?? tombstone.end,
-      tenantId: known?.tenantId ?? tombstone.tenantId,
+      revision: laterRevision(existing?.revision, tombstone.revision),
+      end: existing?.end ?? tombstone.end,
+      tenantId: existing?.tenantId ?? tombstone.tenantId,
     });
-    return known === undefined;
+    return existing === undefined;
   }
 
   /** Records that responses for a session computed before `revision` are out of date. */
@@ -75,8 +75,7 @@ export class KnownRevocations {
     return this.#marks.get(sessionId);
   }
 
-  /** Records a cutoff and returns its effect. */
-  cut(event: RevocationEvent): Cut {
+  addCutoff(event: RevocationEvent): CutoffEffect {
     return this.#cutoffs.apply(event);
   }
 

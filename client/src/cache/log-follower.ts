@@ -8,7 +8,6 @@ import {
 } from "../base/revision.js";
 import { leaseHolds, PartitionState } from "./partition-state.js";
 
-/** The cause of a partition's reset. */
 type ResetCause = "first" | "gap" | "new-generation" | "too-old" | "history-forked";
 
 /** The new events and partition resets from one message, for followers and listeners. */
@@ -19,7 +18,6 @@ export interface Changes {
   readonly resets: { readonly partition: number; readonly cause: ResetCause }[];
 }
 
-/** A Sync in flight. */
 export interface PendingSync {
   /**
    * When the request was sent. The lease counts from this time, because the response may be that
@@ -38,7 +36,6 @@ interface SyncReceipt {
   readonly now: Instant;
 }
 
-/** The result of a Sync. */
 export interface SyncResult {
   readonly changes: Changes;
   /** The number of partitions whose lease it renewed. */
@@ -50,7 +47,6 @@ export interface SyncResult {
   readonly hasMore: boolean;
 }
 
-/** Starts an empty list of changes. */
 function noChanges(): Changes {
   return { events: [], resets: [] };
 }
@@ -129,11 +125,11 @@ export class LogFollower {
     for (const head of reply.heads) {
       const state = this.partition(head.partition);
       this.#followGeneration(state, head, changes);
-      const proves = state.recordHead(head) && isNotBefore(head, request.position);
-      if (proves && state.hasReached(head)) {
+      const isCurrentHead = state.recordHead(head) && isNotBefore(head, request.position);
+      if (isCurrentHead && state.hasReached(head)) {
         this.#renew(state, { sentAt: request.sentAt, grantedMs });
         if (leaseHolds({ sentAt: request.sentAt, grantedMs }, now)) renewed += 1;
-      } else if (proves) {
+      } else if (isCurrentHead) {
         hasMore = true;
       }
     }
@@ -178,8 +174,8 @@ export class LogFollower {
   ): void {
     for (const range of ranges) {
       const { partition } = range.through;
-      const own = events.filter((event) => event.revision.partition === partition);
-      this.#applyRange(range, own, changes);
+      const partitionEvents = events.filter((event) => event.revision.partition === partition);
+      this.#applyRange(range, partitionEvents, changes);
     }
   }
 
@@ -215,8 +211,8 @@ function contains(range: RevisionRange, revision: Revision): boolean {
 
 /** True if a head is not older than the position that the client had when it sent the Sync. */
 function isNotBefore(head: Revision, position: readonly Revision[]): boolean {
-  const known = position.find((revision) => revision.partition === head.partition);
-  return known === undefined || compareRevisions(head, known) >= 0;
+  const appliedAtSend = position.find((revision) => revision.partition === head.partition);
+  return appliedAtSend === undefined || compareRevisions(head, appliedAtSend) >= 0;
 }
 
 function resetCause(reset: Reset, applied: Revision | undefined, at: Revision): ResetCause {

@@ -6,10 +6,9 @@ import type { EventApplier } from "./event-applier.js";
 import type { KnownRevocations } from "./known-revocations.js";
 import type { MutationOrder } from "./mutation-order.js";
 
-/** The parts of the cache that this client's own mutations affect. */
 interface MutationApplierContext {
   readonly entries: EntryTable;
-  readonly known: KnownRevocations;
+  readonly revocations: KnownRevocations;
   readonly events: EventApplier;
   readonly order: MutationOrder;
   readonly raiseFloor: (revision: Revision) => void;
@@ -31,29 +30,29 @@ export class MutationApplier {
    * known.
    */
   apply(mutation: OwnMutation): RevocationEvent | undefined {
-    const { entries, known, order } = this.#context;
+    const { entries, revocations, order } = this.#context;
     switch (mutation.kind) {
       case "revoked":
-        order.completed(mutation.sessionId);
+        order.recordCompletion(mutation.sessionId);
         return this.#applyEvent(toEvent(mutation));
       case "changed":
-        order.completed(mutation.sessionId);
-        known.mark(mutation.sessionId, mutation.revision);
+        order.recordCompletion(mutation.sessionId);
+        revocations.mark(mutation.sessionId, mutation.revision);
         entries.drop(mutation.sessionId);
         return undefined;
       case "uncertain":
-        order.completed(mutation.sessionId);
+        order.recordCompletion(mutation.sessionId);
         entries.drop(mutation.sessionId);
         return undefined;
       case "cutoff":
-        order.completedForAll();
+        order.recordCompletionForAll();
         return this.#applyEvent(mutation.event);
       case "subject-uncertain":
-        order.completedForAll();
+        order.recordCompletionForAll();
         this.#dropSubject(mutation);
         return undefined;
       case "tenant-uncertain":
-        order.completedForAll();
+        order.recordCompletionForAll();
         this.#dropTenant(mutation);
         return undefined;
     }

@@ -22,23 +22,22 @@ export class MutationOrder {
   }
 
   /** Returns the tick of a request that is sent now. */
-  next(): number {
+  nextTick(): number {
     this.#tick += 1;
     return this.#tick;
   }
 
-  /** Notes that a mutation of one session completed. */
-  completed(sessionId: string): void {
-    this.#completedAt.set(sessionId, this.next());
+  recordCompletion(sessionId: string): void {
+    this.#completedAt.set(sessionId, this.nextTick());
   }
 
-  /** Notes that a mutation completed that may concern any session. */
-  completedForAll(): void {
-    this.#floorTick = this.next();
+  /** Records a completed mutation that may affect any session. */
+  recordCompletionForAll(): void {
+    this.#floorTick = this.nextTick();
   }
 
   /** True if a request was sent after every mutation of the session completed. */
-  isAfterAll(sessionId: string, sentTick: number): boolean {
+  isAfterMutations(sessionId: string, sentTick: number): boolean {
     return sentTick > this.#floorTick && sentTick > (this.#completedAt.get(sessionId) ?? 0);
   }
 }

@@ -32,7 +32,7 @@ import { compareRevisions, partitionOf, type Revision } from "../base/revision.j
 import type { ValidationReply } from "../base/session.js";
 import { type CacheEntry, EntryTable } from "./entry-table.js";
 import { EventApplier, type LateAccepts } from "./event-applier.js";
-import { Denials, refusalToKeep } from "./fill-check.js";
+import { Denials, findFillRefusal } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
 import { LogFollower, type Changes, type PendingSync, type SyncResult } from "./log-follower.js";
 import { MutationApplier, type OwnMutation } from "./mutation-applier.js";
@@ -52,7 +52,7 @@ import {
 /**
  * The maximum age of a response that grants no lease, in ms. It equals the default staleness bound.
  */
-const UNGRANTED_BOUND_MS = 3_000;
+const NO_LEASE_AGE_MAX_MS = 3_000;
 
 /** The cache's limits. Each `…Max` field is a number of records. */
 export interface CacheLimits {
@@ -70,7 +70,7 @@ export interface CacheLimits {
 export class ValidationCache {
   readonly #limits: CacheLimits;
   readonly #entries: EntryTable;
-  readonly #known: KnownRevocations;
+  readonly #revocations: KnownRevocations;
   readonly #applier: EventApplier;
   readonly #order: MutationOrder;
   readonly #mutations: MutationApplier;
@@ -89,12 +89,12 @@ export class ValidationCache {
     const raiseFloor = (revision: Revision): void => {
       this.#log.partition(revision.partition).raiseFloor(revision);
     };
-    this.#known = new KnownRevocations(limits, raiseFloor);
-    this.#applier = new EventApplier(this.#entries, this.#known, raiseFloor);
+    this.#revocations = new KnownRevocations(limits, raiseFloor);
+    this.#applier = new EventApplier(this.#entries, this.#revocations, raiseFloor);
     this.#order = new MutationOrder(limits.ownMutationsMax);
     this.#mutations = new MutationApplier({
       entries: this.#entries,
-      known: this.#known,
+      revocations: this.#revocations,
       events: this.#applier,
       order: this.#order,
       raiseFloor,
@@ -107,7 +107,7 @@ export class ValidationCache {
   }
 
   get tombstoneCount(): number {
-    return this.#known.tombstoneCount;
+    return this.#revocations.tombstoneCount;
   }
 
   get lateAccepts(): LateAccepts {
@@ -119,11 +119,10 @@ export class ValidationCache {
   }
 
   /** When the last stream message or Sync response arrived. It is for monitoring only. */
-  get lastHeardAt(): Instant | undefined {
+  get lastContactAt(): Instant | undefined {
     return this.#lastContactAt;
   }
 
-  /** Iterates over all entries. */
   entries(): IterableIterator<CacheEntry> {
     return this.#entries.values();
   }
@@ -156,10 +155,11 @@ export class ValidationCache {
     if (entry === undefined) return { kind: "miss" };
     const state = this.#log.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
-    if (minRevision !== undefined && !reaches(entry, state, minRevision)) return { kind: "miss" };
+    if (minRevision !== undefined && !meetsMinRevision(entry, state, minRevision))
+      return { kind: "miss" };
     const lease = leaseOf(entry, state, now);
     if (!leaseHolds(lease, now)) return { kind: "miss" };
-    this.#use(entry, now);
+    this.#recordHit(entry, now);
     return { kind: "hit", entry, ageMs: ageMs(lease.sentAt, now), grantedMs: lease.grantedMs };
   }
 
@@ -177,16 +177,16 @@ export class ValidationCache {
     if (entry === undefined) return undefined;
     const state = this.#log.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
-    if (minRevision !== undefined && !reaches(entry, state, minRevision)) return undefined;
+    if (minRevision !== undefined && !meetsMinRevision(entry, state, minRevision)) return undefined;
     const age = ageMs(leaseOf(entry, state, now).sentAt, now);
     if (age > token.staleMaxMs) return undefined;
-    this.#use(entry, now);
+    this.#recordHit(entry, now);
     return { entry, ageMs: age };
   }
 
   /** Returns the tenant in a session's tombstone; an empty string if there is none. */
   tombstoneTenant(sessionId: string): string {
-    return this.#known.tombstoneOf(sessionId)?.tenantId ?? "";
+    return this.#revocations.tombstoneOf(sessionId)?.tenantId ?? "";
   }
 
   /** Starts a validation that is sent at `now`. */
@@ -195,7 +195,7 @@ export class ValidationCache {
     return {
       sessionId,
       sentAt: now,
-      tick: this.#order.next(),
+      tick: this.#order.nextTick(),
       appliedAtSend: applied,
       floorAtSend: floor,
       clearCount: this.#clearCount,
@@ -205,14 +205,15 @@ export class ValidationCache {
   /** True if a new caller may share the response to this request in flight. */
   isJoinable(request: PendingValidation): boolean {
     const { sessionId, tick, clearCount, appliedAtSend, floorAtSend } = request;
-    if (clearCount !== this.#clearCount || !this.#order.isAfterAll(sessionId, tick)) return false;
+    if (clearCount !== this.#clearCount || !this.#order.isAfterMutations(sessionId, tick))
+      return false;
     // The response may miss a change that arrived after the request was sent (I10). A change to a
     // group of sessions raises the floor, and a change to one session sets its mark.
     const { floor } = this.#log.partition(partitionOf(sessionId));
     if (floor !== undefined && (floorAtSend === undefined || isBelow(floorAtSend, floor))) {
       return false;
     }
-    const mark = this.#known.markOf(sessionId);
+    const mark = this.#revocations.markOf(sessionId);
     return mark === undefined || (appliedAtSend !== undefined && !isBelow(appliedAtSend, mark));
   }
 
@@ -221,7 +222,7 @@ export class ValidationCache {
    */
   checkResponse(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
     const age = ageMs(request.sentAt, now);
-    if (age > this.#directBoundMs(reply)) return { kind: "discard", cause: "too-old" };
+    if (age > this.#maxResponseAgeMs(reply)) return { kind: "discard", cause: "too-old" };
     if (request.clearCount !== this.#clearCount || isBehind(request, reply)) {
       return { kind: "discard", cause: "behind" };
     }
@@ -234,7 +235,7 @@ export class ValidationCache {
     }
     const denial = this.#denialOf(request.sessionId);
     if (denial !== undefined) return { ...denial, kind: "deny" };
-    const ended = this.#known.cutoffEndOf(snapshot.session, snapshot.issued);
+    const ended = this.#revocations.cutoffEndOf(snapshot.session, snapshot.issued);
     if (ended !== undefined) return { kind: "deny", outcome: "revoked", ended };
     if (age >= snapshot.validForMs) return { kind: "discard", cause: "too-old" };
     return {
@@ -262,14 +263,14 @@ export class ValidationCache {
     }
     if (verdict.kind !== "accept") return undefined;
     const { snapshot } = verdict;
-    const refusal = refusalToKeep(
+    const refusal = findFillRefusal(
       { request, snapshot, reply },
       {
         state: this.#log.partition(snapshot.asOf.partition),
         entries: this.#entries,
-        known: this.#known,
+        revocations: this.#revocations,
         order: this.#order,
-        no: this.#denials.get(digest),
+        denial: this.#denials.get(digest),
       },
     );
     if (refusal !== undefined) return refusal;
@@ -321,9 +322,9 @@ export class ValidationCache {
   clear(): void {
     this.#clearCount += 1;
     this.#entries.clear();
-    this.#known.clear();
+    this.#revocations.clear();
     this.#denials.clear();
-    this.#order.completedForAll();
+    this.#order.recordCompletionForAll();
     this.#log = this.#newLog();
   }
 
@@ -332,7 +333,7 @@ export class ValidationCache {
   }
 
   #denialOf(sessionId: string): Extract<LookupResult, { kind: "denied" }> | undefined {
-    const tombstone = this.#known.tombstoneOf(sessionId);
+    const tombstone = this.#revocations.tombstoneOf(sessionId);
     if (tombstone === undefined) return undefined;
     // Report a replaced session as `rotated`, so that a request racing with a login does not log
     // the user out.
@@ -346,9 +347,9 @@ export class ValidationCache {
     return ageMs(entry.sentAt, now) < entry.snapshot.validForMs ? entry : undefined;
   }
 
-  #use(entry: CacheEntry, now: Instant): void {
+  #recordHit(entry: CacheEntry, now: Instant): void {
     entry.lastHitWallMs = now.wallMs;
-    this.#entries.use(entry);
+    this.#entries.markUsed(entry);
   }
 
   #grantedMs(maxStalenessMs: number): number {
@@ -359,9 +360,9 @@ export class ValidationCache {
    * Returns the maximum age of a response for its own caller. One that grants no lease is still
    * usable briefly.
    */
-  #directBoundMs(reply: ValidationReply): number {
+  #maxResponseAgeMs(reply: ValidationReply): number {
     const grantedMs = this.#grantedMs(reply.maxStalenessMs);
-    return grantedMs > 0 ? grantedMs : this.#grantedMs(UNGRANTED_BOUND_MS);
+    return grantedMs > 0 ? grantedMs : this.#grantedMs(NO_LEASE_AGE_MAX_MS);
   }
 }
 
@@ -375,14 +376,18 @@ export class ValidationCache {
  * entry.
  */
 function leaseOf(entry: CacheEntry, state: PartitionState, now: Instant): Lease {
-  const own: Lease = entry;
+  const entryLease: Lease = entry;
   const { lease } = state;
-  if (lease === undefined || !state.covers(entry.snapshot.asOf)) return own;
-  return ageMs(lease.sentAt, now) < ageMs(entry.sentAt, now) ? lease : own;
+  if (lease === undefined || !state.covers(entry.snapshot.asOf)) return entryLease;
+  return ageMs(lease.sentAt, now) < ageMs(entry.sentAt, now) ? lease : entryLease;
 }
 
 /** True if both the entry and the client's log position are at or after `minRevision`. */
-function reaches(entry: CacheEntry, state: PartitionState, minRevision: Revision): boolean {
+function meetsMinRevision(
+  entry: CacheEntry,
+  state: PartitionState,
+  minRevision: Revision,
+): boolean {
   const { asOf } = entry.snapshot;
   // Revisions of different partitions are not comparable. Miss, and let the authority reject it.
   if (asOf.partition !== minRevision.partition) return false;

@@ -3,7 +3,6 @@ import { compareRevisions, partitionOf, type Revision } from "../base/revision.j
 import type { SessionEnd, ValidationOutcome, ValidationReply } from "../base/session.js";
 import type { CacheEntry, SessionSnapshot } from "./entry-table.js";
 
-/** A token to look up in the cache. */
 export interface TokenLookup {
   readonly sessionId: string;
   readonly digest: string;
@@ -11,7 +10,6 @@ export interface TokenLookup {
   readonly minRevision?: Revision | undefined;
 }
 
-/** A validation in flight. */
 export interface PendingValidation {
   readonly sessionId: string;
   /**
@@ -38,7 +36,6 @@ export interface PendingValidation {
   readonly clearCount: number;
 }
 
-/** The result of a cache lookup. */
 export type LookupResult =
   | {
       readonly kind: "hit";

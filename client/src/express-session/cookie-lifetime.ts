@@ -1,6 +1,5 @@
 import type { Clock } from "../base/clock.js";
 
-/** Returns the time left until a cookie expires. */
 export function msUntil(expires: Date, clock: Clock): number {
   return expires.getTime() - clock.wallMs();
 }

@@ -4,7 +4,6 @@ import onHeaders from "on-headers";
 
 /** The methods that send something to the client. */
 export type Output = "writeHead" | "flushHeaders" | "write" | "end";
-/** A method of a response. */
 export type Method = (this: unknown, ...args: unknown[]) => unknown;
 type Callback = (error?: unknown) => void;
 
@@ -86,7 +85,6 @@ export class HeldOutput {
     else this.#response.once("close", fail);
   }
 
-  /** Closes the connection if that was delayed. */
   closeIfRequested(): void {
     for (const close of this.#closes) close();
   }
@@ -181,7 +179,6 @@ export class HeldOutput {
   }
 }
 
-/** Returns the callback of a `write` or an `end`. */
 export function callbackOf(args: readonly unknown[]): Callback | undefined {
   return args.find((value) => typeof value === "function") as Callback | undefined;
 }

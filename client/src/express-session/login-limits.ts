@@ -15,18 +15,17 @@ export interface LoginLimits {
   readonly notAfterMs: number | undefined;
 }
 
-/** Returns the limits in the details of a new login. */
 export function limitsIn(
   details: LoginDetails,
   options: SessionOptions,
   clock: Clock,
 ): LoginLimits {
-  const { policy: usual = POLICY } = options;
-  const { policy = usual, notAfterMs = Infinity, absoluteTimeoutMs } = details;
+  const { policy: defaultPolicy = POLICY } = options;
+  const { policy = defaultPolicy, notAfterMs = Infinity, absoluteTimeoutMs } = details;
   const end = absoluteTimeoutMs === undefined ? undefined : dateAfter(absoluteTimeoutMs, clock);
   const deadlineMs = Math.min(notAfterMs, end?.getTime() ?? Infinity);
   return {
-    hasOwnPolicy: policy !== usual,
+    hasOwnPolicy: policy !== defaultPolicy,
     notAfterMs: deadlineMs === Infinity ? undefined : deadlineMs,
   };
 }
@@ -58,7 +57,7 @@ export function inherit(
   const { provider } = previous;
   const maxIdleTimeoutMs = maxIdleMsOf(previous);
   const hasDeadline = (details.notAfterMs ?? details.absoluteTimeoutMs) !== undefined;
-  const own = Object.entries(details as Record<string, unknown>).filter(
+  const definedEntries = Object.entries(details as Record<string, unknown>).filter(
     ([, value]) => value !== undefined,
   );
   return {
@@ -66,7 +65,7 @@ export function inherit(
     ...(keepsPolicy && policyOf(previous)),
     ...(notAfterMs !== undefined && !hasDeadline && { notAfterMs }),
     ...(details.idleTimeoutMs === undefined && { maxIdleTimeoutMs }),
-    ...Object.fromEntries(own),
+    ...Object.fromEntries(definedEntries),
   };
 }
 
@@ -87,7 +86,6 @@ export function policyOf(session: Session): LoginDetails {
   return { policy, aal, amr, authenticatedAtMs };
 }
 
-/** Returns a session's idle timeout. */
 export function idleMsOf({ idleExpiresAtMs = Infinity, lastSeenAtMs }: Session): number {
   return Math.min(idleExpiresAtMs - lastSeenAtMs, IDLE_MAX_MS);
 }

@@ -93,7 +93,6 @@ export class OldSessions {
     }
   }
 
-  /** Deletes old records. */
   async destroy(...ids: readonly (string | undefined)[]): Promise<void> {
     const store = this.#store;
     for (const id of new Set(ids)) {

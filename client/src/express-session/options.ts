@@ -4,13 +4,13 @@ import { argumentError, wrongValue } from "../base/invalid-argument.js";
 import {
   callback,
   flag,
-  type Kind,
+  type OptionValidator,
   name,
   oneOf,
   text,
   withMethods,
 } from "../options/option-validators.js";
-import { nested, readOptions, type Shape } from "../options/read-options.js";
+import { nested, readOptions, type Schema } from "../options/read-options.js";
 import type { CsrfOptions, GateOptions } from "../web/gate-options.js";
 import type { LoginOptions } from "../web/request-session.js";
 import { cookieName, type CookieOptions } from "../web/session-cookies.js";
@@ -131,14 +131,14 @@ export interface SessionOptions extends SharedOptions {
 }
 
 /** express-session accepts any truthy value for its flags. */
-const truthy: Kind<boolean> = (input) => Boolean(input);
+const truthy: OptionValidator<boolean> = (input) => Boolean(input);
 
 /** Passes a value on to the gate, which validates it. */
-function unchecked<Value>(): Kind<Value> {
+function unchecked<Value>(): OptionValidator<Value> {
   return (input) => input as Value;
 }
 
-const COOKIE: Shape<SessionCookieOptions> = {
+const COOKIE: Schema<SessionCookieOptions> = {
   maxAge: (input, option) => {
     if (typeof input === "number" && Number.isFinite(input)) return input;
     if (input === null || input === false) return null;
@@ -162,9 +162,12 @@ const COOKIE: Shape<SessionCookieOptions> = {
 };
 
 /** The validator for an express-session store. */
-export const anyStore: Kind<OldStore> = withMethods("an express-session store", ["get", "destroy"]);
+export const anyStore: OptionValidator<OldStore> = withMethods("an express-session store", [
+  "get",
+  "destroy",
+]);
 
-const OPTIONS: Shape<SessionOptions> = {
+const OPTIONS: Schema<SessionOptions> = {
   subject: callback(),
   login: callback(),
   policy: name,
@@ -227,10 +230,10 @@ export function gateCookie(options: SessionOptions, secure: boolean): CookieOpti
   const { domain = "", partitioned = false, sameSite = "lax" } = options.cookie ?? {};
   const prefix = domain === "" ? "__Host-" : "__Secure-";
   // Applications on one host have different names, and must not get the same cookie.
-  const own = (options.name ?? options.key)?.replace(/^__(?:host|secure)-/i, "");
+  const baseName = (options.name ?? options.key)?.replace(/^__(?:host|secure)-/i, "");
   const isAuto = options.cookie?.secure === "auto";
   return {
-    ...(own !== undefined && { name: `${secure ? prefix : ""}coatcheck-${own}` }),
+    ...(baseName !== undefined && { name: `${secure ? prefix : ""}coatcheck-${baseName}` }),
     ...(options.exactName === true && { name: oldCookieName(options), exactName: true }),
     ...(domain !== "" && { domain }),
     secure,

@@ -30,8 +30,7 @@ const LOOKUP_FAILED =
 /** A failure whose message is fixed, and so may be logged. */
 export class StoreError extends Error {}
 
-/** The sessions that have or had one id. */
-interface Found {
+interface SessionsWithId {
   readonly live: readonly Session[];
   /** True if the id has a session at the authority, so its old record no longer counts. */
   readonly isKnown: boolean;
@@ -41,17 +40,17 @@ interface Found {
 
 /** Finds sessions by `req.sessionID`, at the authority and in the old store. */
 export class SessionDirectory {
-  readonly own: SessionStoreOptions;
+  readonly storeOptions: SessionStoreOptions;
   /** The session that this process last saw under each id. It covers sessions without an index. */
   readonly recent = new BoundedMap<string, string>(RECENT_MAX, () => undefined);
   /** The options of the middleware that uses this store. */
   options: SessionOptions | undefined;
   reporter = new Reporter(undefined);
   /** What `get` returned, so that `set` writes only the keys that changed since. */
-  readonly #read = new WeakMap<object, ReadonlyMap<string, string>>();
+  readonly #returnedValues = new WeakMap<object, ReadonlyMap<string, string>>();
 
-  constructor(own: SessionStoreOptions) {
-    this.own = own;
+  constructor(storeOptions: SessionStoreOptions) {
+    this.storeOptions = storeOptions;
   }
 
   get #clock(): Clock {
@@ -72,7 +71,7 @@ export class SessionDirectory {
     const { maxAge = null } = decodeSettings(session.attributes) ?? {};
     const cookie = new CookieLifetime(this.#clock, { path: "/", httpOnly: true }, maxAge).toJSON();
     const result = { ...values, cookie };
-    this.#read.set(result, encodeValues(values));
+    this.#returnedValues.set(result, encodeValues(values));
     return result;
   }
 
@@ -84,9 +83,9 @@ export class SessionDirectory {
     const record = isKnown && session === undefined ? undefined : await this.#readOld(id);
     const current = session ? valuesOf(session, options) : record;
     if (current === undefined) throw new StoreError("Cannot set a session that is not live");
-    const before = this.#read.get(values) ?? encodeValues(current);
+    const before = this.#returnedValues.get(values) ?? encodeValues(current);
     const subject = subjectIfKnown(after, options);
-    const { oldStore } = this.own;
+    const { oldStore } = this.storeOptions;
     const isOtherUser = subject !== subjectIfKnown(before, options);
     // Another user needs another token, which only a response can deliver.
     if (isOtherUser && subject !== "")
@@ -108,7 +107,7 @@ export class SessionDirectory {
   }
 
   async destroy(sessions: TenantSessions, id: string): Promise<void> {
-    const { oldStore } = this.own;
+    const { oldStore } = this.storeOptions;
     const hasRecord = (await this.#readOld(id)) !== undefined;
     if (hasRecord) {
       await callStore((done) => oldStore?.destroy(id, done));
@@ -130,8 +129,8 @@ export class SessionDirectory {
   }
 
   /** With `also`, expired sessions count as live, because a policy may allow their recovery. */
-  async #find(sessions: TenantSessions, id: string, also?: "expired"): Promise<Found> {
-    const { clientId = this.options?.clientId ?? "", allIndexed = false } = this.own;
+  async #find(sessions: TenantSessions, id: string, also?: "expired"): Promise<SessionsWithId> {
+    const { clientId = this.options?.clientId ?? "", allIndexed = false } = this.storeOptions;
     const found = await sessions.lookup(id, { clientId });
     // A session that another adapter created has its own id as `req.sessionID`.
     const seenId = this.recent.get(id) ?? (isSessionId(id) ? id : undefined);
@@ -151,7 +150,7 @@ export class SessionDirectory {
 
   /** True if an old instance has ended a moved session, which only its next request would notice. */
   async #hasOldLogout(session: Session, id: string, values: SessionValues): Promise<boolean> {
-    const { oldStore } = this.own;
+    const { oldStore } = this.storeOptions;
     // Without the old secret, a moved session goes by its own id, and no longer follows its record.
     const isMoved = decodeSettings(session.attributes)?.oldId !== undefined;
     if (oldStore === undefined || !isMoved || id === session.sessionId) return false;
@@ -165,7 +164,7 @@ export class SessionDirectory {
   }
 
   async #readOld(id: string): Promise<SessionValues | undefined> {
-    const { oldStore } = this.own;
+    const { oldStore } = this.storeOptions;
     return oldStore && (await readRecord(oldStore, id));
   }
 }

@@ -6,7 +6,6 @@ import { revokeMoved } from "./old-records.js";
 import type { OldSessions } from "./old-store.js";
 import { findSuccessor } from "./successor.js";
 
-/** Why a request ends its session. */
 export type EndReason = "user-logout" | "replaced";
 
 /** How a session or its token ended during a request. */
@@ -24,14 +23,14 @@ export class SessionEnding {
    */
   anonymousLoss: Loss | undefined;
   readonly #state: VisitState<Request>;
-  readonly #old: OldSessions;
+  readonly #oldSessions: OldSessions;
   /** The request's token, if it failed the binding check. It can still end its session. */
-  #mismatched: string | undefined;
+  #mismatchedToken: string | undefined;
 
   constructor(state: VisitState<Request>, old: OldSessions) {
     this.#state = state;
-    this.#old = old;
-    this.#mismatched = hasOutcome(state, "binding-mismatch") ? state.token : undefined;
+    this.#oldSessions = old;
+    this.#mismatchedToken = hasOutcome(state, "binding-mismatch") ? state.token : undefined;
   }
 
   /**
@@ -46,9 +45,9 @@ export class SessionEnding {
     // Only a logout may use a replaced token, whose session a concurrent request has just renewed.
     // The loader reports such a token as missing once the browser seems to have no newer one.
     const isReplaced = hasOutcome(state, "rotated") || hasOutcome(state, "no-token");
-    const token = (isLogout && isReplaced ? state.token : undefined) ?? this.#mismatched;
+    const token = (isLogout && isReplaced ? state.token : undefined) ?? this.#mismatchedToken;
     if (token !== undefined) await orUnavailable(sessions.revoke({ token }, cause));
-    this.#mismatched = undefined;
+    this.#mismatchedToken = undefined;
     const wasHidden = isLogout && (await this.endHidden());
     if (session !== undefined) await this.#endLoaded(session, reason);
     else if (hadLogin) this.loss ??= "other";
@@ -56,8 +55,8 @@ export class SessionEnding {
     if (successor !== undefined) await orUnavailable(sessions.revoke(successor, cause));
     if (token !== undefined || wasHidden || successor !== undefined) state.forget();
     const endsOldCookie = cookies !== undefined && (isLogout || token !== undefined);
-    await this.#old.destroy(
-      this.#old.idOf(session),
+    await this.#oldSessions.destroy(
+      this.#oldSessions.idOf(session),
       endsOldCookie ? state.readOldCookie() : undefined,
     );
   }
@@ -68,7 +67,7 @@ export class SessionEnding {
     const oldId = cookies?.hasHiddenSession === true ? this.#state.readOldCookie() : undefined;
     if (cookies === undefined || oldId === undefined) return false;
     await orUnavailable(revokeMoved(sessions, oldId));
-    await this.#old.destroy(oldId);
+    await this.#oldSessions.destroy(oldId);
     cookies.hasHiddenSession = false;
     return true;
   }

@@ -23,7 +23,7 @@ const CONCURRENT_MS = 10_000;
 const REPLACED_MAX = 10_000;
 
 /** A request that the gate has let through. */
-export interface Loaded {
+export interface LoadedRequest {
   readonly visit: Visit;
   readonly actions: SessionActions<Request>;
   readonly state: VisitState<Request>;
@@ -40,7 +40,7 @@ export class SessionLoader {
   readonly #plainGate: SessionGate<Request> | undefined;
   readonly #plainCookies: SessionCookies | undefined;
   readonly #directory: SessionDirectory;
-  readonly #old: OldSessions;
+  readonly #oldSessions: OldSessions;
   /** When each replaced token was first presented to this process. */
   readonly #replacedAtMs = new BoundedMap<string, number>(REPLACED_MAX, () => undefined);
   /** The cached sessions whose data agrees with their subject. */
@@ -51,7 +51,11 @@ export class SessionLoader {
     const { secure = true } = options.cookie ?? {};
     this.#options = options;
     this.#directory = directory;
-    this.#old = new OldSessions(directory.own.oldStore, options, directory.reporter);
+    this.#oldSessions = new OldSessions(
+      directory.storeOptions.oldStore,
+      options,
+      directory.reporter,
+    );
     this.#gate = new SessionGate(sessions, this.#gateOptions(secure !== false));
     this.#plainGate =
       secure === "auto" ? new SessionGate(sessions, this.#gateOptions(false)) : undefined;
@@ -59,8 +63,8 @@ export class SessionLoader {
   }
 
   /** Rejects with a `SessionRefusal` if the request must stop, or with the old store's error. */
-  async load(request: Request, response: ServerResponse): Promise<Loaded> {
-    this.#old.parserSecret = (request as { secret?: string }).secret;
+  async load(request: Request, response: ServerResponse): Promise<LoadedRequest> {
+    this.#oldSessions.parserSecret = (request as { secret?: string }).secret;
     const described = describe(request, response);
     const gateRequest = {
       ...described,
@@ -71,7 +75,7 @@ export class SessionLoader {
     this.#warnIfPlain(gateRequest);
     const loaded = await this.#open(gateRequest);
     await this.#endIfWrongSubject(loaded.state);
-    if (!(await this.#old.move(loaded.state))) {
+    if (!(await this.#oldSessions.move(loaded.state))) {
       this.#forgetIfOrphaned(loaded.state);
       return loaded;
     }
@@ -86,11 +90,11 @@ export class SessionLoader {
       header: (name) => (name === "cookie" ? cookie : described.header(name)),
     });
     // The new session's idle timeout starts now, and the old record must not expire before it.
-    await this.#old.follow(moved.state);
+    await this.#oldSessions.follow(moved.state);
     return moved;
   }
 
-  async #open(request: GateRequest<Request>): Promise<Loaded> {
+  async #open(request: GateRequest<Request>): Promise<LoadedRequest> {
     const gate = this.#plainGate && !this.#isHttps(request) ? this.#plainGate : this.#gate;
     // With "auto", each protocol has its own cookie.
     const hasOtherCookie =
@@ -102,7 +106,7 @@ export class SessionLoader {
     const options = this.#options;
     // Separate secrets kept applications apart. One's user ids may mean other users in another.
     if (state.session && state.session.clientId !== (options.clientId ?? "")) state.detach();
-    return { visit, actions, state, options, directory: this.#directory, old: this.#old };
+    return { visit, actions, state, options, directory: this.#directory, old: this.#oldSessions };
   }
 
   async #endIfWrongSubject(state: VisitState<Request>): Promise<void> {
@@ -112,7 +116,7 @@ export class SessionLoader {
       this.#checked.add(session);
       return;
     }
-    await this.#old.destroy(this.#old.idOf(session));
+    await this.#oldSessions.destroy(this.#oldSessions.idOf(session));
     await revoke(state, "security-policy");
   }
 
@@ -155,8 +159,8 @@ export class SessionLoader {
     const { csrf = { exempt: () => true } } = options;
     const imported = {
       name: oldCookieName(options),
-      idOf: (value: string) => this.#old.idInCookie(value),
-      keep: this.#directory.own.oldStore !== undefined,
+      idOf: (value: string) => this.#oldSessions.idInCookie(value),
+      keep: this.#directory.storeOptions.oldStore !== undefined,
     };
     const shared = { csrf, rotation, clientId, tenantId, binding, logger, clock };
     // The gate accepts an explicit `undefined` for each of the shared options.

@@ -32,8 +32,12 @@ export class SessionStore extends EventEmitter {
     super();
     const client = withMethods<TenantSessions>("a client from createSessionClient()", ["validate"]);
     this.#sessions = readArgument(sessions, "sessions", client);
-    const own = readOptions(options, { oldStore: anyStore, clientId: name, allIndexed: flag });
-    directories.set(this, new SessionDirectory(own));
+    const storeOptions = readOptions(options, {
+      oldStore: anyStore,
+      clientId: name,
+      allIndexed: flag,
+    });
+    directories.set(this, new SessionDirectory(storeOptions));
   }
 
   /** Returns a live session's data, or `null`. It neither moves the session nor counts as activity. */
@@ -101,7 +105,7 @@ export function storeFor(sessions: TenantSessions, options: SessionOptions): Ses
   const store = isOwn ? input : new SessionStore(sessions, input && { oldStore: input });
   const directory = directoryOf(store);
   const usedClientId =
-    directory.own.clientId ?? (directory.options && (directory.options.clientId ?? ""));
+    directory.storeOptions.clientId ?? (directory.options && (directory.options.clientId ?? ""));
   if (usedClientId !== undefined && usedClientId !== clientId) {
     throw argumentError("store", "Invalid store: it is for another clientId. Create one for each");
   }

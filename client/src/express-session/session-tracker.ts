@@ -20,7 +20,7 @@ import {
   valuesOf,
 } from "./session-data.js";
 import { NO_SESSION, type SessionDirectory } from "./session-directory.js";
-import type { Loaded } from "./session-loader.js";
+import type { LoadedRequest } from "./session-loader.js";
 import { callBack, type Done, type Operations, SessionObject } from "./session-object.js";
 import { StoredSession } from "./stored-session.js";
 
@@ -35,7 +35,7 @@ export class SessionTracker implements Operations {
   readonly #state: VisitState<Request>;
   readonly #request: SessionRequest;
   readonly #options: SessionOptions;
-  readonly #old: OldSessions;
+  readonly #oldSessions: OldSessions;
   readonly #recent: SessionDirectory["recent"];
   readonly #stored: StoredSession;
   /** The id of the session that may be saved. It is undefined after `destroy`. */
@@ -47,9 +47,9 @@ export class SessionTracker implements Operations {
   /** Set once an operation has failed. The session is then no longer saved automatically. */
   #failure: { readonly error: unknown; isReported: boolean } | undefined;
 
-  constructor(loaded: Loaded) {
+  constructor(loaded: LoadedRequest) {
     const { state, options } = loaded;
-    this.#old = loaded.old;
+    this.#oldSessions = loaded.old;
     this.#recent = loaded.directory.recent;
     this.#state = state;
     this.#request = state.request.native as SessionRequest;
@@ -222,7 +222,7 @@ export class SessionTracker implements Operations {
     const settings = decodeSettings(attributes);
     const maxAge = attributes.get(PERSISTENT_ATTRIBUTE) === "false" ? null : this.#defaultMaxAge();
     this.#loadedMaxAge = settings === undefined ? maxAge : settings.maxAge;
-    const id = attributes.get("id") ?? this.#old.idOf(session) ?? sessionId;
+    const id = attributes.get("id") ?? this.#oldSessions.idOf(session) ?? sessionId;
     const loaded = this.#install(id, this.#loadedMaxAge, valuesOf(session, this.#options));
     this.#stored.markSaved(toDraft(loaded, loaded.id));
     if (this.#recent.get(id) !== sessionId) this.#recent.set(id, sessionId);

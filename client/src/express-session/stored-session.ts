@@ -32,11 +32,11 @@ import {
   valuesOf,
 } from "./session-data.js";
 import { type EndReason, SessionEnding } from "./session-ending.js";
-import type { Loaded } from "./session-loader.js";
+import type { LoadedRequest } from "./session-loader.js";
 import { lineageOf } from "./successor.js";
 
 /** What a new session is created with, and what it records of its login. */
-interface Terms {
+interface LoginTerms {
   readonly details: LoginDetails;
   readonly limits?: LoginLimits;
 }
@@ -51,7 +51,7 @@ export class StoredSession {
   readonly #state: VisitState<Request>;
   readonly #actions: SessionActions<Request>;
   readonly #options: SessionOptions;
-  readonly #old: OldSessions;
+  readonly #oldSessions: OldSessions;
   readonly #ending: SessionEnding;
   /** The draft that the authority has, as far as this request knows. */
   #saved: Draft | undefined;
@@ -60,8 +60,8 @@ export class StoredSession {
   /** The details of the login that this request made, if it made one. */
   #login: LoginDetails | undefined;
 
-  constructor({ state, actions, options, old }: Loaded) {
-    this.#old = old;
+  constructor({ state, actions, options, old }: LoadedRequest) {
+    this.#oldSessions = old;
     this.#state = state;
     this.#actions = actions;
     this.#options = options;
@@ -143,7 +143,7 @@ export class StoredSession {
         (settings.hasOwnPolicy === undefined && session.maxIdleTimeoutMs === settings.idleMs);
       if (isFixed && this.#needsNewSession(updated.session, idleTimeoutMs))
         await this.#continue(draft, updated.session);
-      else await this.#old.follow(this.#state);
+      else await this.#oldSessions.follow(this.#state);
     } catch (error) {
       const isRefused = error instanceof SessionRefusal && error.status === 401;
       this.#isRedundant =
@@ -198,7 +198,7 @@ export class StoredSession {
       const limits = limitsIn(details, this.#options, this.#state.context.clock);
       await this.#create(draft, subject, { details, limits });
     }
-    if (isBinding) await this.#old.destroy(this.#old.idOf(session));
+    if (isBinding) await this.#oldSessions.destroy(this.#oldSessions.idOf(session));
   }
 
   /** Applies a draft's changes to the latest data, which a concurrent request may have saved. */
@@ -227,7 +227,7 @@ export class StoredSession {
     return previous?.subject === subject ? inherit(details, previous, this.#options) : details;
   }
 
-  async #create(draft: Draft, subject: string, { details, limits }: Terms): Promise<void> {
+  async #create(draft: Draft, subject: string, { details, limits }: LoginTerms): Promise<void> {
     const { policy = POLICY } = this.#options;
     const maxIdleMs = details.maxIdleTimeoutMs ?? details.idleTimeoutMs;
     const terms = { policy, ...lifetimeOf(draft, maxIdleMs), ...details };
@@ -246,8 +246,11 @@ export class StoredSession {
       throw new SessionRefusal("revoked");
     }
     const lineage = previous && lineageOf(previous);
-    const whole = toAttributes(draft, { maxIdleMs, ...limits, lineage });
-    const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), whole);
-    await this.#actions.login({ ...terms, subject, attributes, removeAttributes: remove }, whole);
+    const allAttributes = toAttributes(draft, { maxIdleMs, ...limits, lineage });
+    const { set: attributes, remove } = difference(this.#saved?.values ?? new Map(), allAttributes);
+    await this.#actions.login(
+      { ...terms, subject, attributes, removeAttributes: remove },
+      allAttributes,
+    );
   }
 }

@@ -10,7 +10,7 @@ import { endOf } from "../cache/event-applier.js";
 import type { Changes } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { isBelow, type PendingValidation, type Verdict } from "../cache/verdict.js";
-import type { Followed } from "../validation/validation-input.js";
+import type { FollowTarget } from "../validation/validation-input.js";
 import type { SourceEntry } from "../validation/validation.js";
 import { mayAffect } from "./followers.js";
 import { PacedQueue } from "./paced-queue.js";
@@ -28,23 +28,21 @@ const RETRY_MAX_MS = 5 * 60_000;
  */
 const NOTIFIED_MAX = 10_000;
 
-/** The dependencies and settings of `AwaitedEnds`. */
-interface AwaitedEndsOptions {
+interface ExpiryTrackerOptions {
   readonly clock: Clock;
   readonly cache: ValidationCache;
   readonly sessionsMax: number;
   /** Checks a session with the authority, without a token and without counting as activity. */
-  peek(followed: Followed): Promise<ValidationReply>;
+  peek(followed: FollowTarget): Promise<ValidationReply>;
   notify(ended: EndedSession): void;
 }
 
-/** A session that is tracked for `onEnded`. */
-interface Awaited {
+interface TrackedSession {
   readonly snapshot: SessionSnapshot;
   timer: Timer | undefined;
   retryMs: number;
   /** The session's idle expiry, while the session can still be recovered. */
-  idledOut: SessionEnd | undefined;
+  idleExpiry: SessionEnd | undefined;
 }
 
 /**
@@ -54,20 +52,20 @@ interface Awaited {
  * arrive as events. An expiry has no event, and another service may have extended the session, so
  * the authority is polled at the session's deadline.
  */
-export class AwaitedEnds {
-  readonly #options: AwaitedEndsOptions;
-  readonly #sessions: EntryTable<Awaited>;
-  readonly #due: PacedQueue<Awaited>;
+export class ExpiryTracker {
+  readonly #options: ExpiryTrackerOptions;
+  readonly #sessions: EntryTable<TrackedSession>;
+  readonly #pollQueue: PacedQueue<TrackedSession>;
   readonly #notified = new BoundedMap<string, true>(NOTIFIED_MAX, () => undefined);
   #dropped = 0;
   #isStarted = false;
 
-  constructor(options: AwaitedEndsOptions) {
+  constructor(options: ExpiryTrackerOptions) {
     this.#options = options;
-    this.#due = new PacedQueue(options.clock, async (awaited) => await this.#check(awaited));
-    this.#sessions = new EntryTable(options.sessionsMax, (awaited) => {
+    this.#pollQueue = new PacedQueue(options.clock, async (tracked) => await this.#poll(tracked));
+    this.#sessions = new EntryTable(options.sessionsMax, (tracked) => {
       this.#dropped += 1;
-      this.#unschedule(awaited);
+      this.#unschedule(tracked);
     });
   }
 
@@ -85,7 +83,7 @@ export class AwaitedEnds {
   start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
-    for (const entry of this.#options.cache.entries()) this.#hold(entry);
+    for (const entry of this.#options.cache.entries()) this.#track(entry);
   }
 
   /** Forgets all sessions. */
@@ -93,7 +91,7 @@ export class AwaitedEnds {
     this.#isStarted = false;
     for (const { timer } of this.#sessions.values()) timer?.cancel();
     this.#sessions.clear();
-    this.#due.clear();
+    this.#pollQueue.clear();
     this.#notified.clear();
   }
 
@@ -103,7 +101,7 @@ export class AwaitedEnds {
     const { cache, clock } = this.#options;
     const verdict = cache.checkResponse(request, reply, instantOf(clock));
     if (verdict.kind === "accept")
-      this.#hold({ snapshot: verdict.snapshot, sentAt: request.sentAt });
+      this.#track({ snapshot: verdict.snapshot, sentAt: request.sentAt });
   }
 
   /**
@@ -113,17 +111,17 @@ export class AwaitedEnds {
     if (this.#sessions.size === 0) return;
     for (const event of events) this.#onEvent(event);
     for (const { partition } of resets) {
-      for (const awaited of this.#sessions.ofPartition(partition)) this.#due.add(awaited);
+      for (const tracked of this.#sessions.ofPartition(partition)) this.#pollQueue.add(tracked);
     }
   }
 
   #onEvent(event: RevocationEvent): void {
     const { kind, target, tenantId, revision } = event;
     if (target.kind === "session") {
-      const awaited = this.#sessions.get(target.sessionId);
-      if (awaited !== undefined && kind === "revoked") this.#end(awaited, "revoked", endOf(event));
+      const tracked = this.#sessions.get(target.sessionId);
+      if (tracked !== undefined && kind === "revoked") this.#end(tracked, "revoked", endOf(event));
       // An update may have shortened the idle timeout. A rotation moves no deadline.
-      else if (awaited !== undefined && event.trigger === undefined) this.#due.add(awaited);
+      else if (tracked !== undefined && event.trigger === undefined) this.#pollQueue.add(tracked);
       return;
     }
     const { hasEnded } = new Cutoffs(0, () => undefined).apply(event);
@@ -131,99 +129,102 @@ export class AwaitedEnds {
       target.kind === "subject"
         ? this.#sessions.ofSubject(tenantId, target.subject)
         : this.#sessions.ofPartition(revision.partition);
-    for (const awaited of affected.filter(({ snapshot }) => mayAffect(event, snapshot.session))) {
-      const { session, issued } = awaited.snapshot;
-      if (kind === "changed") this.#due.add(awaited);
-      else if (hasEnded(session, issued)) this.#end(awaited, "revoked", endOf(event));
+    for (const tracked of affected.filter(({ snapshot }) => mayAffect(event, snapshot.session))) {
+      const { session, issued } = tracked.snapshot;
+      if (kind === "changed") this.#pollQueue.add(tracked);
+      else if (hasEnded(session, issued)) this.#end(tracked, "revoked", endOf(event));
     }
   }
 
-  #hold(sourceEntry: SourceEntry): void {
+  #track(sourceEntry: SourceEntry): void {
     const { snapshot } = sourceEntry;
     if (this.#notified.get(snapshot.session.sessionId) === true) return;
     const before = this.#sessions.get(snapshot.session.sessionId);
     if (before !== undefined) this.#unschedule(before);
-    const awaited = {
+    const tracked = {
       snapshot,
       timer: undefined,
       retryMs: RETRY_MIN_MS,
-      idledOut: undefined,
+      idleExpiry: undefined,
     };
-    this.#onLive(awaited, sourceEntry);
-    this.#sessions.put(awaited);
+    this.#onLive(tracked, sourceEntry);
+    this.#sessions.put(tracked);
   }
 
   /** Polls one session. Returns the retry delay that the authority requested, in ms. */
-  async #check(awaited: Awaited): Promise<number> {
+  async #poll(tracked: TrackedSession): Promise<number> {
     const { cache, clock } = this.#options;
     // The authority reports an end for any token family, so `issued` can stand in for an unknown
     // one.
-    const { session, issued, tokenFamily = issued } = awaited.snapshot;
+    const { session, issued, tokenFamily = issued } = tracked.snapshot;
     const request = cache.beginValidation(session.sessionId, instantOf(clock));
     try {
       const reply = await this.#options.peek({ session, tokenFamily });
-      if (!this.#has(awaited)) return 0;
+      if (!this.#has(tracked)) return 0;
       const verdict = cache.checkResponse(request, { ...reply, session }, instantOf(clock));
-      if (verdict.kind === "discard") this.#retry(awaited);
-      else if (verdict.kind === "deny") this.#onNo(awaited, verdict, reply.recoverableForMs);
-      else this.#onLive(awaited, { snapshot: verdict.snapshot, sentAt: request.sentAt });
+      if (verdict.kind === "discard") this.#retry(tracked);
+      else if (verdict.kind === "deny") this.#onDenied(tracked, verdict, reply.recoverableForMs);
+      else this.#onLive(tracked, { snapshot: verdict.snapshot, sentAt: request.sentAt });
       return 0;
     } catch (thrown) {
-      if (this.#has(awaited)) this.#retry(awaited);
+      if (this.#has(tracked)) this.#retry(tracked);
       return retryAfterMsOf(toSessionAuthorityError(thrown));
     }
   }
 
-  #onLive(awaited: Awaited, { snapshot, sentAt }: SourceEntry): void {
+  #onLive(tracked: TrackedSession, { snapshot, sentAt }: SourceEntry): void {
     const { cache, clock } = this.#options;
     // A response from before the floor may predate an event that this client missed, so poll
     // immediately.
-    const isOvertaken = isBelow(snapshot.asOf, cache.partitions[snapshot.asOf.partition]?.floor);
-    awaited.retryMs = RETRY_MIN_MS;
-    this.#checkIn(awaited, isOvertaken ? 0 : snapshot.validForMs - ageMs(sentAt, instantOf(clock)));
+    const isBelowFloor = isBelow(snapshot.asOf, cache.partitions[snapshot.asOf.partition]?.floor);
+    tracked.retryMs = RETRY_MIN_MS;
+    this.#schedulePoll(
+      tracked,
+      isBelowFloor ? 0 : snapshot.validForMs - ageMs(sentAt, instantOf(clock)),
+    );
   }
 
-  #onNo(
-    awaited: Awaited,
+  #onDenied(
+    tracked: TrackedSession,
     { outcome, ended }: Extract<Verdict, { kind: "deny" }>,
     recoverableForMs = 0,
   ): void {
     if (recoverableForMs > 0) {
-      awaited.idledOut = ended;
-      this.#checkIn(awaited, recoverableForMs);
+      tracked.idleExpiry = ended;
+      this.#schedulePoll(tracked, recoverableForMs);
     } else if (outcome === "not-found") {
       // The authority deletes a record when its recovery window has closed.
-      this.#end(awaited, awaited.idledOut ? "expired-idle" : outcome, awaited.idledOut);
+      this.#end(tracked, tracked.idleExpiry ? "expired-idle" : outcome, tracked.idleExpiry);
     } else if (outcome === "expired-idle" || outcome === "expired-absolute") {
-      this.#end(awaited, outcome, ended);
+      this.#end(tracked, outcome, ended);
     } else if (outcome === "revoked" || ended?.reason === "replaced") {
-      this.#end(awaited, "revoked", ended);
+      this.#end(tracked, "revoked", ended);
     } else {
       // The session is live with another token family, or an older authority cannot parse the
       // request.
-      this.#retry(awaited);
+      this.#retry(tracked);
     }
   }
 
-  #retry(awaited: Awaited): void {
-    this.#checkIn(awaited, awaited.retryMs);
-    awaited.retryMs = Math.min(2 * awaited.retryMs, RETRY_MAX_MS);
+  #retry(tracked: TrackedSession): void {
+    this.#schedulePoll(tracked, tracked.retryMs);
+    tracked.retryMs = Math.min(2 * tracked.retryMs, RETRY_MAX_MS);
   }
 
-  #checkIn(awaited: Awaited, delayMs: number): void {
-    awaited.timer?.cancel();
-    awaited.timer = this.#options.clock.setTimer(
+  #schedulePoll(tracked: TrackedSession, delayMs: number): void {
+    tracked.timer?.cancel();
+    tracked.timer = this.#options.clock.setTimer(
       Math.min(Math.max(0, delayMs), TIMER_MAX_MS),
       () => {
-        this.#due.add(awaited);
+        this.#pollQueue.add(tracked);
       },
     );
   }
 
-  #end(awaited: Awaited, cause: EndedSession["cause"], ended: SessionEnd | undefined): void {
-    if (!this.#has(awaited)) return;
-    const { session } = awaited.snapshot;
-    this.#unschedule(awaited);
+  #end(tracked: TrackedSession, cause: EndedSession["cause"], ended: SessionEnd | undefined): void {
+    if (!this.#has(tracked)) return;
+    const { session } = tracked.snapshot;
+    this.#unschedule(tracked);
     this.#sessions.drop(session.sessionId);
     this.#notified.set(session.sessionId, true);
     // The response can arrive before the event, and a listener must not find the session still
@@ -236,13 +237,13 @@ export class AwaitedEnds {
     });
   }
 
-  #has(awaited: Awaited): boolean {
-    return this.#sessions.get(awaited.snapshot.session.sessionId) === awaited;
+  #has(tracked: TrackedSession): boolean {
+    return this.#sessions.get(tracked.snapshot.session.sessionId) === tracked;
   }
 
-  #unschedule(awaited: Awaited): void {
-    awaited.timer?.cancel();
-    this.#due.delete(awaited);
+  #unschedule(tracked: TrackedSession): void {
+    tracked.timer?.cancel();
+    this.#pollQueue.delete(tracked);
   }
 }
 

@@ -26,7 +26,6 @@ export interface Follow {
   close(): void;
 }
 
-/** The dependencies and settings of `Followers`. */
 interface FollowersOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -161,8 +160,8 @@ export class Followers {
   onSynced(): void {
     const { clock, unprovenMaxMs } = this.#options;
     const leaseCheck = { now: instantOf(clock), boundMs: this.#options.boundMs(), unprovenMaxMs };
-    const proofs = this.#options.partitions().map(({ lease }) => lease);
-    const unproven = this.#unproven.find(proofs, leaseCheck);
+    const leases = this.#options.partitions().map(({ lease }) => lease);
+    const unproven = this.#unproven.find(leases, leaseCheck);
     if (unproven.size === 0) return;
     for (const follower of this.#all()) {
       if (!unproven.has(partitionOf(follower.sessionId))) continue;
@@ -180,7 +179,7 @@ export class Followers {
     const { target } = event;
     if (target.kind === "session") {
       for (const follower of [...(this.#bySession.get(target.sessionId) ?? [])]) {
-        this.#onOwnEvent(follower, event);
+        this.#onSessionEvent(follower, event);
       }
       return;
     }
@@ -191,7 +190,7 @@ export class Followers {
     }
   }
 
-  #onOwnEvent(follower: Follower, event: RevocationEvent): void {
+  #onSessionEvent(follower: Follower, event: RevocationEvent): void {
     if (event.kind === "changed" && event.trigger === "periodic") {
       if (follower.rotation === "none") follower.rotation = "periodic";
       return;
@@ -206,16 +205,16 @@ export class Followers {
     for (const follower of this.#all()) {
       const partition = partitionOf(follower.sessionId);
       if (!partitions.has(partition)) continue;
-      outdate(follower);
+      markOutdated(follower);
       follower.minRevision = this.#options.partitions()[partition]?.applied;
       // The reset may have hidden a defensive rotation. Assume one until the token is confirmed.
       follower.rotation = "defensive";
-      if (!follower.isAfterReset) this.#checkIn(follower, randomness.fraction() * boundMs);
+      if (!follower.isAfterReset) this.#scheduleCheck(follower, randomness.fraction() * boundMs);
       follower.isAfterReset = true;
     }
   }
 
-  #checkIn(follower: Follower, delayMs: number): void {
+  #scheduleCheck(follower: Follower, delayMs: number): void {
     follower.timer?.cancel();
     follower.isAfterReset = false;
     follower.timer = this.#options.clock.setTimer(Math.min(delayMs, TIMER_MAX_MS), () => {
@@ -225,7 +224,7 @@ export class Followers {
   }
 
   #check(follower: Follower): void {
-    outdate(follower);
+    markOutdated(follower);
     if (follower.check !== "none" || !this.#has(follower)) return;
     follower.check = "running";
     inBackground(() => {
@@ -280,12 +279,12 @@ export class Followers {
     follower.backoff.reset();
     // Recheck at the deadline instead of aborting: the authority's clock decides, and activity
     // elsewhere may have extended the session.
-    const leftMs = this.#leftMs(session, sourceEntry, follower.authorityTime);
+    const remainingMs = this.#remainingMs(session, sourceEntry, follower.authorityTime);
     // Syncs may be rejected because of another tenant. Without a log position no events arrive, so
     // poll.
     const { applied } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
-    const quietMs = applied && this.#options.isCovered(follower.tenantId) ? leftMs : 0;
-    this.#checkIn(follower, Math.max(quietMs, this.#options.boundMs()));
+    const delayMs = applied && this.#options.isCovered(follower.tenantId) ? remainingMs : 0;
+    this.#scheduleCheck(follower, Math.max(delayMs, this.#options.boundMs()));
   }
 
   /**
@@ -293,7 +292,7 @@ export class Followers {
    * authority's. A session that was read by id has only absolute deadlines, so these are compared
    * with the authority's time as derived from an earlier response.
    */
-  #leftMs(
+  #remainingMs(
     session: Session,
     sourceEntry: ValidationResult["sourceEntry"],
     authorityTime: Follower["authorityTime"],
@@ -312,7 +311,7 @@ export class Followers {
     if (nowMs - follower.failingSinceMs >= this.#options.unprovenMaxMs) {
       this.#end(follower, verdict);
     } else {
-      this.#checkIn(follower, follower.backoff.nextMs());
+      this.#scheduleCheck(follower, follower.backoff.nextMs());
     }
   }
 
@@ -352,7 +351,7 @@ function deadlineMs({ idleExpiresAtMs, absoluteExpiresAtMs }: Session): number {
 }
 
 /** Marks a recheck in flight as outdated, so that it is repeated. */
-function outdate(follower: Follower): void {
+function markOutdated(follower: Follower): void {
   if (follower.check === "running") follower.check = "outdated";
 }
 

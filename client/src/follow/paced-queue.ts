@@ -11,23 +11,23 @@ const PAUSE_MS = 100;
 /** A FIFO queue of background requests, which are sent a few at a time. */
 export class PacedQueue<Item> {
   readonly #clock: Clock;
-  readonly #ask: (item: Item) => Promise<number>;
+  readonly #send: (item: Item) => Promise<number>;
   readonly #waiting = new Set<Item>();
   #round: Timer | "running" | undefined;
 
   /**
-   * Creates an empty queue. `ask` resolves with the retry delay that the authority requested, in
+   * `send` resolves with the retry delay that the authority requested, in
    * ms.
    */
-  constructor(clock: Clock, run: (item: Item) => Promise<number>) {
+  constructor(clock: Clock, send: (item: Item) => Promise<number>) {
     this.#clock = clock;
-    this.#ask = run;
+    this.#send = send;
   }
 
   /** Adds an item. An item that is already queued keeps its position. */
   add(item: Item): void {
     this.#waiting.add(item);
-    if (this.#round === undefined) this.#next(PAUSE_MS);
+    if (this.#round === undefined) this.#scheduleRound(PAUSE_MS);
   }
 
   delete(item: Item): void {
@@ -42,12 +42,12 @@ export class PacedQueue<Item> {
     this.#round = undefined;
   }
 
-  #next(pauseMs: number): void {
+  #scheduleRound(pauseMs: number): void {
     this.#round = undefined;
     if (this.#waiting.size === 0) return;
     this.#round = this.#clock.setTimer(pauseMs, () => {
       this.#run().catch(() => {
-        this.#next(PAUSE_MS);
+        this.#scheduleRound(PAUSE_MS);
       });
     });
   }
@@ -59,6 +59,6 @@ export class PacedQueue<Item> {
       this.#waiting.delete(item);
       if (items.push(item) === ROUND_MAX) break;
     }
-    this.#next(Math.max(PAUSE_MS, ...(await Promise.all(items.map(this.#ask)))));
+    this.#scheduleRound(Math.max(PAUSE_MS, ...(await Promise.all(items.map(this.#send)))));
   }
 }

@@ -2,7 +2,7 @@ import { SessionAuthorityError } from "../base/errors.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 import type { Token } from "../base/token.js";
-import type { Followed } from "../validation/validation-input.js";
+import type { FollowTarget } from "../validation/validation-input.js";
 import type { Validation, ValidationResult } from "../validation/validation.js";
 
 /** The ways to check a followed session. None of them counts as activity. */
@@ -13,10 +13,9 @@ export interface SessionQueries {
   fromAuthority(follower: FollowerState): Promise<ValidationResult>;
   /** Asks the authority about a session and its token family. */
   validateFollowed(
-    followed: Followed,
+    followed: FollowTarget,
     minRevision: Revision | undefined,
   ): Promise<ValidationResult>;
-  /** Reads a session by its id. */
   read(follower: FollowerState): Promise<Session>;
 }
 
@@ -59,8 +58,8 @@ export class SessionCheck {
   /** Runs one check. Expected failures are returned as results, so it rejects only on a bug. */
   async run(follower: FollowerState): Promise<ValidationResult> {
     const { session, tokenFamily, minRevision } = follower;
-    const known = this.#queries.fromCache(follower);
-    if (known !== undefined) return known;
+    const cached = this.#queries.fromCache(follower);
+    if (cached !== undefined) return cached;
     if (session === undefined || tokenFamily === undefined) return await this.#byToken(follower);
     const result = await this.#queries.validateFollowed({ session, tokenFamily }, minRevision);
     if (!isFamilyUnknown(result.validation)) return result;

@@ -1,7 +1,6 @@
 import { ageMs, type Instant } from "../base/instant.js";
 import type { Lease } from "../cache/partition-state.js";
 
-/** The current time and the limits for one check of the partitions. */
 interface CheckLimits {
   readonly now: Instant;
   /** The current staleness bound, in ms. An older lease counts as expired. */
@@ -23,14 +22,14 @@ export class UnprovenPartitions {
 
   /** Returns the partitions that have been unconfirmed for too long, and restarts their count. */
   find(
-    proofs: readonly (Pick<Lease, "sentAt"> | undefined)[],
+    leases: readonly (Pick<Lease, "sentAt"> | undefined)[],
     { now, boundMs, unprovenMaxMs }: CheckLimits,
   ): ReadonlySet<number> {
     const found = new Set<number>();
-    for (const [partition, proof] of proofs.entries()) {
+    for (const [partition, lease] of leases.entries()) {
       // Skip a partition without a lease: after a reset, or without Syncs, followers recheck by
       // themselves.
-      if (proof === undefined || ageMs(proof.sentAt, now) <= boundMs) {
+      if (lease === undefined || ageMs(lease.sentAt, now) <= boundMs) {
         this.#sinceMs.delete(partition);
         continue;
       }

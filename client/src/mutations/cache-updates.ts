@@ -69,11 +69,11 @@ export function afterRecover(sessionId: string, reply: RecoverReply): readonly O
  * has no record of the session.
  */
 export function afterRevoke(
-  named: string,
+  requestedId: string,
   reply: RevokeReply,
   end: SessionEnd,
 ): readonly OwnMutation[] {
-  const { revision, recoveredAs: sessionId = named } = reply;
+  const { revision, recoveredAs: sessionId = requestedId } = reply;
   if (!isSessionId(sessionId)) return [];
   if (revision === undefined) return reply.found ? [{ kind: "uncertain", sessionId }] : [];
   if (reply.alreadyRevoked || !reply.found) return [{ kind: "changed", sessionId, revision }];
@@ -81,8 +81,14 @@ export function afterRevoke(
 }
 
 /** Returns the cache update for revoking an imported session by its old id. */
-export function afterRevokeImported(named: string, reply: RevokeReply): readonly OwnMutation[] {
-  return afterRevoke(named, reply, { ...endedBecause("user-logout"), initiatingEntity: "user" });
+export function afterRevokeImported(
+  requestedId: string,
+  reply: RevokeReply,
+): readonly OwnMutation[] {
+  return afterRevoke(requestedId, reply, {
+    ...endedBecause("user-logout"),
+    initiatingEntity: "user",
+  });
 }
 
 /**

@@ -5,21 +5,21 @@ import {
   flag,
   header,
   instant,
-  type Kind,
-  methods,
+  type OptionValidator,
+  authMethods,
   name,
-  narrowing,
+  notUndefined,
   oneOf,
   signal,
   subjectLike,
   text,
-  texts,
-  textsByName,
+  stringList,
+  stringMap,
   token,
-  whole,
-  within,
+  integer,
+  numberInRange,
 } from "../options/option-validators.js";
-import { having, nested, type Shape } from "../options/read-options.js";
+import { withRequired, nested, type Schema } from "../options/read-options.js";
 import { ENTITIES, PROPAGATIONS, REASONS, TRIGGERS } from "../transport/wire-enums.js";
 import type {
   AuthenticationFacts,
@@ -60,28 +60,28 @@ const ATTRIBUTES_MAX = 256;
  */
 const TIMEOUT_MS_MAX = 34_560_000_000;
 
-const REQUEST: Shape<RequestOptions> = {
+const REQUEST: Schema<RequestOptions> = {
   requestId: text,
-  deadlineMs: within(1, DEADLINE_MS_MAX, "ms"),
+  deadlineMs: numberInRange(1, DEADLINE_MS_MAX, "ms"),
   signal,
 };
 
-const AUTHENTICATION: Shape<AuthenticationFacts> = {
-  aal: whole(0, 3),
-  amr: methods,
+const AUTHENTICATION: Schema<AuthenticationFacts> = {
+  aal: integer(0, 3),
+  amr: authMethods,
   authenticatedAtMs: instant,
 };
 
-const LIFETIME: Shape<LifetimeOptions> = {
-  idleTimeoutMs: narrowing(within(1_000, TIMEOUT_MS_MAX, "ms")),
-  maxIdleTimeoutMs: narrowing(within(1_000, TIMEOUT_MS_MAX, "ms")),
-  absoluteTimeoutMs: narrowing(within(1_000, TIMEOUT_MS_MAX, "ms")),
-  notAfterMs: narrowing(instant),
+const LIFETIME: Schema<LifetimeOptions> = {
+  idleTimeoutMs: notUndefined(numberInRange(1_000, TIMEOUT_MS_MAX, "ms")),
+  maxIdleTimeoutMs: notUndefined(numberInRange(1_000, TIMEOUT_MS_MAX, "ms")),
+  absoluteTimeoutMs: notUndefined(numberInRange(1_000, TIMEOUT_MS_MAX, "ms")),
+  notAfterMs: notUndefined(instant),
 };
 
-const OWNER: Shape<OwnerCondition> = { subject: subjectLike, anonymous: narrowing(flag) };
+const OWNER: Schema<OwnerCondition> = { subject: subjectLike, anonymous: notUndefined(flag) };
 
-const DEVICE: Shape<DeviceOptions> = {
+const DEVICE: Schema<DeviceOptions> = {
   id: header,
   name: header,
   ipAddress: header,
@@ -89,24 +89,21 @@ const DEVICE: Shape<DeviceOptions> = {
 };
 
 /** The validator for the claims that identify a login at an OpenID Connect provider. */
-export const providerClaims: Kind<ProviderLogin> = having<ProviderLogin>(
+export const providerClaims: OptionValidator<ProviderLogin> = withRequired<ProviderLogin>(
   ["issuer", "clientId", "issuedAtMs"],
   { issuer: name, clientId: name, subject: name, sessionId: name, issuedAtMs: instant },
 );
 
-/** The validator for a label. */
-export const label: Kind<string> = bytes(1, 1_024);
+export const label: OptionValidator<string> = bytes(1, 1_024);
 
-/** The validators for the data of a new session. */
-export const SESSION_DATA: Shape<SessionData> = {
-  attributes: textsByName,
-  privateAttributes: textsByName,
-  provider: narrowing(providerClaims),
+export const SESSION_DATA: Schema<SessionData> = {
+  attributes: stringMap,
+  privateAttributes: stringMap,
+  provider: notUndefined(providerClaims),
   label,
 };
 
-/** The validators for the options of `revokeProviderSessions`. */
-export const REVOKE_PROVIDER: Shape<RevokeProviderOptions> = {
+export const REVOKE_PROVIDER: Schema<RevokeProviderOptions> = {
   deadlineMs: REQUEST.deadlineMs,
   signal,
   reason: oneOf(REASONS),
@@ -115,14 +112,13 @@ export const REVOKE_PROVIDER: Shape<RevokeProviderOptions> = {
   reasonUser: text,
 };
 
-const REVOCATION: Shape<RevocationOptions> = {
+const REVOCATION: Schema<RevocationOptions> = {
   ...REQUEST,
   ...REVOKE_PROVIDER,
   propagation: oneOf(PROPAGATIONS),
 };
 
-/** The validators for the options of `importSession`. */
-export const IMPORT: Shape<
+export const IMPORT: Schema<
   OwnerCondition & Omit<CreateDetails, "privateAttributes" | "provider" | "label">
 > = {
   ...REQUEST,
@@ -134,87 +130,76 @@ export const IMPORT: Shape<
   clientId: text,
   device: nested(DEVICE),
   origin: text,
-  attributes: textsByName,
+  attributes: stringMap,
   actor: text,
 };
 
-/** The validators for the options of `create`. */
-export const CREATE: Shape<OwnerCondition & CreateDetails> = { ...SESSION_DATA, ...IMPORT };
+export const CREATE: Schema<OwnerCondition & CreateDetails> = { ...SESSION_DATA, ...IMPORT };
 
 /** The validators for the options of `get`, `getPrivate` and `history`. */
-export const GET: Shape<GetOptions> = {
+export const GET: Schema<GetOptions> = {
   ...OWNER,
-  keys: narrowing(texts(1, KEYS_MAX)),
-  prefix: narrowing(name),
+  keys: notUndefined(stringList(1, KEYS_MAX)),
+  prefix: notUndefined(name),
   signal,
 };
 
-/** The validators for the options of `list`. */
-export const LIST: Shape<ListOptions> = {
-  pageSize: whole(0, PAGE_SIZE_MAX),
+export const LIST: Schema<ListOptions> = {
+  pageSize: integer(0, PAGE_SIZE_MAX),
   pageToken: text,
-  deviceId: narrowing(name),
+  deviceId: notUndefined(name),
   signal,
 };
 
-/** The validators for the options of `lookup`. */
-export const LOOKUP: Shape<LookupOptions> = { clientId: text, signal };
+export const LOOKUP: Schema<LookupOptions> = { clientId: text, signal };
 
-/** The validators for the options of `update`. */
-export const UPDATE: Shape<UpdateOptions> = {
+export const UPDATE: Schema<UpdateOptions> = {
   ...REQUEST,
   ...OWNER,
-  set: textsByName,
-  remove: texts(0, ATTRIBUTES_MAX),
-  setPrivate: textsByName,
-  removePrivate: texts(0, ATTRIBUTES_MAX),
+  set: stringMap,
+  remove: stringList(0, ATTRIBUTES_MAX),
+  setPrivate: stringMap,
+  removePrivate: stringList(0, ATTRIBUTES_MAX),
   idleTimeoutMs: LIFETIME.idleTimeoutMs,
-  expectedVersion: whole(0, Number.MAX_SAFE_INTEGER),
+  expectedVersion: integer(0, Number.MAX_SAFE_INTEGER),
   invalidateCaches: flag,
 };
 
-/** The validators for the options of `rotate`. */
-export const ROTATE: Shape<RotateOptions> = {
+export const ROTATE: Schema<RotateOptions> = {
   ...REQUEST,
   ...AUTHENTICATION,
   ...LIFETIME,
   trigger: oneOf(TRIGGERS),
-  bindSubject: narrowing(name),
+  bindSubject: notUndefined(name),
   policy: text,
   device: nested(DEVICE),
   ...SESSION_DATA,
-  removeAttributes: texts(0, ATTRIBUTES_MAX),
+  removeAttributes: stringList(0, ATTRIBUTES_MAX),
 };
 
-/** The validators for the options of `recover`. */
-export const RECOVER: Shape<RecoverOptions> = {
+export const RECOVER: Schema<RecoverOptions> = {
   ...REQUEST,
-  restoreVersion: narrowing(whole(1, Number.MAX_SAFE_INTEGER)),
+  restoreVersion: notUndefined(integer(1, Number.MAX_SAFE_INTEGER)),
 };
 
-/** The validators for the options of `revokeImported`. */
-export const FOREIGN: Shape<RequestOptions> = { ...REQUEST };
+export const REVOKE_IMPORTED: Schema<RequestOptions> = { ...REQUEST };
 
-/** The validators for the options of `exchange`. */
-export const EXCHANGE: Shape<ExchangeOptions> = { ...REQUEST, harmlessIfLate: flag };
+export const EXCHANGE: Schema<ExchangeOptions> = { ...REQUEST, harmlessIfLate: flag };
 
 /** The two ways to name the session for `revoke`. Exactly one must be used. */
-export const TARGET: Shape<{ sessionId?: string; token?: TokenLike }> = { sessionId: text, token };
+export const TARGET: Schema<{ sessionId?: string; token?: TokenLike }> = { sessionId: text, token };
 
-/** The validators for the options of `revoke`. */
-export const REVOKE: Shape<RevokeOptions> = { ...REVOCATION, ...OWNER };
+export const REVOKE: Schema<RevokeOptions> = { ...REVOCATION, ...OWNER };
 
-/** The validators for the options of `revokeSubject`. */
-export const REVOKE_SUBJECT: Shape<RevokeSubjectOptions> = {
+export const REVOKE_SUBJECT: Schema<RevokeSubjectOptions> = {
   ...REVOCATION,
   exceptSessionId: text,
-  deviceId: narrowing(name),
+  deviceId: notUndefined(name),
 };
 
-/** The validators for the options of `revokeTenant`. */
-export const REVOKE_TENANT: Shape<RevokeTenantOptions> = {
+export const REVOKE_TENANT: Schema<RevokeTenantOptions> = {
   ...REVOCATION,
-  clientId: narrowing(name),
-  createdBeforeMs: narrowing(instant),
-  dryRun: narrowing(flag),
+  clientId: notUndefined(name),
+  createdBeforeMs: notUndefined(instant),
+  dryRun: notUndefined(flag),
 };

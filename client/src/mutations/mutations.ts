@@ -40,7 +40,7 @@ import type {
 import {
   CREATE,
   EXCHANGE,
-  FOREIGN,
+  REVOKE_IMPORTED,
   GET,
   IMPORT,
   label,
@@ -60,15 +60,15 @@ import {
 } from "./read-arguments.js";
 import { Revocations } from "./revocations.js";
 import { findIgnored, ignoredOption, readSessionData, toMap } from "./session-data.js";
-import type { OwnCalls } from "./tenant-calls.js";
+import type { TenantCalls } from "./tenant-calls.js";
 
 const STILL_LIVE = "session-still-live";
 
 /** The calls that create, change, recover and read sessions. */
 export class Mutations {
-  readonly #calls: OwnCalls;
+  readonly #calls: TenantCalls;
 
-  constructor(calls: OwnCalls) {
+  constructor(calls: TenantCalls) {
     this.#calls = calls;
   }
 
@@ -109,8 +109,8 @@ export class Mutations {
     return await transport.getPrivate(...this.#getCall(id, input));
   }
 
-  async list(of: string, input: ListOptions): Promise<SessionPage> {
-    const subject = readSubject(of);
+  async list(subjectInput: string, input: ListOptions): Promise<SessionPage> {
+    const subject = readSubject(subjectInput);
     const options = readOptions(input, LIST);
     const { deviceId } = options;
     const { sessions, nextPageToken } = await this.#calls.transport.list(
@@ -163,7 +163,7 @@ export class Mutations {
       },
       this.#calls.callOptions(options),
     );
-    const reply = await this.#calls.orUncertain(call, { kind: "uncertain", sessionId });
+    const reply = await this.#calls.invalidateIfUncertain(call, { kind: "uncertain", sessionId });
     const { session, revision, idleTimeoutMs } = reply;
     this.#calls.apply([
       revision === undefined
@@ -199,7 +199,7 @@ export class Mutations {
       },
       this.#calls.callOptions(options),
     );
-    const reply = await this.#calls.orUncertain(call, { kind: "uncertain", sessionId });
+    const reply = await this.#calls.invalidateIfUncertain(call, { kind: "uncertain", sessionId });
     this.#calls.apply(afterRotate(sessionId, reply));
     const { outcome, session, ended } = reply;
     if (outcome !== "valid") {
@@ -232,7 +232,7 @@ export class Mutations {
     let reply: RecoverReply;
     try {
       const pending = this.#calls.transport.recover(call, this.#calls.callOptions(options));
-      reply = await this.#calls.orUncertain(pending, { kind: "uncertain", sessionId });
+      reply = await this.#calls.invalidateIfUncertain(pending, { kind: "uncertain", sessionId });
     } catch (thrown) {
       // This is not an error: a browser may have lost the token of a session that is still live.
       const isLive = thrown instanceof SessionAuthorityError && thrown.reason === STILL_LIVE;
@@ -265,7 +265,7 @@ export class Mutations {
   }
 
   async revokeImported(id: string, input: RequestOptions): Promise<{ found: boolean }> {
-    const call = this.#foreignCall(readForeignId(id), readOptions(input, FOREIGN));
+    const call = this.#foreignCall(readForeignId(id), readOptions(input, REVOKE_IMPORTED));
     const reply = await this.#calls.transport.revokeImported(...call);
     if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };

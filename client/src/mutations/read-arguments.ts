@@ -3,7 +3,7 @@ import { SessionAuthorityError } from "../base/errors.js";
 import { argumentError, describeValue, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Device } from "../base/session.js";
 import { isSessionId, sessionIdOf, Token } from "../base/token.js";
-import { subjectLike, text, token as tokenKind } from "../options/option-validators.js";
+import { subjectLike, text, token as tokenValidator } from "../options/option-validators.js";
 import { nested, readArgument, readOptions } from "../options/read-options.js";
 import type { RevokeCall, RevokeSubjectCall } from "../transport/transport.js";
 import type { DeviceOptions, RevokeSubjectOptions, RotateOptions } from "./mutation-options.js";
@@ -18,7 +18,7 @@ const LOGIN_DATA = [
 ] as const;
 
 /** A session to revoke: its id, and the target to send to the authority. */
-interface NamedTarget {
+interface ResolvedTarget {
   readonly sessionId: string;
   readonly target: RevokeCall["target"];
 }
@@ -33,9 +33,8 @@ export function readForeignId(input: unknown): string {
   return readArgument(input, "foreignId", text);
 }
 
-/** Validates a token argument and returns it as a string. */
 export function readToken(input: unknown): string {
-  return Token.charactersOf(readArgument(input, "token", tokenKind)) ?? "";
+  return Token.charactersOf(readArgument(input, "token", tokenValidator)) ?? "";
 }
 
 /**
@@ -83,19 +82,19 @@ export function readRotation(input: unknown): RotateOptions {
 }
 
 /** Validates the target of `revoke`; undefined if it is a malformed token. */
-export function readTarget(input: unknown): NamedTarget | undefined {
-  const read = readArgument(input, "target", (value, option) =>
-    nested(TARGET)(nameInResult(value) ?? value, option),
+export function readTarget(input: unknown): ResolvedTarget | undefined {
+  const parsed = readArgument(input, "target", (value, option) =>
+    nested(TARGET)(targetInResult(value) ?? value, option),
   );
-  if ((read.sessionId === undefined) === (read.token === undefined)) {
-    const found = read.token === undefined ? "neither" : "both";
+  if ((parsed.sessionId === undefined) === (parsed.token === undefined)) {
+    const found = parsed.token === undefined ? "neither" : "both";
     throw new InvalidArgumentError("target", `either a sessionId or a token; received ${found}`);
   }
-  if (read.sessionId !== undefined) {
-    const sessionId = readSessionId(read.sessionId);
+  if (parsed.sessionId !== undefined) {
+    const sessionId = readSessionId(parsed.sessionId);
     return { sessionId, target: { kind: "session-id", sessionId } };
   }
-  const token = Token.charactersOf(read.token) ?? "";
+  const token = Token.charactersOf(parsed.token) ?? "";
   const sessionId = sessionIdOf(token);
   return sessionId === undefined ? undefined : { sessionId, target: { kind: "token", token } };
 }
@@ -105,7 +104,7 @@ export function readTarget(input: unknown): NamedTarget | undefined {
  * of a `Session`, or the token of a creation, rotation, recovery or exchange. Any other target must
  * have no unknown members, because one could be a misplaced option such as `subject`.
  */
-function nameInResult(input: unknown): object | undefined {
+function targetInResult(input: unknown): object | undefined {
   if (typeof input !== "object" || input === null) return undefined;
   if ("sessionId" in input) {
     return "state" in input && "createdAtMs" in input ? { sessionId: input.sessionId } : undefined;

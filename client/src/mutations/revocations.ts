@@ -30,7 +30,7 @@ import {
   REVOKE_TENANT,
 } from "./mutation-schemas.js";
 import { readScope, readSubject, readTarget } from "./read-arguments.js";
-import type { OwnCalls } from "./tenant-calls.js";
+import type { TenantCalls } from "./tenant-calls.js";
 
 /**
  * How long a replaced Redis primary may keep responding after a failover, in ms, with the Redis
@@ -51,35 +51,38 @@ export interface ObservedDelay {
 
 /** The calls that end sessions. */
 export class Revocations {
-  readonly #calls: OwnCalls;
+  readonly #calls: TenantCalls;
   readonly #observed: ObservedDelay;
 
-  constructor(calls: OwnCalls, observed: ObservedDelay) {
+  constructor(calls: TenantCalls, observed: ObservedDelay) {
     this.#calls = calls;
     this.#observed = observed;
   }
 
   async revoke(target: RevokeTarget, input: RevokeOptions): Promise<Revocation> {
     const options = readOptions(input, REVOKE);
-    const named = readTarget(target);
-    if (named === undefined) return NOTHING_FOUND;
-    const words = this.#words(options);
-    const call = this.#timed(
+    const resolved = readTarget(target);
+    if (resolved === undefined) return NOTHING_FOUND;
+    const fields = this.#commonFields(options);
+    const call = this.#trackPropagation(
       this.#calls.transport.revoke(
-        { ...this.#calls.owner(options), target: named.target, ...words },
+        { ...this.#calls.owner(options), target: resolved.target, ...fields },
         this.#callOptions(options),
       ),
     );
-    const reply = await this.#calls.orUncertain(call, {
+    const reply = await this.#calls.invalidateIfUncertain(call, {
       kind: "uncertain",
-      sessionId: named.sessionId,
+      sessionId: resolved.sessionId,
     });
-    this.#calls.apply(afterRevoke(named.sessionId, reply, endOf(words)));
+    this.#calls.apply(afterRevoke(resolved.sessionId, reply, endOf(fields)));
     return reply;
   }
 
-  async revokeSubject(of: string, input: RevokeSubjectOptions): Promise<SubjectRevocation> {
-    const subject = readSubject(of);
+  async revokeSubject(
+    subjectInput: string,
+    input: RevokeSubjectOptions,
+  ): Promise<SubjectRevocation> {
+    const subject = readSubject(subjectInput);
     const options = readOptions(input, REVOKE_SUBJECT);
     this.#calls.warnIfUndefined(options, "exceptSessionId");
     const { tenantId } = this.#calls.options;
@@ -87,10 +90,10 @@ export class Revocations {
       tenantId,
       subject,
       scope: readScope(options),
-      ...this.#words(options),
+      ...this.#commonFields(options),
     };
-    const reply = await this.#calls.orUncertain(
-      this.#timed(this.#calls.transport.revokeSubject(call, this.#callOptions(options))),
+    const reply = await this.#calls.invalidateIfUncertain(
+      this.#trackPropagation(this.#calls.transport.revokeSubject(call, this.#callOptions(options))),
       { kind: "subject-uncertain", tenantId, subject, revision: undefined },
     );
     this.#calls.apply(afterRevokeSubject(call, reply));
@@ -108,7 +111,7 @@ export class Revocations {
       options: { tenantId },
     } = this.#calls;
     if (transport.revokeProvider === undefined) throw unsupported("revokeProvider");
-    const call = { tenantId, logout, ...this.#words(options) };
+    const call = { tenantId, logout, ...this.#commonFields(options) };
     // If the outcome is unknown, so are the sessions. Their events arrive through the log.
     const revoked = await transport.revokeProvider(call, this.#callOptions(options));
     this.#calls.apply(afterRevokeProvider(revoked));
@@ -123,10 +126,10 @@ export class Revocations {
       clientId: options.clientId ?? "",
       createdBeforeMs: options.createdBeforeMs,
       dryRun: options.dryRun ?? false,
-      ...this.#words(options),
+      ...this.#commonFields(options),
     };
-    const reply = await this.#calls.orUncertain(
-      this.#timed(this.#calls.transport.revokeTenant(call, this.#callOptions(options))),
+    const reply = await this.#calls.invalidateIfUncertain(
+      this.#trackPropagation(this.#calls.transport.revokeTenant(call, this.#callOptions(options))),
       { kind: "tenant-uncertain", tenantId, revisions: [] },
     );
     this.#calls.apply(afterRevokeTenant(call, reply));
@@ -137,7 +140,9 @@ export class Revocations {
    * Awaits a revocation and records its propagation time, which extends later `everywhere`
    * deadlines.
    */
-  async #timed<T extends { readonly effectiveWithinMs: number }>(call: Promise<T>): Promise<T> {
+  async #trackPropagation<T extends { readonly effectiveWithinMs: number }>(
+    call: Promise<T>,
+  ): Promise<T> {
     const { clock } = this.#calls.options;
     const sentMs = clock.monotonicMs();
     const reply = await call;
@@ -153,11 +158,11 @@ export class Revocations {
     if (options.propagation !== "everywhere") return this.#calls.callOptions(options);
     // Allow time for the authority to wait until all leases have expired and a replaced Redis
     // primary has stopped responding.
-    const boundMs = 2 * this.#calls.watch.boundMs + REPLACED_PRIMARY_MS;
+    const boundMs = 2 * this.#calls.synchronizer.boundMs + REPLACED_PRIMARY_MS;
     return this.#calls.callOptions(options, Math.max(boundMs, this.#observed.effectiveWithinMs));
   }
 
-  #words(options: RevokeOptions): RevocationWords {
+  #commonFields(options: RevokeOptions): RevocationWords {
     return {
       reason: options.reason ?? "unspecified",
       initiatingEntity: options.initiatingEntity ?? "unspecified",
@@ -169,11 +174,11 @@ export class Revocations {
   }
 }
 
-function endOf(words: RevocationWords): SessionEnd {
+function endOf(fields: RevocationWords): SessionEnd {
   return {
-    reason: words.reason,
+    reason: fields.reason,
     atMs: undefined,
-    initiatingEntity: words.initiatingEntity,
-    reasonUser: words.reasonUser,
+    initiatingEntity: fields.initiatingEntity,
+    reasonUser: fields.reasonUser,
   };
 }

@@ -4,14 +4,12 @@ import type { SessionDataCall } from "../transport/transport.js";
 import type { Attributes, SessionData } from "./mutation-options.js";
 
 /** The parts of a new session's data that an older authority or a custom transport may ignore. */
-type Sent = SessionDataCall & { readonly removeAttributes?: readonly string[] };
+type SentData = SessionDataCall & { readonly removeAttributes?: readonly string[] };
 
-/** Copies attributes into a map. */
 export function toMap(attributes: Attributes = {}): ReadonlyMap<string, string> {
   return new Map(Symbol.iterator in attributes ? attributes : Object.entries(attributes));
 }
 
-/** Converts the data of a new session for the transport. */
 export function readSessionData(options: SessionData): Required<SessionDataCall> {
   return {
     attributes: toMap(options.attributes),
@@ -23,7 +21,7 @@ export function readSessionData(options: SessionData): Required<SessionDataCall>
 
 /** Returns the name of an option that the new session does not reflect, if there is one. */
 export function findIgnored(
-  { attributes = new Map(), removeAttributes = [], privateAttributes, provider }: Sent,
+  { attributes = new Map(), removeAttributes = [], privateAttributes, provider }: SentData,
   { session, privateApplied }: { readonly session: Session; readonly privateApplied?: boolean },
 ): string | undefined {
   if (provider !== undefined && session.provider === undefined) return "provider";

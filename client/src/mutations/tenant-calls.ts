@@ -3,7 +3,7 @@ import type { Changes } from "../cache/log-follower.js";
 import type { OwnMutation } from "../cache/mutation-applier.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { ResolvedOptions } from "../options/client-options.js";
-import type { RevocationWatch } from "../sync/cache-synchronizer.js";
+import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
 import type { CallOptions, GetCall, Transport } from "../transport/transport.js";
 import type { RequestOptions } from "./mutation-options.js";
 import { expectedOwner, type OwnerCondition } from "./owner.js";
@@ -20,12 +20,11 @@ const IF_UNDEFINED = {
 /** The client's options, plus the tenant that the calls are for. */
 type TenantOptions = ResolvedOptions & { readonly tenantId: string };
 
-/** The dependencies of `OwnCalls`. */
-interface OwnCallContext {
+interface TenantCallContext {
   readonly options: TenantOptions;
   readonly transport: Transport;
   readonly cache: ValidationCache;
-  readonly watch: RevocationWatch;
+  readonly synchronizer: CacheSynchronizer;
   readonly onChanges: (changes: Changes) => void;
   /** The options that the client has already logged a warning about. */
   readonly warned: Set<string>;
@@ -36,18 +35,18 @@ interface OwnCallContext {
  * promise settles, so a caller that awaited a revocation never sees that session as valid again,
  * even if the watch stream is down.
  */
-export class OwnCalls {
+export class TenantCalls {
   readonly options: TenantOptions;
   readonly transport: Transport;
-  readonly watch: RevocationWatch;
+  readonly synchronizer: CacheSynchronizer;
   readonly #cache: ValidationCache;
   readonly #onChanges: (changes: Changes) => void;
   readonly #warned: Set<string>;
 
-  constructor({ options, transport, watch, cache, onChanges, warned }: OwnCallContext) {
+  constructor({ options, transport, synchronizer, cache, onChanges, warned }: TenantCallContext) {
     this.options = options;
     this.transport = transport;
-    this.watch = watch;
+    this.synchronizer = synchronizer;
     this.#cache = cache;
     this.#onChanges = onChanges;
     this.#warned = warned;
@@ -57,15 +56,15 @@ export class OwnCalls {
   apply(mutations: readonly OwnMutation[]): void {
     const { tenantId } = this.options;
     for (const mutation of mutations) {
-      const own = mutation.kind === "revoked" ? { ...mutation, tenantId } : mutation;
-      this.#onChanges(this.#cache.applyOwnMutation(own));
+      const withTenant = mutation.kind === "revoked" ? { ...mutation, tenantId } : mutation;
+      this.#onChanges(this.#cache.applyOwnMutation(withTenant));
     }
   }
 
   /**
    * Awaits a call. If it fails with an unknown outcome, applies `mutation` in case it took effect.
    */
-  async orUncertain<T>(call: Promise<T>, mutation: OwnMutation): Promise<T> {
+  async invalidateIfUncertain<T>(call: Promise<T>, mutation: OwnMutation): Promise<T> {
     try {
       return await call;
     } catch (thrown) {

@@ -4,8 +4,8 @@ import { systemClock } from "../base/clock.js";
 import { toSessionAuthorityError } from "../base/errors.js";
 import type { Logger } from "../base/logger.js";
 import { readText } from "../base/read-text.js";
-import { name, withMethods, within } from "../options/option-validators.js";
-import { readArgument, readOptions, type Shape } from "../options/read-options.js";
+import { name, withMethods, numberInRange } from "../options/option-validators.js";
+import { readArgument, readOptions, type Schema } from "../options/read-options.js";
 import type { SessionClient } from "../session-client.js";
 import { type Failure, verifyLogoutToken } from "./logout-token.js";
 import { providerKeys } from "./provider-keys.js";
@@ -55,12 +55,12 @@ export interface LogoutHandler {
   readonly form: (body: unknown) => Promise<Response>;
 }
 
-const OPTIONS: Shape<BackChannelLogoutOptions> = {
+const OPTIONS: Schema<BackChannelLogoutOptions> = {
   issuer: name,
   clientId: name,
   jwksUrl: name,
   jwks: withMethods("a JSON Web Key Set", []),
-  clockToleranceMs: within(0, 300_000, "ms"),
+  clockToleranceMs: numberInRange(0, 300_000, "ms"),
   logger: withMethods<Logger>("a logger with info and warn methods", ["info", "warn"]),
 };
 

@@ -24,15 +24,15 @@ import {
   buffer,
   bytes,
   flag,
-  type Kind,
+  type OptionValidator,
   signal,
   text,
-  texts,
-  whole,
-  within,
+  stringList,
+  integer,
+  numberInRange,
   withMethods,
 } from "./option-validators.js";
-import { nested, readArgument, readOptions, type Shape } from "./read-options.js";
+import { nested, readArgument, readOptions, type Schema } from "./read-options.js";
 
 /** The options of {@link SessionClient.ready}. */
 export interface ReadyOptions {
@@ -43,8 +43,7 @@ export interface ReadyOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The validators for the options of `ready`. */
-export const READY: Shape<ReadyOptions> = { signal };
+export const READY: Schema<ReadyOptions> = { signal };
 
 /** The SDK version that is reported to the authority. */
 export const SDK_VERSION = "0.2.0";
@@ -220,15 +219,15 @@ const NAME = bytes(1, 128);
 /** The number of tenants that one request may name. A service with more tenants uses `"*"`. */
 const TENANTS_MAX = 64;
 
-const TENANTS: Kind<Tenants> = (given, option) => {
+const TENANTS: OptionValidator<Tenants> = (given, option) => {
   if (given === "*") return given;
-  const ids = texts(1, TENANTS_MAX)(given, option);
+  const ids = stringList(1, TENANTS_MAX)(given, option);
   return [...new Set(ids.map((id) => NAME(id, option)))];
 };
 
 const PATH = bytes(1, 4_096);
 
-const TLS: Shape<TlsCredentials> = {
+const TLS: Schema<TlsCredentials> = {
   rootCertificates: buffer,
   privateKey: buffer,
   certificateChain: buffer,
@@ -237,7 +236,7 @@ const TLS: Shape<TlsCredentials> = {
   certificateChainFile: PATH,
 };
 
-const CREDENTIALS: Kind<ClientCredentials> = (given, option) => {
+const CREDENTIALS: OptionValidator<ClientCredentials> = (given, option) => {
   if (given === "plaintext") return given;
   if (typeof given === "string") {
     throw wrongValue(option, '"plaintext" or an object with TLS certificates', given);
@@ -260,7 +259,7 @@ const CREDENTIALS: Kind<ClientCredentials> = (given, option) => {
   return tls;
 };
 
-const SERVICE_KEY: Kind<ServiceKey> = (given, option) => {
+const SERVICE_KEY: OptionValidator<ServiceKey> = (given, option) => {
   const isAsync = Object.prototype.toString.call(given) === "[object AsyncFunction]";
   if (typeof given === "function" && !isAsync) return given as () => string;
   const key = toServiceKey(given);
@@ -272,8 +271,7 @@ const SERVICE_KEY: Kind<ServiceKey> = (given, option) => {
   );
 };
 
-/** The validator for each client option. */
-export const CLIENT: Shape<SessionClientOptions> = {
+export const CLIENT: Schema<SessionClientOptions> = {
   target: text,
   watchTarget: text,
   credentials: CREDENTIALS,
@@ -283,12 +281,12 @@ export const CLIENT: Shape<SessionClientOptions> = {
   tenantIds: TENANTS,
   clientName: NAME,
   instanceId: NAME,
-  maxStalenessMs: within(STALENESS_MIN_MS, STALENESS_MAX_MS, "ms"),
-  cacheEntriesMax: whole(0, 10_000_000),
-  deadlineMs: within(10, 60_000, "ms"),
-  touchFlushMs: within(100, 60_000, "ms"),
-  followUnprovenMaxMs: within(1_000, 86_400_000, "ms"),
-  inFlightMax: whole(1, 100_000),
+  maxStalenessMs: numberInRange(STALENESS_MIN_MS, STALENESS_MAX_MS, "ms"),
+  cacheEntriesMax: integer(0, 10_000_000),
+  deadlineMs: numberInRange(10, 60_000, "ms"),
+  touchFlushMs: numberInRange(100, 60_000, "ms"),
+  followUnprovenMaxMs: numberInRange(1_000, 86_400_000, "ms"),
+  inFlightMax: integer(1, 100_000),
   batching: flag,
   logger: withMethods("a logger with info and warn methods", ["info", "warn"]),
   meterProvider: withMethods("an OpenTelemetry MeterProvider", ["getMeter"]),

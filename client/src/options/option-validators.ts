@@ -9,231 +9,243 @@ import { Token, type TokenLike } from "../base/token.js";
  * caller could mutate later. For an invalid value it throws an `InvalidArgumentError`, which never
  * shows the value unless it is a number for a numeric option.
  */
-export interface Kind<Value> {
-  (given: unknown, option: string): Value;
-  /** True if an explicit `undefined` is an error for this option. See `narrowing`. */
-  readonly isNarrowing?: true;
+export interface OptionValidator<Value> {
+  (input: unknown, option: string): Value;
+  /** True if an explicit `undefined` is an error for this option. See `notUndefined`. */
+  readonly rejectsUndefined?: true;
 }
 
 /**
- * Creates a validator from a predicate. `takes` describes the expected value for the error message.
+ * Creates a validator from a predicate. `expected` describes the value for the error message.
  */
-function kind<Value>(takes: string, accepts: (given: unknown) => given is Value): Kind<Value> {
-  return (given, option) => {
-    if (accepts(given)) return given;
-    throw wrongValue(option, takes, given);
+function fromPredicate<Value>(
+  expected: string,
+  accepts: (input: unknown) => input is Value,
+): OptionValidator<Value> {
+  return (input, option) => {
+    if (accepts(input)) return input;
+    throw wrongValue(option, expected, input);
   };
 }
 
 /** Creates a validator for a number. Its error also passes `instanceof RangeError`. */
-function range(takes: string, accepts: (given: unknown) => given is number): Kind<number> {
-  return (given, option) => {
-    if (accepts(given)) return given;
-    throw outOfRange(option, `${takes}; received ${describeNumber(given)}`);
+function fromNumberPredicate(
+  expected: string,
+  accepts: (input: unknown) => input is number,
+): OptionValidator<number> {
+  return (input, option) => {
+    if (accepts(input)) return input;
+    throw outOfRange(option, `${expected}; received ${describeNumber(input)}`);
   };
 }
 
 /** Describes the value of a numeric option. Only such an option shows a number that it received. */
-function describeNumber(given: unknown): string {
-  return typeof given === "number" ? String(given) : describeValue(given);
+function describeNumber(input: unknown): string {
+  return typeof input === "number" ? String(input) : describeValue(input);
 }
 
 /** Accepts any string. The authority enforces the length limits. */
-export const text: Kind<string> = kind("a string", isText);
+export const text: OptionValidator<string> = fromPredicate("a string", isString);
 
 /** Accepts a non-empty string, such as a subject. */
-export const name: Kind<string> = kind(
+export const name: OptionValidator<string> = fromPredicate(
   "a non-empty string",
-  (given): given is string => isText(given) && given !== "",
+  (input): input is string => isString(input) && input !== "",
 );
 
 /** Accepts the subject of existing sessions, and converts an integer to its decimal digits. */
-export const subjectLike: Kind<string> = (given, option) => {
-  if (typeof given === "bigint" || Number.isSafeInteger(given)) return String(given);
-  if (isText(given) && given !== "") return given;
-  throw wrongValue(option, "a non-empty string or a safe integer", given);
+export const subjectLike: OptionValidator<string> = (input, option) => {
+  if (typeof input === "bigint" || Number.isSafeInteger(input)) return String(input);
+  if (isString(input) && input !== "") return input;
+  throw wrongValue(option, "a non-empty string or a safe integer", input);
 };
 
 /** Accepts a request header's value: a string, or null if the header is absent. */
-export const header: Kind<string | null> = kind(
+export const header: OptionValidator<string | null> = fromPredicate(
   "a string, or null if the request has no such header",
-  (given): given is string | null => given === null || isText(given),
+  (input): input is string | null => input === null || isString(input),
 );
 
 /**
  * Reads a request value that is only compared, and turns any non-string into null. A repeated query
  * parameter arrives as an array, and untrusted input must not make the service throw.
  */
-export const presented: Kind<string | null> = (given) => (isText(given) ? given : null);
+export const untrustedString: OptionValidator<string | null> = (input) =>
+  isString(input) ? input : null;
 
 /**
  * Marks an option that narrows a call: without it, the call would affect all sessions or skip a
  * check. An explicit `undefined`, as in `{ deviceId: undefined }`, is probably a mistake and is
  * rejected.
  */
-export function narrowing<Value>(of: Kind<Value>): Kind<Value> {
-  return Object.assign((given: unknown, option: string) => of(given, option), {
-    isNarrowing: true as const,
+export function notUndefined<Value>(validator: OptionValidator<Value>): OptionValidator<Value> {
+  return Object.assign((input: unknown, option: string) => validator(input, option), {
+    rejectsUndefined: true as const,
   });
 }
 
-/** Accepts a boolean. */
-export const flag: Kind<boolean> = kind(
+export const flag: OptionValidator<boolean> = fromPredicate(
   "true or false",
-  (given): given is boolean => typeof given === "boolean",
+  (input): input is boolean => typeof input === "boolean",
 );
 
 /** Accepts a time in ms since the Unix epoch. */
-export const instant: Kind<number> = (given, option) => {
-  if (isWithin(given, 0, 8_640_000_000_000_000)) return given;
+export const instant: OptionValidator<number> = (input, option) => {
+  if (isWithin(input, 0, 8_640_000_000_000_000)) return input;
   throw new InvalidArgumentError(
     option,
-    `a time in milliseconds since the Unix epoch; received ${describeNumber(given)}`,
+    `a time in milliseconds since the Unix epoch; received ${describeNumber(input)}`,
   );
 };
 
-/** Accepts any function. */
-export const callable: Kind<(...given: never[]) => unknown> = kind("a function", isCallable);
+export const callable: OptionValidator<(...input: never[]) => unknown> = fromPredicate(
+  "a function",
+  isCallable,
+);
 
 /** Accepts any function, typed as the option's callback. */
-export function callback<Call extends (...given: never[]) => unknown>(): Kind<Call> {
-  return kind("a function", (given): given is Call => isCallable(given));
+export function callback<Call extends (...input: never[]) => unknown>(): OptionValidator<Call> {
+  return fromPredicate("a function", (input): input is Call => isCallable(input));
 }
 
-/** Accepts a string that matches a pattern. */
-export function matching<Text extends string = string>(pattern: RegExp, takes: string): Kind<Text> {
-  return kind(takes, (given): given is Text => isText(given) && pattern.test(given));
+export function matching<Text extends string = string>(
+  pattern: RegExp,
+  expected: string,
+): OptionValidator<Text> {
+  return fromPredicate(expected, (input): input is Text => isString(input) && pattern.test(input));
 }
 
 /** Accepts an array of strings that each pass the `item` validator. */
 export function listOf(
-  item: Kind<string>,
+  item: OptionValidator<string>,
   itemsMin: number,
   itemsMax: number,
-): Kind<readonly string[]> {
-  return (given, option) =>
-    texts(itemsMin, itemsMax)(given, option).map((one) => item(one, option));
+): OptionValidator<readonly string[]> {
+  return (input, option) =>
+    stringList(itemsMin, itemsMax)(input, option).map((one) => item(one, option));
 }
 
 /** Accepts a `Token` or a string. */
-export const token: Kind<TokenLike> = kind(
+export const token: OptionValidator<TokenLike> = fromPredicate(
   "a token, as a string or a Token object",
-  (given): given is TokenLike => Token.charactersOf(given) !== undefined,
+  (input): input is TokenLike => Token.charactersOf(input) !== undefined,
 );
 
-/** Accepts an `AbortSignal`. */
-export const signal: Kind<AbortSignal> = withMethods<AbortSignal>("an AbortSignal", [
+export const signal: OptionValidator<AbortSignal> = withMethods<AbortSignal>("an AbortSignal", [
   "addEventListener",
   "removeEventListener",
 ]);
 
-/** Accepts an integer from `min` to `max`. */
-export function whole(min: number, max: number): Kind<number> {
-  return range(
+export function integer(min: number, max: number): OptionValidator<number> {
+  return fromNumberPredicate(
     `an integer from ${String(min)} to ${String(max)}`,
-    (given): given is number => isWithin(given, min, max) && Number.isInteger(given),
+    (input): input is number => isWithin(input, min, max) && Number.isInteger(input),
   );
 }
 
 /** Accepts any number from `min` to `max`, including fractions. */
-export function within(min: number, max: number, unit = ""): Kind<number> {
-  return range(
+export function numberInRange(min: number, max: number, unit = ""): OptionValidator<number> {
+  return fromNumberPredicate(
     `a number from ${String(min)} to ${String(max)}${unit === "" ? "" : ` ${unit}`}`,
-    (given): given is number => isWithin(given, min, max),
+    (input): input is number => isWithin(input, min, max),
   );
 }
 
 /** Accepts a string of `min` to `max` UTF-8 bytes. */
-export function bytes(min: number, max: number): Kind<string> {
-  return kind(
+export function bytes(min: number, max: number): OptionValidator<string> {
+  return fromPredicate(
     `a string of ${String(min)} to ${String(max)} bytes`,
-    (given): given is string =>
-      isText(given) && given.length <= max && isWithin(Buffer.byteLength(given), min, max),
+    (input): input is string =>
+      isString(input) && input.length <= max && isWithin(Buffer.byteLength(input), min, max),
   );
 }
 
 /** Accepts one of a table's keys. */
-export function oneOf<Name extends string>(table: Readonly<Record<Name, unknown>>): Kind<Name> {
+export function oneOf<Name extends string>(
+  table: Readonly<Record<Name, unknown>>,
+): OptionValidator<Name> {
   const names = Object.keys(table);
-  return kind(
+  return fromPredicate(
     `one of ${names.map((each) => `"${each}"`).join(", ")}`,
-    (given): given is Name => isText(given) && names.includes(given),
+    (input): input is Name => isString(input) && names.includes(input),
   );
 }
 
 /** Accepts an array of strings, and returns a copy. */
-export function texts(itemsMin: number, itemsMax: number): Kind<readonly string[]> {
-  const takes = `an array of ${String(itemsMin)} to ${String(itemsMax)} strings`;
-  return (given, option) => {
-    if (!Array.isArray(given) || given.length < itemsMin || given.length > itemsMax) {
-      throw wrongValue(option, takes, given);
+export function stringList(itemsMin: number, itemsMax: number): OptionValidator<readonly string[]> {
+  const expected = `an array of ${String(itemsMin)} to ${String(itemsMax)} strings`;
+  return (input, option) => {
+    if (!Array.isArray(input) || input.length < itemsMin || input.length > itemsMax) {
+      throw wrongValue(option, expected, input);
     }
-    const items: readonly unknown[] = [...(given as readonly unknown[])];
-    if (items.every(isText)) return items;
-    const index = items.findIndex((item) => !isText(item));
+    const items: readonly unknown[] = [...(input as readonly unknown[])];
+    if (items.every(isString)) return items;
+    const index = items.findIndex((item) => !isString(item));
     const found = `the item at index ${index} is ${describeValue(items[index])}`;
-    throw new InvalidArgumentError(option, `${takes}; ${found}`);
+    throw new InvalidArgumentError(option, `${expected}; ${found}`);
   };
 }
 
 /** Accepts up to 16 authentication methods, which is the authority's limit. */
-export const methods: Kind<readonly string[]> = texts(0, 16);
+export const authMethods: OptionValidator<readonly string[]> = stringList(0, 16);
 
 /** Accepts a plain object or a `Map` of strings, and returns a copy. */
-export const textsByName: Kind<Readonly<Record<string, string>>> = (given, option) => {
-  const takes = "a plain object or a Map whose values are strings";
-  if (!types.isMap(given) && !isPlainObject(given)) throw wrongValue(option, takes, given);
-  const entries: [unknown, unknown][] = types.isMap(given) ? [...given] : Object.entries(given);
-  const odd = entries.find(([key]) => !isText(key));
-  if (odd !== undefined) {
-    throw new InvalidArgumentError(option, `${takes}; one key is ${describeValue(odd[0])}`);
+export const stringMap: OptionValidator<Readonly<Record<string, string>>> = (input, option) => {
+  const expected = "a plain object or a Map whose values are strings";
+  if (!types.isMap(input) && !isPlainObject(input)) throw wrongValue(option, expected, input);
+  const entries: [unknown, unknown][] = types.isMap(input) ? [...input] : Object.entries(input);
+  const invalidEntry = entries.find(([key]) => !isString(key));
+  if (invalidEntry !== undefined) {
+    throw new InvalidArgumentError(
+      option,
+      `${expected}; one key is ${describeValue(invalidEntry[0])}`,
+    );
   }
-  if (!entries.every((entry): entry is [string, string] => isText(entry[1]))) {
-    const [, value] = entries.find((entry) => !isText(entry[1])) ?? [];
-    throw new InvalidArgumentError(option, `${takes}; one value is ${describeValue(value)}`);
+  if (!entries.every((entry): entry is [string, string] => isString(entry[1]))) {
+    const [, value] = entries.find((entry) => !isString(entry[1])) ?? [];
+    throw new InvalidArgumentError(option, `${expected}; one value is ${describeValue(value)}`);
   }
   return Object.fromEntries(entries);
 };
 
-/** Accepts a `Buffer`. */
-export const buffer: Kind<Buffer> = kind("a Buffer", (given): given is Buffer =>
-  Buffer.isBuffer(given),
+export const buffer: OptionValidator<Buffer> = fromPredicate("a Buffer", (input): input is Buffer =>
+  Buffer.isBuffer(input),
 );
 
 /** Accepts an object that has these methods, and returns it without copying. */
 export function withMethods<Value extends object>(
-  takes: string,
+  expected: string,
   methods: readonly (keyof Value & string)[],
-): Kind<Value> {
-  return kind(
-    takes,
-    (given): given is Value =>
-      typeof given === "object" &&
-      given !== null &&
-      methods.every((method) => isCallable(Reflect.get(given, method))),
+): OptionValidator<Value> {
+  return fromPredicate(
+    expected,
+    (input): input is Value =>
+      typeof input === "object" &&
+      input !== null &&
+      methods.every((method) => isCallable(Reflect.get(input, method))),
   );
 }
 
 /**
  * True for an object literal or an object without a prototype, including one from another realm.
  */
-export function isPlainObject(given: unknown): given is Readonly<Record<string, unknown>> {
-  if (typeof given !== "object" || given === null) return false;
-  const parent: unknown = Object.getPrototypeOf(given);
+export function isPlainObject(input: unknown): input is Readonly<Record<string, unknown>> {
+  if (typeof input !== "object" || input === null) return false;
+  const parent: unknown = Object.getPrototypeOf(input);
   return (
     parent === null ||
-    (typeof parent === "object" && Object.getPrototypeOf(parent) === null && !Array.isArray(given))
+    (typeof parent === "object" && Object.getPrototypeOf(parent) === null && !Array.isArray(input))
   );
 }
 
-function isText(given: unknown): given is string {
-  return typeof given === "string";
+function isString(input: unknown): input is string {
+  return typeof input === "string";
 }
 
-function isCallable(given: unknown): given is (...given: never[]) => unknown {
-  return typeof given === "function";
+function isCallable(input: unknown): input is (...input: never[]) => unknown {
+  return typeof input === "function";
 }
 
-function isWithin(given: unknown, min: number, max: number): given is number {
-  return typeof given === "number" && given >= min && given <= max;
+function isWithin(input: unknown, min: number, max: number): input is number {
+  return typeof input === "number" && input >= min && input <= max;
 }

@@ -1,12 +1,12 @@
 import { argumentError, InvalidArgumentError, wrongValue } from "../base/invalid-argument.js";
-import { isPlainObject, type Kind } from "./option-validators.js";
+import { isPlainObject, type OptionValidator } from "./option-validators.js";
 
 /*
  * Validates the arguments of every public function before they are used.
  *
  * Values from JavaScript callers, forms or headers can be anything: an array instead of a string,
  * an object whose getters throw, or a misplaced token. Each option therefore has a validator
- * (`Kind`) in a table next to its type. An invalid or unknown option throws an
+ * in a table next to its type. An invalid or unknown option throws an
  * `InvalidArgumentError`, and valid options are copied so that the caller cannot change them later.
  */
 
@@ -14,17 +14,21 @@ import { isPlainObject, type Kind } from "./option-validators.js";
  * A validator for each option of a call. Adding an option to the type without a validator is a
  * compile error.
  */
-export type Shape<Options> = {
-  readonly [Name in keyof Options]-?: Kind<Exclude<Options[Name], undefined>>;
+export type Schema<Options> = {
+  readonly [Name in keyof Options]-?: OptionValidator<Exclude<Options[Name], undefined>>;
 };
 
 /** The unknown option names that are safe to show in an error. Any other name could be a secret. */
-const NAME_SHAPE = /^[A-Za-z]{1,32}$/;
+const SAFE_NAME = /^[A-Za-z]{1,32}$/;
 
 /** Validates one argument. A value that throws when it is read is reported as invalid. */
-export function readArgument<Value>(given: unknown, option: string, kind: Kind<Value>): Value {
+export function readArgument<Value>(
+  input: unknown,
+  option: string,
+  validator: OptionValidator<Value>,
+): Value {
   try {
-    return kind(given, option);
+    return validator(input, option);
   } catch (thrown) {
     if (thrown instanceof InvalidArgumentError) throw thrown;
     throw argumentError(
@@ -35,50 +39,52 @@ export function readArgument<Value>(given: unknown, option: string, kind: Kind<V
 }
 
 /** Validates the options of a call and returns a copy. */
-export function readOptions<Options>(given: unknown, shape: Shape<Options>): Options {
-  return readArgument(given, "options", shaped(shape, ""));
+export function readOptions<Options>(input: unknown, schema: Schema<Options>): Options {
+  return readArgument(input, "options", objectValidator(schema, ""));
 }
 
 /** Creates the validator for a nested options object, such as `device`. */
-export function nested<Options>(shape: Shape<Options>): Kind<Options> {
-  return (given, option) => shaped(shape, `${option}.`)(given, option);
+export function nested<Options>(schema: Schema<Options>): OptionValidator<Options> {
+  return (input, option) => objectValidator(schema, `${option}.`)(input, option);
 }
 
-/** Creates the validator for a nested object with required keys. */
-export function having<Options>(
+export function withRequired<Options>(
   required: readonly (keyof Options & string)[],
-  shape: Shape<Options>,
-): Kind<Options> {
-  return (given, option) => {
-    const read = nested(shape)(given, option);
-    for (const key of required) shape[key](read[key], `${option}.${key}`);
-    return read;
+  schema: Schema<Options>,
+): OptionValidator<Options> {
+  return (input, option) => {
+    const parsed = nested(schema)(input, option);
+    for (const key of required) schema[key](parsed[key], `${option}.${key}`);
+    return parsed;
   };
 }
 
-function shaped<Options>(shape: Shape<Options>, prefix: string): Kind<Options> {
-  const kinds: Readonly<Record<string, Kind<unknown>>> = shape;
-  return (given, option) => {
-    if (!isPlainObject(given)) {
-      throw wrongValue(option, `a plain object (valid keys: ${namesOf(shape)})`, given);
+function objectValidator<Options>(
+  schema: Schema<Options>,
+  prefix: string,
+): OptionValidator<Options> {
+  const validators: Readonly<Record<string, OptionValidator<unknown>>> = schema;
+  return (input, option) => {
+    if (!isPlainObject(input)) {
+      throw wrongValue(option, `a plain object (valid keys: ${namesOf(schema)})`, input);
     }
-    const read: Record<string, unknown> = {};
-    for (const name of Object.keys(given)) {
-      const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
-      if (kind === undefined) throw unknownOption(prefix, name, shape);
-      const value = given[name];
+    const parsed: Record<string, unknown> = {};
+    for (const name of Object.keys(input)) {
+      const validator = Object.hasOwn(validators, name) ? validators[name] : undefined;
+      if (validator === undefined) throw unknownOption(prefix, name, schema);
+      const value = input[name];
       // Keep the key of an explicit `undefined`, because some options distinguish it from absence.
-      const isMissing = value === undefined && kind.isNarrowing !== true;
-      read[name] = isMissing ? undefined : kind(value, prefix + name);
+      const isMissing = value === undefined && validator.rejectsUndefined !== true;
+      parsed[name] = isMissing ? undefined : validator(value, prefix + name);
     }
     // The cast is safe, because each member has passed the validator for its type.
-    return read as Options;
+    return parsed as Options;
   };
 }
 
-function unknownOption(prefix: string, name: string, shape: object): InvalidArgumentError {
-  const valid = `Valid options: ${namesOf(shape)}`;
-  const shown = NAME_SHAPE.test(name) ? prefix + name : undefined;
+function unknownOption(prefix: string, name: string, schema: object): InvalidArgumentError {
+  const valid = `Valid options: ${namesOf(schema)}`;
+  const shown = SAFE_NAME.test(name) ? prefix + name : undefined;
   if (shown !== undefined) return argumentError(shown, `Unknown option "${shown}". ${valid}`);
   const hidden = `its name has ${name.length} characters and is hidden because it may be a secret`;
   return argumentError(
@@ -87,6 +93,6 @@ function unknownOption(prefix: string, name: string, shape: object): InvalidArgu
   );
 }
 
-function namesOf(shape: object): string {
-  return Object.keys(shape).join(", ");
+function namesOf(schema: object): string {
+  return Object.keys(schema).join(", ");
 }

@@ -6,8 +6,8 @@ import { CLIENT } from "./client-options.js";
  * `served` list means all tenants. Throws `InvalidArgumentError` instead of guessing if the tenant
  * is ambiguous or not served.
  */
-export function chooseTenant(served: readonly string[], named?: string): string {
-  if (named === undefined) {
+export function chooseTenant(served: readonly string[], requested?: string): string {
+  if (requested === undefined) {
     const only = served[0];
     if (only !== undefined && served.length === 1) return only;
     throw argumentError(
@@ -15,8 +15,8 @@ export function chooseTenant(served: readonly string[], named?: string): string 
       "Missing tenantId: this client serves several tenants. Select one with client.tenant(id)",
     );
   }
-  if (served.length === 0) return CLIENT.tenantId(named, "tenantId");
-  if (served.includes(named)) return named;
+  if (served.length === 0) return CLIENT.tenantId(requested, "tenantId");
+  if (served.includes(requested)) return requested;
   throw argumentError(
     "tenantId",
     "Invalid tenantId: this client does not serve that tenant. " +

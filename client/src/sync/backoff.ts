@@ -4,7 +4,7 @@ const DELAY_MIN_MS = 50;
 const DELAY_MAX_MS = 2_000;
 
 /** How long a stream must stay open before the reconnect backoff is reset, in ms. */
-export const STEADY_MS = 2_000;
+export const STABLE_STREAM_MS = 2_000;
 
 /**
  * Exponential backoff with a limit that doubles from 50 ms to 2 s. Each delay is a random fraction
@@ -18,7 +18,6 @@ export class Backoff {
     this.#randomness = randomness;
   }
 
-  /** Returns the next delay, in ms. */
   nextMs(): number {
     const boundMs = Math.min(DELAY_MAX_MS, DELAY_MIN_MS * 2 ** this.#attempts);
     // Stop counting at 6, because 2^6 × 50 ms already exceeds the maximum delay.
@@ -26,7 +25,6 @@ export class Backoff {
     return this.#randomness.fraction() * boundMs;
   }
 
-  /** Resets the backoff after a success. */
   reset(): void {
     this.#attempts = 0;
   }

@@ -10,9 +10,9 @@ import type { ValidationCache } from "../cache/validation-cache.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import type { Transport, WatchCall } from "../transport/transport.js";
 import { Coverage } from "./coverage.js";
-import { FailureReport, type NotedFailure } from "./failure-tracker.js";
+import { FailureTracker, type NotedFailure } from "./failure-tracker.js";
 import { StreamLoop } from "./stream-loop.js";
-import type { FreshnessContext, FreshnessCounters, Source } from "./sync-context.js";
+import type { SyncContext, SyncCounters, LogSource } from "./sync-context.js";
 import { SyncLoop, type StaleReport } from "./sync-loop.js";
 
 /** How this client identifies itself to the authority. */
@@ -23,8 +23,7 @@ interface WatchIdentity {
   readonly sdkVersion: string;
 }
 
-/** The dependencies and settings of a `RevocationWatch`. */
-interface RevocationWatchOptions {
+interface CacheSynchronizerOptions {
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly clock: Clock;
@@ -52,8 +51,8 @@ const RECHECK_MS = 1_000;
  * Keeps the cache up to date by running the Sync loop, which guarantees the staleness bound, and
  * the watch stream, which lowers latency. It starts on first use and runs until it is closed.
  */
-export class RevocationWatch {
-  readonly counters: FreshnessCounters = {
+export class CacheSynchronizer {
+  readonly counters: SyncCounters = {
     syncs: 0,
     syncFailures: 0,
     streamsOpened: 0,
@@ -61,23 +60,23 @@ export class RevocationWatch {
     resets: {},
   };
   readonly coverage: Coverage;
-  readonly #options: RevocationWatchOptions;
+  readonly #options: CacheSynchronizerOptions;
   readonly #sync: SyncLoop;
   readonly #stream: StreamLoop;
-  readonly #failures: FailureReport;
-  readonly #waiting = new Set<() => void>();
+  readonly #failures: FailureTracker;
+  readonly #waiters = new Set<() => void>();
   #deploymentId = "";
   #boundMs: number;
-  #life: "idle" | "running" | "closed" = "idle";
-  #stale: StaleReport = { isAllowed: false, accepts: 0 };
+  #lifecycle: "idle" | "running" | "closed" = "idle";
+  #staleReport: StaleReport = { isAllowed: false, accepts: 0 };
   #isCachingStopped = false;
   #lastState: Freshness = "cold";
 
-  constructor(options: RevocationWatchOptions) {
+  constructor(options: CacheSynchronizerOptions) {
     this.#options = options;
     this.coverage = new Coverage(options.identity.tenantIds);
     this.#boundMs = Math.min(options.initialStalenessMs, options.maxStalenessMs);
-    this.#failures = new FailureReport(options.clock, options.logger);
+    this.#failures = new FailureTracker(options.clock, options.logger);
     const context = this.#context();
     this.#stream = new StreamLoop(context);
     this.#sync = new SyncLoop(context, {
@@ -99,7 +98,6 @@ export class RevocationWatch {
     return this.#boundMs;
   }
 
-  /** True while a stream is open. */
   get isStreaming(): boolean {
     return this.#stream.isOpen;
   }
@@ -119,15 +117,14 @@ export class RevocationWatch {
     return this.#failures.syncedAt;
   }
 
-  /** Returns the state of the cache as of now. */
   state(): Freshness {
     return cacheFreshness(this.#options.cache, instantOf(this.#options.clock));
   }
 
   /** Starts both loops; does nothing once they run or are closed. */
   start(): void {
-    if (this.#life !== "idle") return;
-    this.#life = "running";
+    if (this.#lifecycle !== "idle") return;
+    this.#lifecycle = "running";
     this.#sync.start();
     inBackground(() => {
       this.#stream.start();
@@ -136,7 +133,7 @@ export class RevocationWatch {
 
   /** Stops the stream and all timers. Pending `ready` calls reject. */
   close(): void {
-    this.#life = "closed";
+    this.#lifecycle = "closed";
     this.#sync.close();
     this.#stream.close();
     this.#wakeAll();
@@ -151,17 +148,18 @@ export class RevocationWatch {
     // Syncs use a separate connection, so connect now to spare the first validation a handshake.
     inBackground(() => this.#options.transport.connect?.());
     this.start();
-    const { persistent: before } = this.#failures;
+    const { persistent: earlierFailure } = this.#failures;
     while (!this.#isReady()) {
-      const { persistent: lasting } = this.#failures;
-      if (lasting !== undefined && lasting !== before) throw cannotWait(lasting.message, lasting);
-      if (this.#life === "closed") {
-        throw cannotWait("the client has been closed", { reason: "closed" });
+      const { persistent: failure } = this.#failures;
+      if (failure !== undefined && failure !== earlierFailure)
+        throw notReadyError(failure.message, failure);
+      if (this.#lifecycle === "closed") {
+        throw notReadyError("the client has been closed", { reason: "closed" });
       }
       if (signal?.aborted === true) {
         const { last } = this.#failures;
         const reason = last === undefined ? "" : ` (last failure: ${last.cause})`;
-        throw cannotWait(`the AbortSignal was aborted${reason}`, { reason: "cancelled" });
+        throw notReadyError(`the AbortSignal was aborted${reason}`, { reason: "cancelled" });
       }
       await this.#nextChange(signal);
     }
@@ -169,7 +167,7 @@ export class RevocationWatch {
 
   /** Records that a caller accepts stale results. The next Sync reports this to the authority. */
   recordStaleAllowed(): void {
-    if (!this.#stale.isAllowed) this.#stale = { ...this.#stale, isAllowed: true };
+    if (!this.#staleReport.isAllowed) this.#staleReport = { ...this.#staleReport, isAllowed: true };
   }
 
   /** Counts a stale result, for the next Sync to report. */
@@ -178,7 +176,7 @@ export class RevocationWatch {
   }
 
   #addStaleAccepts(count: number): void {
-    this.#stale = { ...this.#stale, accepts: this.#stale.accepts + count };
+    this.#staleReport = { ...this.#staleReport, accepts: this.#staleReport.accepts + count };
   }
 
   async #nextChange(signal: AbortSignal | undefined): Promise<void> {
@@ -186,23 +184,23 @@ export class RevocationWatch {
       const { clock } = this.#options;
       const wake = (): void => {
         timer.cancel();
-        this.#waiting.delete(wake);
+        this.#waiters.delete(wake);
         signal?.removeEventListener("abort", wake);
         resolve();
       };
       const timer = clock.setTimer(RECHECK_MS, wake, "keeps-alive");
-      this.#waiting.add(wake);
+      this.#waiters.add(wake);
       signal?.addEventListener("abort", wake);
     });
   }
 
   #wakeAll(): void {
-    for (const wake of [...this.#waiting]) wake();
+    for (const wake of [...this.#waiters]) wake();
   }
 
   #takeStaleReport(): StaleReport {
-    const report = this.#stale;
-    this.#stale = { ...report, accepts: 0 };
+    const report = this.#staleReport;
+    this.#staleReport = { ...report, accepts: 0 };
     return report;
   }
 
@@ -226,7 +224,7 @@ export class RevocationWatch {
     return this.#isCachingStopped || this.state() === "fresh";
   }
 
-  #context(): FreshnessContext {
+  #context(): SyncContext {
     const { transport, cache, clock, randomness, logger } = this.#options;
     return {
       transport,
@@ -242,8 +240,8 @@ export class RevocationWatch {
         this.#isCachingStopped = maxStalenessMs <= 0;
         if (this.#isCachingStopped) return;
         const { minStalenessMs } = this.#options;
-        const knownMs = Math.min(maxStalenessMs, this.#options.maxStalenessMs);
-        this.#boundMs = Math.max(knownMs, minStalenessMs);
+        const cappedMs = Math.min(maxStalenessMs, this.#options.maxStalenessMs);
+        this.#boundMs = Math.max(cappedMs, minStalenessMs);
       },
       checkSource: (source) =>
         this.#checkDeployment(source.deploymentId) && this.#checkCoverage(source),
@@ -278,7 +276,7 @@ export class RevocationWatch {
     return false;
   }
 
-  #checkCoverage({ coverage }: Source): boolean {
+  #checkCoverage({ coverage }: LogSource): boolean {
     if (this.coverage.update(coverage)) return true;
     this.#startOver("the set of tenants that this client may access has changed");
     return false;
@@ -313,7 +311,7 @@ export class RevocationWatch {
   }
 }
 
-function cannotWait(
+function notReadyError(
   cause: string,
   { reason, connectionFailure }: Pick<FailureDetails, "reason" | "connectionFailure">,
 ): SessionAuthorityError {
@@ -338,7 +336,6 @@ function cannotWait(
  */
 export type Freshness = "fresh" | "jeopardy" | "cold";
 
-/** Returns the state of one partition at `now`. */
 export function partitionFreshness(state: PartitionState, now: Instant): Freshness {
   if (state.applied === undefined) return "cold";
   const { lease } = state;

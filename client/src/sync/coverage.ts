@@ -9,13 +9,13 @@ import type { Tenants } from "../base/event.js";
  * lists them.
  */
 export class Coverage {
-  readonly #isNamed: boolean;
+  readonly #hasFixedTenants: boolean;
   /** Undefined until the client has a log position. */
   #tenants: Tenants | undefined;
 
-  constructor(named: readonly string[]) {
-    this.#isNamed = named.length > 0;
-    if (this.#isNamed) this.#tenants = named;
+  constructor(tenantIds: readonly string[]) {
+    this.#hasFixedTenants = tenantIds.length > 0;
+    if (this.#hasFixedTenants) this.#tenants = tenantIds;
   }
 
   /** The number of covered tenants, or `"*"` for all. */
@@ -33,14 +33,14 @@ export class Coverage {
    * coverage, so no tenant counts as covered.
    */
   update(reported: Tenants = []): boolean {
-    if (this.#isNamed) return true;
+    if (this.#hasFixedTenants) return true;
     this.#tenants ??= reported;
     return keyOf(this.#tenants) === keyOf(reported);
   }
 
   /** Clears the reported coverage when the log position is discarded. */
   forget(): void {
-    if (!this.#isNamed) this.#tenants = undefined;
+    if (!this.#hasFixedTenants) this.#tenants = undefined;
   }
 }
 

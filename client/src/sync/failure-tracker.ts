@@ -57,14 +57,14 @@ const LINES_PER_MINUTE = 5;
  * Tracks why Syncs or the watch stream are failing, and logs each change of cause once. It has no
  * timer, so a rate-limited line is logged on a later call.
  */
-export class FailureReport {
+export class FailureTracker {
   readonly #clock: Clock;
   readonly #logger: Logger | undefined;
-  readonly #failing = new Map<FreshnessCall, SessionAuthorityError>();
+  readonly #currentErrors = new Map<FreshnessCall, SessionAuthorityError>();
   #last: NotedFailure | undefined;
   #syncedAt: Instant | undefined;
   #persistentFailures = 0;
-  #logged: FailureCause | undefined;
+  #loggedCause: FailureCause | undefined;
   #loggedAtMs: readonly number[] = [];
   #failingSinceMs = 0;
 
@@ -87,23 +87,23 @@ export class FailureReport {
   get persistent(): SessionAuthorityError | undefined {
     return this.#persistentFailures < PERSISTENT_FAILURES_MIN
       ? undefined
-      : this.#failing.get("sync");
+      : this.#currentErrors.get("sync");
   }
 
-  /** Notes that a Sync failed, or that the stream ended. */
-  failed(call: FreshnessCall, error: SessionAuthorityError): void {
+  /** Records that a Sync failed, or that the stream ended. */
+  recordFailure(call: FreshnessCall, error: SessionAuthorityError): void {
     const cause = causeOf(error);
-    if (this.#failing.size === 0) this.#failingSinceMs = this.#clock.monotonicMs();
-    this.#failing.set(call, error);
+    if (this.#currentErrors.size === 0) this.#failingSinceMs = this.#clock.monotonicMs();
+    this.#currentErrors.set(call, error);
     this.#last = { call, cause, at: instantOf(this.#clock) };
     if (call === "sync")
       this.#persistentFailures = PERSISTENT_CAUSES.has(cause) ? this.#persistentFailures + 1 : 0;
     this.#logState();
   }
 
-  /** Notes that a Sync was answered, or that the stream opened. */
+  /** Records that a Sync was answered, or that the stream opened. */
   recordSuccess(call: FreshnessCall): void {
-    this.#failing.delete(call);
+    this.#currentErrors.delete(call);
     if (call === "sync") {
       this.#persistentFailures = 0;
       this.#syncedAt = instantOf(this.#clock);
@@ -116,10 +116,10 @@ export class FailureReport {
    * the lease depends on Syncs.
    */
   #logState(): void {
-    const error = this.#failing.get("sync") ?? this.#failing.get("stream");
+    const error = this.#currentErrors.get("sync") ?? this.#currentErrors.get("stream");
     const cause = error && causeOf(error);
-    if (cause === this.#logged || !this.#takeLine()) return;
-    this.#logged = cause;
+    if (cause === this.#loggedCause || !this.#acquireLogSlot()) return;
+    this.#loggedCause = cause;
     if (error === undefined) {
       const afterMs = Math.round(this.#clock.monotonicMs() - this.#failingSinceMs);
       this.#logger?.info("receiving revocations from the authority again", { afterMs });
@@ -144,7 +144,7 @@ export class FailureReport {
     );
   }
 
-  #takeLine(): boolean {
+  #acquireLogSlot(): boolean {
     const nowMs = this.#clock.monotonicMs();
     this.#loggedAtMs = this.#loggedAtMs.filter((atMs) => nowMs - atMs < 60_000);
     if (this.#loggedAtMs.length >= LINES_PER_MINUTE) return false;

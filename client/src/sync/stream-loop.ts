@@ -3,16 +3,15 @@ import { retryAfterMsOf, type SessionAuthorityError } from "../base/errors.js";
 import type { WatchMessage } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
 import type { WatchStream } from "../transport/transport.js";
-import { Backoff, startOverPauseMs, STEADY_MS } from "./backoff.js";
-import { isPositionRefused, type FreshnessContext } from "./sync-context.js";
+import { Backoff, startOverPauseMs, STABLE_STREAM_MS } from "./backoff.js";
+import { isPositionRefused, type SyncContext } from "./sync-context.js";
 
-/** The state of one attempt to open a stream. In the state `over`, its callbacks are ignored. */
+/** The state of one attempt to open a stream. In the state `ended`, its callbacks are ignored. */
 type AttemptState =
   | { readonly state: "opening" }
   | { readonly state: "open"; readonly openedAtMs: number }
-  | { readonly state: "over" };
+  | { readonly state: "ended" };
 
-/** One attempt at a stream. */
 interface Attempt {
   readonly hasPosition: boolean;
   /** The stream, once `transport.watch` has returned it. */
@@ -28,7 +27,7 @@ interface Attempt {
  * events, which is harmless because applying an event is idempotent.
  */
 export class StreamLoop {
-  readonly #context: FreshnessContext;
+  readonly #context: SyncContext;
   readonly #backoff: Backoff;
   /** The latest attempt. */
   #current: Attempt | undefined;
@@ -37,12 +36,11 @@ export class StreamLoop {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(context: FreshnessContext) {
+  constructor(context: SyncContext) {
     this.#context = context;
     this.#backoff = new Backoff(context.randomness);
   }
 
-  /** True while a stream is open. */
   get isOpen(): boolean {
     return this.#current?.phase.state === "open" || this.#previous?.phase.state === "open";
   }
@@ -79,7 +77,7 @@ export class StreamLoop {
     this.#current = attempt;
     attempt.stream = this.#context.transport.watch(call, {
       onMessage: (message) => {
-        if (attempt.phase.state !== "over") this.#onMessage(attempt, message);
+        if (attempt.phase.state !== "ended") this.#onMessage(attempt, message);
       },
       onEnd: (error) => {
         this.#onEnd(attempt, error);
@@ -111,8 +109,8 @@ export class StreamLoop {
   #onEnd(attempt: Attempt, error: SessionAuthorityError): void {
     const { clock, counters, failures } = this.#context;
     const { phase } = attempt;
-    if (phase.state === "over") return;
-    attempt.phase = { state: "over" };
+    if (phase.state === "ended") return;
+    attempt.phase = { state: "ended" };
     if (attempt === this.#previous) this.#previous = undefined;
     if (attempt !== this.#current) return;
     this.#current = undefined;
@@ -121,8 +119,8 @@ export class StreamLoop {
       this.#context.startOver(error.reason);
       return;
     }
-    failures.failed("stream", error);
-    if (phase.state === "open" && clock.monotonicMs() - phase.openedAtMs >= STEADY_MS) {
+    failures.recordFailure("stream", error);
+    if (phase.state === "open" && clock.monotonicMs() - phase.openedAtMs >= STABLE_STREAM_MS) {
       this.#backoff.reset();
     }
     // Add backoff to the requested delay, because all rejected clients received the same delay.
@@ -145,8 +143,8 @@ export class StreamLoop {
   }
 
   #end(attempt: Attempt | undefined): void {
-    if (attempt === undefined || attempt.phase.state === "over") return;
-    attempt.phase = { state: "over" };
+    if (attempt === undefined || attempt.phase.state === "ended") return;
+    attempt.phase = { state: "ended" };
     attempt.stream?.cancel();
   }
 }

@@ -6,10 +6,10 @@ import type { Randomness } from "../base/random.js";
 import type { Changes } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { Transport, WatchCall } from "../transport/transport.js";
-import type { FailureReport } from "./failure-tracker.js";
+import type { FailureTracker } from "./failure-tracker.js";
 
 /** The numbers of Syncs, streams and resets so far, for `status` and metrics. */
-export interface FreshnessCounters {
+export interface SyncCounters {
   syncs: number;
   syncFailures: number;
   streamsOpened: number;
@@ -18,17 +18,17 @@ export interface FreshnessCounters {
 }
 
 /** The deployment that a stream or Sync response comes from, and the tenants that it covers. */
-export type Source = Pick<SyncReply, "deploymentId" | "coverage">;
+export type LogSource = Pick<SyncReply, "deploymentId" | "coverage">;
 
 /** The dependencies and callbacks that the Sync loop and the stream loop share. */
-export interface FreshnessContext {
+export interface SyncContext {
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger | undefined;
-  readonly counters: FreshnessCounters;
-  readonly failures: FailureReport;
+  readonly counters: SyncCounters;
+  readonly failures: FailureTracker;
   /** Builds the next request from this client's identity, log position and deployment id. */
   watchCall(): WatchCall;
   /** Returns the current staleness bound, in ms. */
@@ -39,7 +39,7 @@ export interface FreshnessContext {
    * Checks that a response has the same deployment and tenants as the position. If not, starts over
    * and returns false.
    */
-  checkSource(source: Source): boolean;
+  checkSource(source: LogSource): boolean;
   /** Clears the cache and the log position, because the authority does not accept the position. */
   startOver(cause: string): void;
   /** Passes log events and partition resets on to followers and listeners. */

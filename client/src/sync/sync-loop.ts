@@ -4,7 +4,7 @@ import type { SyncReply } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
 import type { PendingSync } from "../cache/log-follower.js";
 import { Backoff, startOverPauseMs } from "./backoff.js";
-import { isPositionRefused, type FreshnessContext } from "./sync-context.js";
+import { isPositionRefused, type SyncContext } from "./sync-context.js";
 
 const JITTER = 0.1;
 const DEADLINE_MIN_MS = 200;
@@ -27,14 +27,11 @@ interface SyncLoopHooks {
   onSettled(): void;
 }
 
-/**
- * The state of the loop. A Sync is in flight only in `asking`. If the state object has changed by
- * the time its response arrives, the loop was restarted or closed and the response is ignored.
- */
+/** A Sync's response is ignored if a restart or close has replaced the state object meanwhile. */
 type SyncState =
   | { readonly state: "idle" }
   | { readonly state: "waiting"; readonly timer: Timer }
-  | { readonly state: "asking" }
+  | { readonly state: "in-flight" }
   | { readonly state: "closed" };
 
 /**
@@ -43,12 +40,12 @@ type SyncState =
  * of the bound, and the next one goes to another authority instance.
  */
 export class SyncLoop {
-  readonly #context: FreshnessContext;
+  readonly #context: SyncContext;
   readonly #hooks: SyncLoopHooks;
   readonly #backoff: Backoff;
   #state: SyncState = { state: "idle" };
 
-  constructor(context: FreshnessContext, hooks: SyncLoopHooks) {
+  constructor(context: SyncContext, hooks: SyncLoopHooks) {
     this.#context = context;
     this.#hooks = hooks;
     this.#backoff = new Backoff(context.randomness);
@@ -84,14 +81,14 @@ export class SyncLoop {
   }
 
   async #sync(): Promise<void> {
-    const asking = { state: "asking" } as const;
-    this.#state = asking;
+    const inFlight = { state: "in-flight" } as const;
+    this.#state = inFlight;
     const request = this.#context.cache.beginSync(instantOf(this.#context.clock));
     const stale = this.#hooks.takeStaleReport();
     this.#context.counters.syncs += 1;
     const response = await this.#send(request, stale);
     if (response instanceof SessionAuthorityError) this.#hooks.returnStaleReport(stale);
-    if (this.#state !== asking) return;
+    if (this.#state !== inFlight) return;
     if (response instanceof SessionAuthorityError) this.#fail(request, response);
     else this.#apply(request, response);
     this.#hooks.onSettled();
@@ -124,9 +121,9 @@ export class SyncLoop {
     this.#backoff.reset();
     this.#context.report(changes);
     // Fetch the remaining events immediately, but only if this Sync made progress.
-    const isMoving = hasMore && !isSame(before, cache.position());
+    const isCatchingUp = hasMore && !isSamePosition(before, cache.position());
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
-    this.#schedule(isMoving ? 0 : this.#intervalMs() - elapsedMs);
+    this.#schedule(isCatchingUp ? 0 : this.#intervalMs() - elapsedMs);
   }
 
   #fail(request: PendingSync, error: SessionAuthorityError): void {
@@ -135,7 +132,7 @@ export class SyncLoop {
       this.#context.startOver(error.reason);
       return;
     }
-    this.#context.failures.failed("sync", error);
+    this.#context.failures.recordFailure("sync", error);
     // A Sync that timed out has paced the loop already. Backing off on top of that would only delay
     // the lease when a frozen authority resumes.
     const elapsedMs = this.#context.clock.monotonicMs() - request.sentAt.monotonicMs;
@@ -169,7 +166,7 @@ export class SyncLoop {
   }
 }
 
-function isSame(
+function isSamePosition(
   before: readonly { readonly generation: number; readonly sequence: number }[],
   after: readonly { readonly generation: number; readonly sequence: number }[],
 ): boolean {

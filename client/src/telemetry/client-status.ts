@@ -5,7 +5,7 @@ import type { ValidationCache } from "../cache/validation-cache.js";
 import {
   type Freshness,
   partitionFreshness,
-  type RevocationWatch,
+  type CacheSynchronizer,
 } from "../sync/cache-synchronizer.js";
 import type { NotedFailure } from "../sync/failure-tracker.js";
 import type { ValidationCounters } from "../validation/validation-counters.js";
@@ -141,29 +141,27 @@ export interface StatusCounters<Form extends Partial<Model> = Partial<Model>>
   readonly lateAcceptAgeMaxMs: number;
 }
 
-/** The components that `readStatus` reads. */
 interface StatusContext {
   readonly cache: ValidationCache;
-  readonly watch: RevocationWatch;
+  readonly synchronizer: CacheSynchronizer;
   readonly counters: ValidationCounters;
   readonly inFlight: number;
   readonly followers: number;
   readonly awaitedEnds: ClientStatus["awaitedEnds"];
 }
 
-/** Returns a snapshot of the client's status at `now`. */
 export function readStatus(context: StatusContext, now: Instant): ClientStatus {
-  const { cache, watch, counters } = context;
-  const { lastHeardAt, lateAccepts } = cache;
+  const { cache, synchronizer, counters } = context;
+  const { lastContactAt: lastHeardAt, lateAccepts } = cache;
   return {
-    state: watch.state(),
-    maxStalenessMs: watch.boundMs,
-    deploymentId: watch.deploymentId,
-    coveredTenants: watch.coverage.count,
-    isStreaming: watch.isStreaming,
+    state: synchronizer.state(),
+    maxStalenessMs: synchronizer.boundMs,
+    deploymentId: synchronizer.deploymentId,
+    coveredTenants: synchronizer.coverage.count,
+    isStreaming: synchronizer.isStreaming,
     silentForMs: lastHeardAt && ageMs(lastHeardAt, now),
-    syncAgeMs: watch.syncedAt && ageMs(watch.syncedAt, now),
-    lastFailure: watch.lastFailure && readFailure(watch.lastFailure, now),
+    syncAgeMs: synchronizer.syncedAt && ageMs(synchronizer.syncedAt, now),
+    lastFailure: synchronizer.lastFailure && readFailure(synchronizer.lastFailure, now),
     entries: cache.size,
     tombstones: cache.tombstoneCount,
     inFlight: context.inFlight,
@@ -179,8 +177,8 @@ export function readStatus(context: StatusContext, now: Instant): ClientStatus {
       ...counters,
       fillsRefused: { ...counters.fillsRefused },
       discarded: { ...counters.discarded },
-      ...watch.counters,
-      resets: { ...watch.counters.resets },
+      ...synchronizer.counters,
+      resets: { ...synchronizer.counters.resets },
       lateAccepts: lateAccepts.count,
       lateAcceptAgeMaxMs: lateAccepts.ageMaxMs,
     },

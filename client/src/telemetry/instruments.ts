@@ -25,7 +25,6 @@ export interface Instrument {
   readonly read: (status: ClientStatus) => readonly Sample[];
 }
 
-/** Every metric of a client. */
 export const INSTRUMENTS: readonly Instrument[] = [
   {
     name: "coatcheck_client_validations_total",

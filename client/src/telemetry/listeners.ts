@@ -25,10 +25,10 @@ export class Listeners<Event> {
   /** Adds a listener and returns the function that removes it. */
   add(listener: Listener<Event>): () => void {
     // Wrap the function, so that adding it twice creates two independent subscriptions.
-    const own = { listener };
-    this.#listeners.add(own);
+    const subscription = { listener };
+    this.#listeners.add(subscription);
     return () => {
-      this.#listeners.delete(own);
+      this.#listeners.delete(subscription);
     };
   }
 

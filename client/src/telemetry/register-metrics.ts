@@ -64,14 +64,15 @@ function observeOne(
 
 /** Combines the values of all clients by label; the label is empty if the instrument has none. */
 function combine(
-  { read, combine: way }: Instrument,
+  { read, combine: aggregation }: Instrument,
   statuses: readonly ClientStatus[],
 ): ReadonlyMap<string, number> {
   const values = new Map<string, number>();
   for (const [value, label = ""] of statuses.flatMap(read)) {
     const before = values.get(label);
-    const both = way === "max" ? Math.max(before ?? value, value) : (before ?? 0) + value;
-    values.set(label, both);
+    const combined =
+      aggregation === "max" ? Math.max(before ?? value, value) : (before ?? 0) + value;
+    values.set(label, combined);
   }
   return values;
 }

@@ -7,7 +7,6 @@ import { Listeners } from "./listeners.js";
 
 type ResetCause = Changes["resets"][number]["cause"];
 
-/** The reason that is reported for each cause of a reset. */
 const REASONS: Readonly<Record<ResetCause, GapReason>> = {
   first: "unspecified",
   gap: "unspecified",

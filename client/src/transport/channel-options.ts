@@ -81,7 +81,7 @@ export const SHARED_CHANNEL: ChannelOptions = {
  * The options of a channel with its own connections, so that a flood of calls on another channel
  * does not delay it.
  */
-export const OWN_CHANNEL: ChannelOptions = {
+export const DEDICATED_CHANNEL: ChannelOptions = {
   ...SHARED_CHANNEL,
   "grpc.use_local_subchannel_pool": 1,
 };
@@ -93,7 +93,10 @@ export const OWN_CHANNEL: ChannelOptions = {
 export const WIDE_WINDOW: ChannelOptions = { "grpc-node.flow_control_window": 1024 * 1024 };
 
 /** The options of a channel with one connection of its own. */
-export const SINGLE_CHANNEL: ChannelOptions = { ...OWN_CHANNEL, "grpc.service_config": PICK_FIRST };
+export const SINGLE_CHANNEL: ChannelOptions = {
+  ...DEDICATED_CHANNEL,
+  "grpc.service_config": PICK_FIRST,
+};
 
 /**
  * Returns the options of a channel that dials one of a target's addresses directly. It presents and
@@ -109,10 +112,10 @@ export function directChannel(target: string): ChannelOptions {
   };
 }
 
-/** Builds the credentials of a channel from the Buffers in `given`. */
-export function toChannelCredentials(given: ClientCredentials): ChannelCredentials {
-  if (given === "plaintext") return credentials.createInsecure();
-  const { rootCertificates, privateKey, certificateChain } = given;
+/** Builds the credentials of a channel from the Buffers in `input`. */
+export function toChannelCredentials(input: ClientCredentials): ChannelCredentials {
+  if (input === "plaintext") return credentials.createInsecure();
+  const { rootCertificates, privateKey, certificateChain } = input;
   return omitIpServerName(credentials.createSsl(rootCertificates, privateKey, certificateChain));
 }
 
@@ -120,8 +123,8 @@ export function toChannelCredentials(given: ClientCredentials): ChannelCredentia
  * Returns a service key without the white space and byte-order mark that a file may add, or
  * undefined if the rest is not 43 to 128 printable ASCII characters.
  */
-export function toServiceKey(given: unknown): string | undefined {
-  const key = typeof given === "string" ? given.trim() : "";
+export function toServiceKey(input: unknown): string | undefined {
+  const key = typeof input === "string" ? input.trim() : "";
   return /^[\x21-\x7e]{43,128}$/.test(key) ? key : undefined;
 }
 

@@ -9,10 +9,10 @@ import {
   toChannelCredentials,
 } from "./channel-options.js";
 import { openIdentity, openRoots, openServiceKey } from "./credential-files.js";
-import type { LiveFiles, WatchContext } from "./reloadable-files.js";
+import type { ReloadableFiles, ReloadContext } from "./reloadable-files.js";
 
 /** The options with which a client and the authority authenticate each other. */
-export interface SecurityOptions extends WatchContext {
+export interface SecurityOptions extends ReloadContext {
   readonly credentials: ClientCredentials;
   readonly serviceKey: ServiceKey | undefined;
   readonly serviceKeyFile?: string | undefined;
@@ -23,13 +23,13 @@ export interface ChannelSecurity {
   readonly credentials: ChannelCredentials;
   readonly interceptors: Interceptor[];
   /** The files that the credentials follow once they are watched. */
-  readonly files: readonly LiveFiles<unknown>[];
+  readonly files: readonly ReloadableFiles<unknown>[];
 }
 
 /** Reads the files that the options name. Throws an `InvalidArgumentError` if one is unusable. */
 export function openSecurity(options: SecurityOptions): ChannelSecurity {
-  const { credentials: given, serviceKeyFile, clock } = options;
-  const tls: TlsCredentials = given === "plaintext" ? {} : given;
+  const { credentials: configured, serviceKeyFile, clock } = options;
+  const tls: TlsCredentials = configured === "plaintext" ? {} : configured;
   const { rootCertificatesFile: ca, certificateChainFile: chain, privateKeyFile: key } = tls;
   // Each is reloaded by itself, so that a damaged CA bundle does not hold up a new certificate.
   const roots = ca === undefined ? undefined : openRoots(ca);
@@ -37,12 +37,12 @@ export function openSecurity(options: SecurityOptions): ChannelSecurity {
     chain === undefined || key === undefined ? undefined : openIdentity(chain, key, clock);
   const keyFile = serviceKeyFile === undefined ? undefined : openServiceKey(serviceKeyFile);
 
-  let built: { roots: unknown; identity: unknown; credentials: ChannelCredentials } | undefined;
+  let cached: { roots: unknown; identity: unknown; credentials: ChannelCredentials } | undefined;
   function currentCredentials(): ChannelCredentials {
     if (
-      built === undefined ||
-      built.roots !== roots?.current ||
-      built.identity !== identity?.current
+      cached === undefined ||
+      cached.roots !== roots?.current ||
+      cached.identity !== identity?.current
     ) {
       const pems = {
         ...tls,
@@ -50,9 +50,9 @@ export function openSecurity(options: SecurityOptions): ChannelSecurity {
         ...identity?.current,
       };
       const credentials = toChannelCredentials(pems);
-      built = { roots: roots?.current, identity: identity?.current, credentials };
+      cached = { roots: roots?.current, identity: identity?.current, credentials };
     }
-    return built.credentials;
+    return cached.credentials;
   }
   function certificate(): Buffer | undefined {
     return (identity?.current ?? tls).certificateChain;
@@ -61,7 +61,9 @@ export function openSecurity(options: SecurityOptions): ChannelSecurity {
   const serviceKey = keyFile ? () => keyFile.current : options.serviceKey;
   return {
     credentials:
-      (roots ?? identity) ? renewableCredentials(currentCredentials) : toChannelCredentials(given),
+      (roots ?? identity)
+        ? renewableCredentials(currentCredentials)
+        : toChannelCredentials(configured),
     interceptors: [
       ...(serviceKey === undefined ? [] : [sendServiceKey(serviceKey)]),
       ...(certificate() === undefined ? [] : [explainExpiredCertificate(certificate, clock)]),

@@ -3,7 +3,7 @@ import { createSecureContext } from "node:tls";
 
 import type { Clock } from "../base/clock.js";
 import { type TlsCredentials, toServiceKey } from "./channel-options.js";
-import { LiveFiles, NamedFile } from "./reloadable-files.js";
+import { ReloadableFiles, OptionFile } from "./reloadable-files.js";
 
 /** A certificate chain and its key. */
 type Identity = Required<Pick<TlsCredentials, "certificateChain" | "privateKey">>;
@@ -11,9 +11,9 @@ type Identity = Required<Pick<TlsCredentials, "certificateChain" | "privateKey">
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 
 /** Reads `rootCertificatesFile`. Throws an `InvalidArgumentError` if it is unusable. */
-export function openRoots(path: string): LiveFiles<Buffer> {
-  const file = new NamedFile("credentials.rootCertificatesFile", path);
-  return new LiveFiles([file], () => readCertificates(file));
+export function openRoots(path: string): ReloadableFiles<Buffer> {
+  const file = new OptionFile("credentials.rootCertificatesFile", path);
+  return new ReloadableFiles([file], () => readCertificates(file));
 }
 
 /** Reads a certificate and its key. Throws an `InvalidArgumentError` if they are unusable. */
@@ -21,9 +21,9 @@ export function openIdentity(
   chainPath: string,
   keyPath: string,
   clock: Clock,
-): LiveFiles<Identity> {
-  const chain = new NamedFile("credentials.certificateChainFile", chainPath);
-  const key = new NamedFile("credentials.privateKeyFile", keyPath);
+): ReloadableFiles<Identity> {
+  const chain = new OptionFile("credentials.certificateChainFile", chainPath);
+  const key = new OptionFile("credentials.privateKeyFile", keyPath);
   let validTo = "";
   function read(isRenewal: boolean): Identity {
     const certificateChain = readCertificates(chain);
@@ -41,11 +41,11 @@ export function openIdentity(
     }
     // At startup there is no better certificate to keep, and a renewal may be about to arrive.
     // eslint-disable-next-line no-restricted-syntax -- a certificate's dates are wall-clock times
-    if (isRenewal) refuseOutOfDate(chain, certificate, clock.wallMs());
+    if (isRenewal) checkValidityPeriod(chain, certificate, clock.wallMs());
     ({ validTo } = certificate);
     return { certificateChain, privateKey };
   }
-  return new LiveFiles([chain, key], read, () =>
+  return new ReloadableFiles([chain, key], read, () =>
     // eslint-disable-next-line no-restricted-syntax -- a certificate's dates are wall-clock times
     Date.parse(validTo) <= clock.wallMs()
       ? `the certificate that was loaded from ${chainPath} expired at ${validTo}`
@@ -54,9 +54,9 @@ export function openIdentity(
 }
 
 /** Reads `serviceKeyFile`. Throws an `InvalidArgumentError` if it is unusable. */
-export function openServiceKey(path: string): LiveFiles<string> {
-  const file = new NamedFile("serviceKeyFile", path);
-  return new LiveFiles([file], () => {
+export function openServiceKey(path: string): ReloadableFiles<string> {
+  const file = new OptionFile("serviceKeyFile", path);
+  return new ReloadableFiles([file], () => {
     const key = toServiceKey(file.read());
     if (key !== undefined) return key;
     throw file.unusable("it must contain 43 to 128 printable ASCII characters without spaces");
@@ -64,11 +64,11 @@ export function openServiceKey(path: string): LiveFiles<string> {
 }
 
 /** Refuses a damaged certificate, because Node would silently ignore it and all that follow. */
-function readCertificates(file: NamedFile): Buffer {
+function readCertificates(file: OptionFile): Buffer {
   const pem = file.read();
   if (!pem.includes("CERTIFICATE-----")) throw file.unusable("it has no certificate in PEM");
-  const whole = (pem.match(CERTIFICATE) ?? []).filter(isCertificate);
-  if (whole.length < pem.split("BEGIN CERTIFICATE").length - 1) {
+  const validCertificates = (pem.match(CERTIFICATE) ?? []).filter(isCertificate);
+  if (validCertificates.length < pem.split("BEGIN CERTIFICATE").length - 1) {
     throw file.unusable("it contains a truncated or invalid certificate");
   }
   return Buffer.from(pem);
@@ -82,7 +82,7 @@ function isCertificate(pem: string): boolean {
   }
 }
 
-function refuseOutOfDate(file: NamedFile, certificate: X509Certificate, nowMs: number): void {
+function checkValidityPeriod(file: OptionFile, certificate: X509Certificate, nowMs: number): void {
   const { validFrom, validTo } = certificate;
   if (Date.parse(validTo) <= nowMs) throw file.unusable(`the certificate expired at ${validTo}`);
   if (Date.parse(validFrom) > nowMs) {

@@ -55,34 +55,34 @@ export function adaptTransport(custom: CustomTransport, clock: Clock): Transport
   );
   return isCurrent
     ? (custom as Transport)
-    : { ...olderCalls(custom), ...ownedCalls(custom, clock) };
+    : { ...legacyCalls(custom), ...tenantCheckedCalls(custom, clock) };
 }
 
-type OwnedMethod = "get" | "update" | "revoke";
+type TenantCheckedMethod = "get" | "update" | "revoke";
 
-function olderCalls(older: CustomTransport): Omit<Transport, OwnedMethod> {
+function legacyCalls(legacy: CustomTransport): Omit<Transport, TenantCheckedMethod> {
   return {
     validate: async (call, options) => {
-      refuseIfGiven({ validateAnyTenant: call.anyTenant, "a followed session": call.followed });
-      return await older.validate(call, options);
+      refuseIfSet({ validateAnyTenant: call.anyTenant, "a followed session": call.followed });
+      return await legacy.validate(call, options);
     },
     create: async (call, options) => {
       refuseLifetime(call);
-      return await older.create(call, options);
+      return await legacy.create(call, options);
     },
     rotate: async (call, options) => {
       refuseLifetime(call);
-      refuseIfGiven({ policy: call.policy === "" ? undefined : call.policy, device: call.device });
-      return await older.rotate(call, options);
+      refuseIfSet({ policy: call.policy === "" ? undefined : call.policy, device: call.device });
+      return await legacy.rotate(call, options);
     },
-    touch: (uses, options) => older.touch(uses, options),
+    touch: (uses, options) => legacy.touch(uses, options),
     // An older transport ignores `deviceId`, so `Mutations.list` filters the page.
-    list: (call, options) => older.list(call, options),
-    revokeSubject: (call, options) => older.revokeSubject(call, options),
-    sync: (call, options) => older.sync(call, options),
-    watch: (call, listener) => older.watch(call, listener),
+    list: (call, options) => legacy.list(call, options),
+    revokeSubject: (call, options) => legacy.revokeSubject(call, options),
+    sync: (call, options) => legacy.sync(call, options),
+    watch: (call, listener) => legacy.watch(call, listener),
     close: () => {
-      older.close();
+      legacy.close();
     },
     reportRefusals: () => Promise.reject(unsupported("reportRefusals")),
     history: () => Promise.reject(unsupported("history")),
@@ -97,7 +97,10 @@ function olderCalls(older: CustomTransport): Omit<Transport, OwnedMethod> {
  * Wraps the calls that name a session by id, because an older transport checks neither tenant nor
  * subject.
  */
-function ownedCalls(older: CustomTransport, clock: Clock): Pick<Transport, OwnedMethod> {
+function tenantCheckedCalls(
+  legacy: CustomTransport,
+  clock: Clock,
+): Pick<Transport, TenantCheckedMethod> {
   /**
    * Returns the call options with the remaining deadline, or undefined if the session is another
    * tenant's.
@@ -107,7 +110,7 @@ function ownedCalls(older: CustomTransport, clock: Clock): Pick<Transport, Owned
     options: CallOptions,
   ): Promise<CallOptions | undefined> {
     const endsAtMs = clock.monotonicMs() + options.deadlineMs;
-    const session = await readIfPossible(older, call.sessionId, options);
+    const session = await readIfPossible(legacy, call.sessionId, options);
     if (session !== undefined && session.tenantId !== call.tenantId) return undefined;
     return { ...options, deadlineMs: endsAtMs - clock.monotonicMs() };
   }
@@ -115,32 +118,32 @@ function ownedCalls(older: CustomTransport, clock: Clock): Pick<Transport, Owned
     // `Mutations.get` checks the tenant of the returned session.
     get: async (call, options) => {
       refuseOwner(call);
-      refuseIfGiven({ keys: call.keys, prefix: call.prefix });
-      return await older.get(call.sessionId, options);
+      refuseIfSet({ keys: call.keys, prefix: call.prefix });
+      return await legacy.get(call.sessionId, options);
     },
     update: async (call, options) => {
       refuseOwner(call);
-      const rest = await checkTenant(call, options);
-      if (rest === undefined) throw sessionNotFound(call.sessionId);
-      return await older.update(call, rest);
+      const remaining = await checkTenant(call, options);
+      if (remaining === undefined) throw sessionNotFound(call.sessionId);
+      return await legacy.update(call, remaining);
     },
     revoke: async (call, options) => {
       refuseOwner(call);
-      if (call.target.kind === "token") return await older.revoke(call, options);
-      const rest = await checkTenant({ ...call, sessionId: call.target.sessionId }, options);
-      return rest === undefined ? NOTHING_FOUND : await older.revoke(call, rest);
+      if (call.target.kind === "token") return await legacy.revoke(call, options);
+      const remaining = await checkTenant({ ...call, sessionId: call.target.sessionId }, options);
+      return remaining === undefined ? NOTHING_FOUND : await legacy.revoke(call, remaining);
     },
   };
 }
 
 /** Returns undefined if there is no such session, or if the transport's `get` is only a stub. */
 async function readIfPossible(
-  older: CustomTransport,
+  legacy: CustomTransport,
   sessionId: string,
   options: CallOptions,
 ): Promise<Session | undefined> {
   try {
-    return await older.get(sessionId, options);
+    return await legacy.get(sessionId, options);
   } catch (thrown) {
     const reason = thrown instanceof SessionAuthorityError ? thrown.reason : "not-implemented";
     if (reason === "session-not-found" || reason === "not-implemented") return undefined;
@@ -149,20 +152,19 @@ async function readIfPossible(
 }
 
 function refuseOwner({ subject }: Pick<GetCall, "subject">): void {
-  refuseIfGiven({ "an owner condition (subject or anonymous)": subject });
+  refuseIfSet({ "an owner condition (subject or anonymous)": subject });
 }
 
 function refuseLifetime({ idleTimeoutMs, absoluteTimeoutMs, notAfterMs }: LifetimeCall): void {
-  refuseIfGiven({ idleTimeoutMs, absoluteTimeoutMs, notAfterMs });
+  refuseIfSet({ idleTimeoutMs, absoluteTimeoutMs, notAfterMs });
 }
 
 /** Rejects a call with an option that a first-release transport would silently ignore. */
-function refuseIfGiven(options: Readonly<Record<string, unknown>>): void {
-  const given = Object.keys(options).find((name) => options[name] !== undefined);
-  if (given !== undefined) throw unsupported(given);
+function refuseIfSet(options: Readonly<Record<string, unknown>>): void {
+  const option = Object.keys(options).find((name) => options[name] !== undefined);
+  if (option !== undefined) throw unsupported(option);
 }
 
-/** Creates the error for a call that a custom transport lacks. */
 export function unsupported(feature: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "not-implemented",

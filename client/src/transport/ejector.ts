@@ -20,8 +20,8 @@ import { connectivityState } from "@grpc/grpc-js";
 import type { Clock, Timer } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
 import { inBackground } from "../telemetry/tracing/background.js";
-import type { Dialled, RedialingChannel } from "./redialing-channel.js";
-import { type Probed, probeInstances, type Survey } from "./store-probe.js";
+import type { ChannelClient, RedialingChannel } from "./redialing-channel.js";
+import { type ProbeClient, probeInstances, type InstanceSurvey } from "./store-probe.js";
 
 /** The pause after a search, in ms, by its outcome. Failures during the pause start no search. */
 const PAUSE_MS = { stayed: 400, moved: 1_000, mixed: 1_000, unreachable: 4_000 } as const;
@@ -71,8 +71,7 @@ export class DialBudget {
   }
 }
 
-/** The dependencies of an `Ejector`. */
-interface EjectorOptions<Client extends Dialled> {
+interface EjectorOptions<Client extends ChannelClient> {
   readonly channel: RedialingChannel<Client>;
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -86,11 +85,11 @@ interface EjectorOptions<Client extends Dialled> {
 }
 
 /** Keeps one channel away from failing instances. The comment at the top has the rules. */
-export class Ejector<Client extends Dialled & Probed> {
+export class Ejector<Client extends ChannelClient & ProbeClient> {
   readonly #options: EjectorOptions<Client>;
   readonly #candidates = new Set<Client>();
   /** The single connection that last replaced the channel. */
-  #single: Client | undefined;
+  #singleConnection: Client | undefined;
   #search: Promise<void> | undefined;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
   #lastOutcome: Outcome = "stayed";
@@ -107,7 +106,7 @@ export class Ejector<Client extends Dialled & Probed> {
    * @public Called through the `Ejection` interface.
    */
   get hasJustMoved(): boolean {
-    return this.#hasJustFound("moved");
+    return this.#isPausedAfter("moved");
   }
 
   /**
@@ -116,7 +115,7 @@ export class Ejector<Client extends Dialled & Probed> {
    * @public Called through the `Ejection` interface.
    */
   get isMixed(): boolean {
-    return this.#hasJustFound("mixed");
+    return this.#isPausedAfter("mixed");
   }
 
   /**
@@ -149,7 +148,7 @@ export class Ejector<Client extends Dialled & Probed> {
     for (const candidate of this.#candidates) candidate.close();
   }
 
-  #hasJustFound(outcome: Outcome): boolean {
+  #isPausedAfter(outcome: Outcome): boolean {
     return this.#lastOutcome === outcome && this.#options.clock.monotonicMs() < this.#pausedUntilMs;
   }
 
@@ -160,7 +159,7 @@ export class Ejector<Client extends Dialled & Probed> {
       const current = await probeInstances(channel.client, clock);
       if (current.failing.length === 0) return "stayed";
       if (current.isProxied) return current.healthy.length > 0 ? "mixed" : "stayed";
-      if (channel.client === this.#single) {
+      if (channel.client === this.#singleConnection) {
         // The instances that were ejected earlier may have recovered.
         this.#reopenAll();
         continue;
@@ -169,13 +168,13 @@ export class Ejector<Client extends Dialled & Probed> {
       const address = current.healthy[Math.floor(randomness.fraction() * current.healthy.length)];
       if (address === undefined && !dials.take(failing.size)) return "stayed";
       await this.#sleep(randomness.fraction() * DIAL_STEP_MS * dial);
-      const candidate = this.#track(() => openOne(address));
-      const hasMoved = await this.#adoptIf(candidate, (found) => {
-        for (const instance of found.failing) failing.add(instance);
-        return found.healthy.length > 0 && found.failing.length === 0;
+      const candidate = this.#openCandidate(() => openOne(address));
+      const hasMoved = await this.#adoptIf(candidate, (survey) => {
+        for (const instance of survey.failing) failing.add(instance);
+        return survey.healthy.length > 0 && survey.failing.length === 0;
       });
       if (hasMoved) {
-        this.#single = candidate;
+        this.#singleConnection = candidate;
         dials.refill();
         this.#restoreAfter(RESTORE_MIN_MS);
         this.#restoreOnDisconnect(candidate);
@@ -192,7 +191,7 @@ export class Ejector<Client extends Dialled & Probed> {
     this.#restoreTimer?.cancel();
     this.#restoreTimer = clock.setTimer(delayMs * (0.5 + randomness.fraction() / 2), () => {
       const retryIfEjecting = (): void => {
-        if (this.#isClosed || channel.client !== this.#single) return;
+        if (this.#isClosed || channel.client !== this.#singleConnection) return;
         this.#restoreAfter(Math.min(RESTORE_MAX_MS, 2 * delayMs));
       };
       this.#restore().then(retryIfEjecting, retryIfEjecting);
@@ -200,7 +199,7 @@ export class Ejector<Client extends Dialled & Probed> {
   }
 
   async #restore(): Promise<void> {
-    const candidate = this.#track(this.#options.openAll);
+    const candidate = this.#openCandidate(this.#options.openAll);
     candidate.getChannel().getConnectivityState(true);
     await this.#sleep(HANDSHAKES_MS);
     await this.#adoptIf(candidate, ({ failing }) => failing.length === 0);
@@ -223,7 +222,7 @@ export class Ejector<Client extends Dialled & Probed> {
   }
 
   /** Opens a candidate channel. Throws after `close`, which ends the search. */
-  #track(open: () => Client): Client {
+  #openCandidate(open: () => Client): Client {
     if (this.#isClosed) throw new Error("The transport is closed");
     const candidate = open();
     this.#candidates.add(candidate);
@@ -231,7 +230,7 @@ export class Ejector<Client extends Dialled & Probed> {
   }
 
   /** Probes a candidate. It replaces the channel if `accept` returns true, and is closed if not. */
-  async #adoptIf(candidate: Client, accept: (found: Survey) => boolean): Promise<boolean> {
+  async #adoptIf(candidate: Client, accept: (survey: InstanceSurvey) => boolean): Promise<boolean> {
     const { channel, clock, onMoved } = this.#options;
     let isAdopted = false;
     try {

@@ -11,7 +11,12 @@ import {
 } from "@coatcheck/proto";
 
 import type { Session, ValidationReply } from "../base/session.js";
-import { changeOwned, type Naming, NOTHING_FOUND, sessionNotFound } from "./owned-session.js";
+import {
+  changeIfOwner,
+  type SessionIdField,
+  NOTHING_FOUND,
+  sessionNotFound,
+} from "./owned-session.js";
 import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
@@ -70,7 +75,7 @@ export function createGrpcTransport(options: RouteOptions): Transport {
         deadlineMs,
         nextSignal: () => (syncInFlight = new AbortController()).signal,
       });
-      routes.noteSynced();
+      routes.recordSyncSuccess();
       return reply;
     },
     watch: (call, listener) => {
@@ -85,14 +90,14 @@ export function createGrpcTransport(options: RouteOptions): Transport {
 }
 
 function sessionCalls(
-  parts: CallContext<SessionServiceClient>,
+  context: CallContext<SessionServiceClient>,
 ): Pick<
   Transport,
   "touch" | "reportRefusals" | "get" | "getPrivate" | "history" | "list" | "lookup"
 > {
   return {
     touch: async (uses, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "TouchSessions",
         send:
           (client) =>
@@ -101,7 +106,7 @@ function sessionCalls(
         read: (response: TouchSessionsResponse) => response.outcomes.map(fromOutcome),
       }),
     reportRefusals: async (call, options) => {
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "ReportRefusals",
         send:
           (client) =>
@@ -110,9 +115,9 @@ function sessionCalls(
         read: () => undefined,
       });
     },
-    get: async (call, options) => await getSession(parts, call, options),
+    get: async (call, options) => await getSession(context, call, options),
     getPrivate: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "GetSession",
         send:
           (client) =>
@@ -121,7 +126,7 @@ function sessionCalls(
         read: fromPrivate,
       }),
     history: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "GetSession",
         send:
           (client) =>
@@ -130,7 +135,7 @@ function sessionCalls(
         read: fromHistory,
       }),
     list: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "ListSessions",
         send:
           (client) =>
@@ -139,7 +144,7 @@ function sessionCalls(
         read: fromListResponse,
       }),
     lookup: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "LookupSessions",
         send:
           (client) =>
@@ -151,12 +156,12 @@ function sessionCalls(
 }
 
 async function getSession(
-  parts: CallContext<SessionServiceClient>,
+  context: CallContext<SessionServiceClient>,
   call: GetCall,
   options: CallOptions,
 ): Promise<Session> {
   const request = toGetRequest(call);
-  return await callWithRetries(parts, options, {
+  return await callWithRetries(context, options, {
     method: "GetSession",
     send:
       (client) =>
@@ -176,11 +181,11 @@ function toGetRequest({ sessionId, tenantId, subject, keys, prefix }: GetCall): 
 }
 
 function mutations(
-  parts: CallContext<SessionServiceClient>,
+  context: CallContext<SessionServiceClient>,
 ): Pick<Transport, "create" | "rotate" | "recover" | "update" | "importSession" | "exchange"> {
   return {
     create: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "CreateSession",
         send:
           (client) =>
@@ -189,7 +194,7 @@ function mutations(
         read: fromCreateResponse,
       }),
     rotate: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "RotateSession",
         send:
           (client) =>
@@ -198,7 +203,7 @@ function mutations(
         read: fromRotateResponse,
       }),
     recover: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "RecoverSession",
         send:
           (client) =>
@@ -207,24 +212,24 @@ function mutations(
         read: fromRecoverResponse,
       }),
     update: async (call, options) =>
-      await changeOwned(parts.retries.clock, options, {
+      await changeIfOwner(context.retries.clock, options, {
         session: call,
-        read: async (left) => await getSession(parts, call, left),
+        read: async (remaining) => await getSession(context, call, remaining),
         notFound: () => {
           throw sessionNotFound(call.sessionId);
         },
-        change: async (naming, left) =>
-          await callWithRetries(parts, left, {
+        change: async (idField, remaining) =>
+          await callWithRetries(context, remaining, {
             method: "UpdateSession",
             send:
               (client) =>
               (...rest) =>
-                client.updateSession(toUpdateRequest(call, naming), ...rest),
+                client.updateSession(toUpdateRequest(call, idField), ...rest),
             read: fromUpdateResponse,
           }),
       }),
     importSession: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "ImportSessions",
         send:
           (client) =>
@@ -233,7 +238,7 @@ function mutations(
         read: fromImportResponse,
       }),
     exchange: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "ExchangeSession",
         send:
           (client) =>
@@ -247,31 +252,31 @@ function mutations(
 
 function revocations({
   calls,
-  revocations: parts,
+  revocations: context,
 }: Routes): Pick<Transport, Extract<keyof Transport, `revoke${string}`>> {
   return {
     revoke: async (call, options) => {
-      async function change(naming: Naming, left: CallOptions): Promise<RevokeReply> {
-        return await callWithRetries(parts, left, {
+      async function change(idField: SessionIdField, remaining: CallOptions): Promise<RevokeReply> {
+        return await callWithRetries(context, remaining, {
           method: "RevokeSession",
           send:
             (client) =>
             (...rest) =>
-              client.revokeSession(toRevokeRequest(call, naming), ...rest),
+              client.revokeSession(toRevokeRequest(call, idField), ...rest),
           read: fromRevokeResponse,
         });
       }
       if (call.target.kind === "token") return await change("plain", options);
       const session = { ...call, sessionId: call.target.sessionId };
-      return await changeOwned(parts.retries.clock, options, {
+      return await changeIfOwner(context.retries.clock, options, {
         session,
         change,
-        read: async (left) => await getSession(calls, session, left),
+        read: async (remaining) => await getSession(calls, session, remaining),
         notFound: () => NOTHING_FOUND,
       });
     },
     revokeSubject: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "RevokeSubjectSessions",
         send:
           (client) =>
@@ -280,7 +285,7 @@ function revocations({
         read: fromRevokeSubjectResponse,
       }),
     revokeProvider: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "RevokeProviderSessions",
         send:
           (client) =>
@@ -289,7 +294,7 @@ function revocations({
         read: fromRevokeProviderResponse,
       }),
     revokeTenant: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "RevokeTenantSessions",
         send:
           (client) =>
@@ -298,7 +303,7 @@ function revocations({
         read: fromRevokeTenantResponse,
       }),
     revokeImported: async (call, options) =>
-      await callWithRetries(parts, options, {
+      await callWithRetries(context, options, {
         method: "RevokeImportedSession",
         send:
           (client) =>
@@ -310,13 +315,12 @@ function revocations({
   };
 }
 
-/** Builds the transport's validation methods. */
 function validateCalls(
-  parts: CallContext<SessionServiceClient>,
+  context: CallContext<SessionServiceClient>,
 ): Pick<Transport, "validate" | "streamValidation"> {
-  function unary(make: typeof callOnce) {
+  function unary(invoke: typeof callOnce) {
     return async (call: ValidateCall, options: CallOptions): Promise<ValidationReply> =>
-      await make(parts, options, {
+      await invoke(context, options, {
         method: "ValidateSession",
         send:
           (client) =>
@@ -325,6 +329,6 @@ function validateCalls(
         read: (response: ValidateSessionResponse) => fromValidateResponse(response, call),
       });
   }
-  const queue = new ValidationQueue(parts, unary(callOnce));
+  const queue = new ValidationQueue(context, unary(callOnce));
   return { validate: unary(callWithRetries), streamValidation: (outgoing) => queue.send(outgoing) };
 }

@@ -1,19 +1,19 @@
 import type { Clock } from "../base/clock.js";
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { Session } from "../base/session.js";
-import { asKnown } from "./retry.js";
+import { withAppliedUnknown } from "./retry.js";
 import type { CallOptions, GetCall, RevokeReply } from "./transport.js";
 
 /**
  * Which request field carries the session id. An older authority without owner checks does not know
  * the `owned` field, so it sees no session id and rejects the call instead of skipping the check.
  */
-export type Naming = "owned" | "plain";
+export type SessionIdField = "owned" | "plain";
 
 /** The steps of a mutation that is restricted to a session's owner. */
 interface OwnedChange<Reply> {
   readonly session: GetCall;
-  readonly change: (naming: Naming, options: CallOptions) => Promise<Reply>;
+  readonly change: (idField: SessionIdField, options: CallOptions) => Promise<Reply>;
   readonly read: (options: CallOptions) => Promise<Session>;
   /** Produces the result for a session that does not exist or belongs to another owner. */
   readonly notFound: () => Reply;
@@ -29,7 +29,7 @@ export const NOTHING_FOUND: RevokeReply = {
 };
 
 /** The fields that an older authority without owner checks reports as missing. */
-const MISSING_BEFORE: ReadonlySet<string | undefined> = new Set(["target", "session_id"]);
+const LEGACY_MISSING_FIELDS: ReadonlySet<string | undefined> = new Set(["target", "session_id"]);
 
 /**
  * Changes a session by its public id only if it has the expected owner, with any version of the
@@ -37,38 +37,38 @@ const MISSING_BEFORE: ReadonlySet<string | undefined> = new Set(["target", "sess
  * reads the session and compares the owner itself. There is no race, because a session's tenant and
  * subject never change.
  */
-export async function changeOwned<Reply>(
+export async function changeIfOwner<Reply>(
   clock: Clock,
   options: CallOptions,
   { session, change, read, notFound }: OwnedChange<Reply>,
 ): Promise<Reply> {
   const endsAtMs = clock.monotonicMs() + options.deadlineMs;
-  function left(): CallOptions {
+  function remaining(): CallOptions {
     return { ...options, deadlineMs: endsAtMs - clock.monotonicMs() };
   }
-  let isUnknown: boolean;
+  let mayHaveApplied: boolean;
   try {
     return await change("owned", options);
   } catch (thrown) {
     const refusal = toSessionAuthorityError(thrown);
-    if (!isFromBefore(refusal)) throw thrown;
+    if (!isFromOlderAuthority(refusal)) throw thrown;
     // An earlier attempt may have been applied by a newer authority instance.
-    isUnknown = refusal.applied === "unknown";
+    mayHaveApplied = refusal.applied === "unknown";
   }
   try {
     return await changeAfterOwnerCheck();
   } catch (thrown) {
-    throw asKnown(toSessionAuthorityError(thrown), isUnknown);
+    throw withAppliedUnknown(toSessionAuthorityError(thrown), mayHaveApplied);
   }
 
   async function changeAfterOwnerCheck(): Promise<Reply> {
     try {
-      if (!hasExpectedOwner(await read(left()), session)) return notFound();
+      if (!hasExpectedOwner(await read(remaining()), session)) return notFound();
     } catch (thrown) {
       if (toSessionAuthorityError(thrown).reason !== "session-not-found") throw thrown;
       return notFound();
     }
-    return await change("plain", left());
+    return await change("plain", remaining());
   }
 }
 
@@ -88,6 +88,6 @@ export function sessionNotFound(sessionId: string): SessionAuthorityError {
   });
 }
 
-function isFromBefore({ reason, metadata }: SessionAuthorityError): boolean {
-  return reason === "invalid-field" && MISSING_BEFORE.has(metadata.get("field"));
+function isFromOlderAuthority({ reason, metadata }: SessionAuthorityError): boolean {
+  return reason === "invalid-field" && LEGACY_MISSING_FIELDS.has(metadata.get("field"));
 }

@@ -34,19 +34,18 @@ const DIAL_INTERVAL_MS = 1_000;
  * complete.
  */
 const DIALS_MAX = 4;
-const PATIENCE_MIN_MS = 2_000;
-const PATIENCE_MAX_MS = 8_000;
+const REDIAL_BACKOFF_MIN_MS = 2_000;
+const REDIAL_BACKOFF_MAX_MS = 8_000;
 
 /** The status codes that do not prove that the peer is reachable. */
-const SILENT_ABOUT_PEER: ReadonlySet<Code> = new Set([Code.UNAVAILABLE, Code.CANCELLED]);
+const INCONCLUSIVE_CODES: ReadonlySet<Code> = new Set([Code.UNAVAILABLE, Code.CANCELLED]);
 
 /** The methods of a grpc-js client that the channel uses. */
-export interface Dialled {
+export interface ChannelClient {
   close(): void;
   getChannel(): Pick<ChannelInterface, "getConnectivityState" | "watchConnectivityState">;
 }
 
-/** The dependencies and callbacks of a `RedialingChannel`. */
 interface RedialingChannelOptions<Client> {
   readonly clock: Clock;
   /** Opens a channel that shares no connection with the previous one. */
@@ -54,7 +53,7 @@ interface RedialingChannelOptions<Client> {
   /** Called after replacing a channel that had been unresponsive since `sinceMs`. */
   readonly onReplaced?: (sinceMs: number) => void;
   /** Called when `peer` answered a call that was sent at `sentAtMs`. */
-  readonly onAnswered?: (peer: string, sentAtMs: number) => void;
+  readonly onResponse?: (peer: string, sentAtMs: number) => void;
 }
 
 /**
@@ -66,31 +65,29 @@ interface ChannelCall<Client> {
    * Records that the call completed. `error` comes from the peer or from grpc-js, and is null on
    * success.
    */
-  ended(peer: string, error: ServiceError | null): void;
+  recordEnd(peer: string, error: ServiceError | null): void;
   /** Records that the deadline passed without a response from `peer`. */
-  ranOut(peer: string): void;
+  recordTimeout(peer: string): void;
 }
 
 /**
  * A channel that replaces unresponsive connections. The comment at the top of this file has the
  * rules.
  */
-export class RedialingChannel<Client extends Dialled> {
+export class RedialingChannel<Client extends ChannelClient> {
   readonly #options: RedialingChannelOptions<Client>;
   #client: Client;
   /** For each unresponsive peer, the time of its first timeout since its last response. */
   #silentSinceMs = new Map<string, number>();
   #replacedAtMs = Number.NEGATIVE_INFINITY;
-  /** The number of channel replacements since the last response. */
-  #vainReplacements = 0;
-  /** The times of the last call and of the last answer. */
-  #calledAtMs = Number.NEGATIVE_INFINITY;
-  #heardAtMs = Number.NEGATIVE_INFINITY;
+  #replacementsSinceResponse = 0;
+  #lastCallAtMs = Number.NEGATIVE_INFINITY;
+  #lastResponseAtMs = Number.NEGATIVE_INFINITY;
   /** The dials in progress, oldest first. */
   readonly #dials: Client[] = [];
   #nextDial: Timer | undefined;
   /** True from `connect` until the first call. */
-  #isEarly = false;
+  #isPreconnecting = false;
   #isClosed = false;
 
   constructor(options: RedialingChannelOptions<Client>) {
@@ -98,34 +95,32 @@ export class RedialingChannel<Client extends Dialled> {
     this.#client = options.open();
   }
 
-  /** The client of the current channel. */
   get client(): Client {
     return this.#client;
   }
 
   /** Connects ahead of the first call, so that the call does not wait for a handshake. */
   connect(): void {
-    this.#isEarly = !this.#isClosed && this.#calledAtMs === Number.NEGATIVE_INFINITY;
-    if (this.#isEarly) this.#client.getChannel().getConnectivityState(true);
+    this.#isPreconnecting = !this.#isClosed && this.#lastCallAtMs === Number.NEGATIVE_INFINITY;
+    if (this.#isPreconnecting) this.#client.getChannel().getConnectivityState(true);
   }
 
-  /** Starts a call. */
   call(): ChannelCall<Client> {
     const client = this.#client;
     const sentAtMs = this.#options.clock.monotonicMs();
-    this.#calledAtMs = sentAtMs;
-    this.#isEarly = false;
+    this.#lastCallAtMs = sentAtMs;
+    this.#isPreconnecting = false;
     return {
       client,
-      ended: (peer, error) => {
+      recordEnd: (peer, error) => {
         if (client !== this.#client) return;
-        if (error?.code === Code.DEADLINE_EXCEEDED) this.#ranOut(peer, sentAtMs);
-        else if (error === null || !SILENT_ABOUT_PEER.has(error.code)) {
-          this.#answered(peer, sentAtMs);
+        if (error?.code === Code.DEADLINE_EXCEEDED) this.#recordTimeout(peer, sentAtMs);
+        else if (error === null || !INCONCLUSIVE_CODES.has(error.code)) {
+          this.#recordResponse(peer, sentAtMs);
         }
       },
-      ranOut: (peer) => {
-        if (client === this.#client) this.#ranOut(peer, sentAtMs);
+      recordTimeout: (peer) => {
+        if (client === this.#client) this.#recordTimeout(peer, sentAtMs);
       },
     };
   }
@@ -134,28 +129,29 @@ export class RedialingChannel<Client extends Dialled> {
    * Records that a peer responded on another channel to a call sent at `sentAtMs`. If that peer is
    * unresponsive on this channel, this channel redials.
    */
-  answeredElsewhere(peer: string, sentAtMs: number): void {
-    if (this.#isEarly && this.#hasFailed()) this.#connectAnew();
+  recordResponseElsewhere(peer: string, sentAtMs: number): void {
+    if (this.#isPreconnecting && this.#hasFailed()) this.#reconnect();
     const sinceMs = this.#silentSinceMs.get(peer);
     if (sinceMs !== undefined && sentAtMs >= sinceMs) this.#redial();
   }
 
   /** Redials if the channel is in use and has received no response since `sinceMs`. */
-  redialUnlessHeardSince(sinceMs: number): void {
-    if (this.#isEarly) this.#connectAnew();
-    if (this.#calledAtMs > Number.NEGATIVE_INFINITY && this.#heardAtMs < sinceMs) this.#redial();
+  redialIfSilentSince(sinceMs: number): void {
+    if (this.#isPreconnecting) this.#reconnect();
+    if (this.#lastCallAtMs > Number.NEGATIVE_INFINITY && this.#lastResponseAtMs < sinceMs)
+      this.#redial();
   }
 
   /** Replaces the channel immediately. Calls on the old one are left to complete or fail. */
   replace(): void {
-    if (!this.#isClosed) this.#take(this.#options.open());
+    if (!this.#isClosed) this.#switchTo(this.#options.open());
   }
 
   /** Replaces the channel with `client` if that is connected. Returns true if it did. */
   adopt(client: Client): boolean {
     if (this.#isClosed) return false;
     if (client.getChannel().getConnectivityState(false) !== connectivityState.READY) return false;
-    this.#take(client);
+    this.#switchTo(client);
     return true;
   }
 
@@ -166,7 +162,7 @@ export class RedialingChannel<Client extends Dialled> {
    */
   close(): void {
     this.#isClosed = true;
-    this.#isEarly = false;
+    this.#isPreconnecting = false;
     this.#stopDialling();
     this.#client.close();
   }
@@ -180,20 +176,20 @@ export class RedialingChannel<Client extends Dialled> {
    * Replaces a connection that `connect` attempted during an outage, which would fail the first
    * call.
    */
-  #connectAnew(): void {
+  #reconnect(): void {
     this.replace();
     this.connect();
   }
 
-  #answered(peer: string, sentAtMs: number): void {
-    this.#heardAtMs = this.#options.clock.monotonicMs();
-    this.#vainReplacements = 0;
+  #recordResponse(peer: string, sentAtMs: number): void {
+    this.#lastResponseAtMs = this.#options.clock.monotonicMs();
+    this.#replacementsSinceResponse = 0;
     this.#silentSinceMs.delete(peer);
     if (this.#silentSinceMs.size === 0) this.#stopDialling();
-    this.#options.onAnswered?.(peer, sentAtMs);
+    this.#options.onResponse?.(peer, sentAtMs);
   }
 
-  #ranOut(peer: string, sentAtMs: number): void {
+  #recordTimeout(peer: string, sentAtMs: number): void {
     const sinceMs = this.#silentSinceMs.get(peer);
     if (sinceMs === undefined) {
       this.#silentSinceMs.set(peer, this.#options.clock.monotonicMs());
@@ -204,9 +200,9 @@ export class RedialingChannel<Client extends Dialled> {
 
   #redial(): void {
     if (this.#isClosed || this.#nextDial !== undefined) return;
-    const patienceMs = PATIENCE_MIN_MS * 2 ** Math.max(0, this.#vainReplacements - 1);
+    const backoffMs = REDIAL_BACKOFF_MIN_MS * 2 ** Math.max(0, this.#replacementsSinceResponse - 1);
     const sinceMs = this.#options.clock.monotonicMs() - this.#replacedAtMs;
-    if (sinceMs < Math.min(PATIENCE_MAX_MS, patienceMs)) return;
+    if (sinceMs < Math.min(REDIAL_BACKOFF_MAX_MS, backoffMs)) return;
     inBackground(() => {
       this.#dial();
     });
@@ -231,7 +227,7 @@ export class RedialingChannel<Client extends Dialled> {
     const channel = client.getChannel();
     const state = channel.getConnectivityState(true);
     if (state === connectivityState.READY) {
-      this.#shookHands(client);
+      this.#onHandshake(client);
       return;
     }
     channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => {
@@ -239,17 +235,17 @@ export class RedialingChannel<Client extends Dialled> {
     });
   }
 
-  #shookHands(client: Client): void {
+  #onHandshake(client: Client): void {
     const { clock, onReplaced } = this.#options;
     const sinceMs = Math.min(...this.#silentSinceMs.values());
     this.#dials.splice(this.#dials.indexOf(client), 1);
-    this.#take(client);
+    this.#switchTo(client);
     this.#replacedAtMs = clock.monotonicMs();
-    this.#vainReplacements += 1;
+    this.#replacementsSinceResponse += 1;
     onReplaced?.(sinceMs);
   }
 
-  #take(client: Client): void {
+  #switchTo(client: Client): void {
     this.#stopDialling();
     this.#silentSinceMs = new Map();
     this.#client.close();

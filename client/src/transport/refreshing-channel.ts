@@ -39,7 +39,7 @@ interface Timing {
 }
 
 /** Returns the options for a client of `target`, with a refreshing channel if that is a DNS name. */
-export function followingDns(
+export function withDnsRefresh(
   target: string,
   options: ChannelOptions,
   timing: Timing,
@@ -63,7 +63,7 @@ class RefreshingChannel implements ChannelInterface {
   /** The channel that is resolving and connecting, and the timer of its next check. */
   #next: { readonly channel: Channel; readonly check: Timer } | undefined;
   /** The time of the next lookup; undefined until the first call. */
-  #dueAtMs: number | undefined;
+  #nextLookupAtMs: number | undefined;
 
   constructor(open: () => Channel, timing: Timing) {
     this.#open = open;
@@ -77,9 +77,9 @@ class RefreshingChannel implements ChannelInterface {
     const call = this.#current.createCall(...args);
     const { clock, randomness } = this.#timing;
     const nowMs = clock.monotonicMs();
-    if (nowMs >= (this.#dueAtMs ?? nowMs)) {
-      if (this.#dueAtMs !== undefined) this.#refresh();
-      this.#dueAtMs = nowMs + INTERVAL_MIN_MS + randomness.fraction() * INTERVAL_JITTER_MS;
+    if (nowMs >= (this.#nextLookupAtMs ?? nowMs)) {
+      if (this.#nextLookupAtMs !== undefined) this.#refresh();
+      this.#nextLookupAtMs = nowMs + INTERVAL_MIN_MS + randomness.fraction() * INTERVAL_JITTER_MS;
     }
     return call;
   }

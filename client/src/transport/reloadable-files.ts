@@ -8,12 +8,11 @@ import type { Logger } from "../base/logger.js";
 
 const POLL_MS = 1_000;
 /** The time for which the files must be unchanged, because one written in place is briefly short. */
-const SETTLE_MS = 250;
+const DEBOUNCE_MS = 250;
 /** The maximum file size, which is four times the size of a bundle of all public CAs. */
 const BYTES_MAX = 1024 * 1024;
 
-/** A file that an option names. */
-export class NamedFile {
+export class OptionFile {
   readonly option: string;
   readonly #path: string;
   /** The option, and the path unless it may be a secret that was given in place of a path. */
@@ -27,8 +26,8 @@ export class NamedFile {
     this.#name = isPath ? `${option} (${path})` : option;
   }
 
-  /** A fingerprint that changes when the file is written to or replaced. */
-  get state(): string {
+  /** Changes when the file is written to or replaced. */
+  get fingerprint(): string {
     try {
       const { ino, size, ctimeMs } = statSync(this.#path);
       return `${ino} ${size} ${ctimeMs}`;
@@ -66,8 +65,7 @@ export class NamedFile {
   }
 }
 
-/** The dependencies of a watch. */
-export interface WatchContext {
+export interface ReloadContext {
   readonly clock: Clock;
   readonly logger?: Logger | undefined;
 }
@@ -76,33 +74,31 @@ export interface WatchContext {
  * The last usable value of some files. They are polled, because file system notifications follow
  * an inode and so miss a rename or the symlink swap with which Kubernetes updates a secret.
  */
-export class LiveFiles<Value> {
-  readonly #files: readonly NamedFile[];
+export class ReloadableFiles<Value> {
+  readonly #files: readonly OptionFile[];
   readonly #read: (isRenewal: boolean) => Value;
-  readonly #expiry: (() => string | undefined) | undefined;
+  readonly #describeExpiry: (() => string | undefined) | undefined;
   #current: Value;
-  /** The state of the files at the last poll, and when they were last read successfully. */
-  #seen: string;
-  #loaded: string;
-  /** The problem that was logged last, if it has not been fixed. */
-  #problem: string | undefined;
-  /** The expiry that was logged last. */
-  #expired: string | undefined;
+  #polledFingerprint: string;
+  #loadedFingerprint: string;
+  /** Cleared by the next successful read. */
+  #loggedProblem: string | undefined;
+  #loggedExpiry: string | undefined;
   #timer: Timer | undefined;
 
   /**
-   * Calls `read`, and throws what it throws. `expiry` returns a description once the current value
+   * Calls `read`, and throws what it throws. `describeExpiry` returns a description once the current value
    * has expired.
    */
   constructor(
-    files: readonly NamedFile[],
+    files: readonly OptionFile[],
     read: (isRenewal: boolean) => Value,
-    expiry?: () => string | undefined,
+    describeExpiry?: () => string | undefined,
   ) {
     this.#files = files;
     this.#read = read;
-    this.#expiry = expiry;
-    this.#seen = this.#loaded = this.#state();
+    this.#describeExpiry = describeExpiry;
+    this.#polledFingerprint = this.#loadedFingerprint = this.#fingerprint();
     this.#current = read(false);
   }
 
@@ -111,16 +107,16 @@ export class LiveFiles<Value> {
   }
 
   /** Starts polling, which does not keep the process alive. */
-  watch(context: WatchContext, delayMs = POLL_MS): void {
+  watch(context: ReloadContext, delayMs = POLL_MS): void {
     this.#timer = context.clock.setTimer(delayMs, () => {
-      const state = this.#state();
-      const isSettled = state === this.#seen;
-      this.#seen = state;
-      this.watch(context, isSettled ? POLL_MS : SETTLE_MS);
+      const fingerprint = this.#fingerprint();
+      const isStable = fingerprint === this.#polledFingerprint;
+      this.#polledFingerprint = fingerprint;
+      this.watch(context, isStable ? POLL_MS : DEBOUNCE_MS);
       // Unusable files are read at every poll, because a certificate becomes valid without a write.
-      const isDue = state !== this.#loaded || this.#problem !== undefined;
-      if (isSettled && isDue) this.#reload(context.logger);
-      if (isSettled) this.#reportExpiry(context.logger);
+      const isDue = fingerprint !== this.#loadedFingerprint || this.#loggedProblem !== undefined;
+      if (isStable && isDue) this.#reload(context.logger);
+      if (isStable) this.#reportExpiry(context.logger);
     });
   }
 
@@ -133,15 +129,16 @@ export class LiveFiles<Value> {
     const options = this.#files.map(({ option }) => option).join(", ");
     try {
       const next = this.#read(true);
-      const isNews = this.#problem !== undefined || !isDeepStrictEqual(next, this.#current);
+      const hasChanged =
+        this.#loggedProblem !== undefined || !isDeepStrictEqual(next, this.#current);
       this.#current = next;
-      this.#loaded = this.#seen;
-      this.#problem = undefined;
-      if (isNews) logger?.info("reloaded the credentials for the authority", { options });
+      this.#loadedFingerprint = this.#polledFingerprint;
+      this.#loggedProblem = undefined;
+      if (hasChanged) logger?.info("reloaded the credentials for the authority", { options });
     } catch (error) {
       const { message: why } = error as InvalidArgumentError;
-      if (why === this.#problem) return;
-      this.#problem = why;
+      if (why === this.#loggedProblem) return;
+      this.#loggedProblem = why;
       logger?.warn(
         "could not reload the credentials for the authority; the previous ones stay in use until the files are fixed",
         { why },
@@ -150,16 +147,16 @@ export class LiveFiles<Value> {
   }
 
   #reportExpiry(logger: Logger | undefined): void {
-    const why = this.#expiry?.();
-    if (why === undefined || why === this.#expired) return;
-    this.#expired = why;
+    const why = this.#describeExpiry?.();
+    if (why === undefined || why === this.#loggedExpiry) return;
+    this.#loggedExpiry = why;
     logger?.warn(
       "the client certificate has expired; the authority will refuse new connections until the files are renewed",
       { why },
     );
   }
 
-  #state(): string {
-    return this.#files.map(({ state }) => state).join("\n");
+  #fingerprint(): string {
+    return this.#files.map(({ fingerprint }) => fingerprint).join("\n");
   }
 }

@@ -21,12 +21,12 @@ const MOVE_WAIT_MAX_MS = 2_000;
 export class RetryBudget {
   #tokens = TOKENS_MAX;
 
-  /** Notes that a call succeeded. */
+  /** Records that a call succeeded. */
   credit(): void {
     this.#tokens = Math.min(TOKENS_MAX, this.#tokens + TOKENS_PER_SUCCESS);
   }
 
-  /** Notes that a call failed as unavailable. Returns true if it may be tried again. */
+  /** Records that a call failed as unavailable. Returns true if it may be tried again. */
   spend(): boolean {
     this.#tokens = Math.max(0, this.#tokens - 1);
     return this.#tokens > TOKENS_MAX / 2;
@@ -40,7 +40,6 @@ export interface Ejection {
   suspect(): Promise<void> | undefined;
 }
 
-/** The dependencies of the retries on one channel. */
 export interface RetryContext {
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -61,11 +60,11 @@ export interface RetryContext {
 export async function withRetries<T>(
   context: RetryContext,
   deadlineMs: number,
-  attempt: (leftMs: number) => Promise<T>,
+  attempt: (remainingMs: number) => Promise<T>,
 ): Promise<T> {
   const { clock, randomness, budget } = context;
   const endsAtMs = clock.monotonicMs() + deadlineMs;
-  let isUnknown = false;
+  let mayHaveApplied = false;
   for (let attempts = 1; ; attempts += 1) {
     try {
       const result = await attempt(Math.max(1, endsAtMs - clock.monotonicMs()));
@@ -73,12 +72,12 @@ export async function withRetries<T>(
       return result;
     } catch (error) {
       if (!(error instanceof SessionAuthorityError)) throw error;
-      isUnknown ||= error.applied === "unknown";
+      mayHaveApplied ||= error.applied === "unknown";
       if (error.reason === "timeout" && attempts > 1) {
         error.message += `; this was attempt ${attempts} within a deadline of ${Math.round(deadlineMs)} ms`;
       }
-      if (!error.retryable) throw asKnown(error, isUnknown);
-      const hasMoved = await awaitMove(context, error, endsAtMs);
+      if (!error.retryable) throw withAppliedUnknown(error, mayHaveApplied);
+      const hasMoved = await awaitHealthyInstance(context, error, endsAtMs);
       const isMixed = isStoreFailure(error) && context.ejector.isMixed;
       const backoffMs = Math.max(
         randomness.fraction() * BACKOFF_STEP_MS * (isMixed ? 1 : attempts),
@@ -87,7 +86,7 @@ export async function withRetries<T>(
       const isInTime = clock.monotonicMs() + backoffMs < endsAtMs;
       const isAllowed = hasMoved || isMixed || error.reason === "overloaded" || budget.spend();
       if (!isAllowed || attempts >= (isMixed ? MIXED_ATTEMPTS_MAX : ATTEMPTS_MAX) || !isInTime) {
-        throw asKnown(error, isUnknown);
+        throw withAppliedUnknown(error, mayHaveApplied);
       }
       await delay(clock, backoffMs);
     }
@@ -103,7 +102,7 @@ export function isStoreFailure({ reason }: SessionAuthorityError): boolean {
  * Reports a store failure to the ejector, and waits for its search for up to half of the remaining
  * time. Returns true if the channel now leads to a healthy instance.
  */
-export async function awaitMove(
+export async function awaitHealthyInstance(
   { clock, ejector }: RetryContext,
   error: SessionAuthorityError,
   endsAtMs: number,
@@ -128,8 +127,11 @@ export async function awaitMove(
  * Sets `applied` to `unknown` if any attempt had an unknown outcome. Even if the last attempt
  * changed nothing, an earlier one may still take effect.
  */
-export function asKnown(error: SessionAuthorityError, isUnknown: boolean): SessionAuthorityError {
-  if (!isUnknown || error.applied === "unknown") return error;
+export function withAppliedUnknown(
+  error: SessionAuthorityError,
+  mayHaveApplied: boolean,
+): SessionAuthorityError {
+  if (!mayHaveApplied || error.applied === "unknown") return error;
   const { reason, message, retryable, retryAfterMs, connectionFailure, metadata } = error;
   return new SessionAuthorityError({
     reason,

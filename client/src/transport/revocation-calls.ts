@@ -3,7 +3,7 @@ import type { ServiceError } from "@grpc/grpc-js";
 
 import { SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
-import { awaitMove, type Ejection, isStoreFailure } from "./retry.js";
+import { awaitHealthyInstance, type Ejection, isStoreFailure } from "./retry.js";
 import {
   fromSyncResponse,
   fromWatchResponse,
@@ -14,7 +14,8 @@ import type { SyncCall, WatchCall, WatchListener, WatchStream } from "./transpor
 import { type CallContext, callOnce, toCallError } from "./unary-call.js";
 
 /** The message for a call that was ended because its connection stopped responding. */
-const DEAD_PATH = "the connection to the authority stopped responding and was replaced";
+const DEAD_CONNECTION_MESSAGE =
+  "the connection to the authority stopped responding and was replaced";
 
 interface SyncOptions {
   readonly deadlineMs: number;
@@ -27,18 +28,18 @@ interface SyncOptions {
  * within the same deadline. The lease still counts from the first attempt, which is safe.
  */
 export async function sendSync(
-  parts: CallContext<RevocationServiceClient>,
+  context: CallContext<RevocationServiceClient>,
   call: SyncCall,
   { deadlineMs, nextSignal }: SyncOptions,
 ): Promise<SyncReply> {
-  const { clock } = parts.retries;
+  const { clock } = context.retries;
   const endsAtMs = clock.monotonicMs() + deadlineMs;
-  for (let leftMs = deadlineMs, isRepeat = false; ; isRepeat = true) {
+  for (let remainingMs = deadlineMs, isRetry = false; ; isRetry = true) {
     const signal = nextSignal();
     try {
       return await callOnce(
-        parts,
-        { deadlineMs: leftMs, signal },
+        context,
+        { deadlineMs: remainingMs, signal },
         {
           method: "SyncRevocations",
           send:
@@ -51,11 +52,11 @@ export async function sendSync(
     } catch (thrown) {
       const isLost = signal.aborted;
       const error = isLost
-        ? connectionLost("SyncRevocations", DEAD_PATH)
+        ? connectionLost("SyncRevocations", DEAD_CONNECTION_MESSAGE)
         : toSessionAuthorityError(thrown);
-      const isReplaced = isLost || (await awaitMove(parts.retries, error, endsAtMs));
-      leftMs = endsAtMs - clock.monotonicMs();
-      if (!isReplaced || isRepeat || leftMs < 1) throw error;
+      const isReplaced = isLost || (await awaitHealthyInstance(context.retries, error, endsAtMs));
+      remainingMs = endsAtMs - clock.monotonicMs();
+      if (!isReplaced || isRetry || remainingMs < 1) throw error;
     }
   }
 }
@@ -66,7 +67,7 @@ export interface OpenWatch extends WatchStream {
   readonly retire: () => void;
 }
 
-interface WatchParts {
+interface WatchContext {
   readonly client: RevocationServiceClient;
   readonly ejector: Ejection;
   /** The transport's open streams. The new stream is a member until it ends. */
@@ -75,17 +76,17 @@ interface WatchParts {
 
 /** Opens a watch stream, and reports to the ejector if its instance seems to have lost the store. */
 export function openWatch(
-  { client, ejector, streams }: WatchParts,
+  { client, ejector, streams }: WatchContext,
   call: WatchCall,
   listener: WatchListener,
 ): OpenWatch {
   const stream = client.watchRevocations(toWatchRequest(call));
-  let isOver = false;
+  let hasEnded = false;
   let isCancelled = false;
 
   function end(error: SessionAuthorityError): void {
-    if (isOver) return;
-    isOver = true;
+    if (hasEnded) return;
+    hasEnded = true;
     streams.delete(watch);
     stream.cancel();
     function report(): void {
@@ -97,7 +98,7 @@ export function openWatch(
     else search.then(report, report);
   }
   stream.on("data", (response: WatchRevocationsResponse) => {
-    if (isOver) return;
+    if (hasEnded) return;
     try {
       const message = fromWatchResponse(response);
       if (message?.kind === "progress" && message.ranges.length === 0) {
@@ -118,24 +119,23 @@ export function openWatch(
   const watch: OpenWatch = {
     cancel: () => {
       isCancelled = true;
-      isOver = true;
+      hasEnded = true;
       streams.delete(watch);
       stream.cancel();
     },
     retire: () => {
-      if (!isOver) listener.onMessage({ kind: "goaway", reconnectWithinMs: 0 });
+      if (!hasEnded) listener.onMessage({ kind: "goaway", reconnectWithinMs: 0 });
     },
   };
   streams.add(watch);
   return watch;
 }
 
-/** Builds the error of a call whose connection is gone. */
-export function connectionLost(method: string, why: string): SessionAuthorityError {
+export function connectionLost(method: string, cause: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "unreachable",
     applied: "no",
-    message: `${method} ended: ${why}`,
+    message: `${method} ended: ${cause}`,
     retryable: true,
     connectionFailure: "connection-lost",
   });

@@ -21,7 +21,6 @@ import {
   toRevision,
 } from "./wire-values.js";
 
-/** Encodes a WatchRevocations request. */
 export function toWatchRequest(call: WatchCall): wire.WatchRevocationsRequest {
   return {
     position: call.position.map(toRevision),
@@ -33,7 +32,6 @@ export function toWatchRequest(call: WatchCall): wire.WatchRevocationsRequest {
   };
 }
 
-/** Encodes a SyncRevocations request. */
 export function toSyncRequest(call: SyncCall): wire.SyncRevocationsRequest {
   return {
     ...toWatchRequest(call),

@@ -11,7 +11,7 @@ import type { Randomness } from "../base/random.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import {
   directChannel,
-  OWN_CHANNEL,
+  DEDICATED_CHANNEL,
   SHARED_CHANNEL,
   SINGLE_CHANNEL,
   START_IN_BACKGROUND,
@@ -20,7 +20,7 @@ import {
 import { type ChannelSecurity, openSecurity, type SecurityOptions } from "./channel-security.js";
 import { DialBudget, Ejector } from "./ejector.js";
 import { RedialingChannel } from "./redialing-channel.js";
-import { followingDns } from "./refreshing-channel.js";
+import { withDnsRefresh } from "./refreshing-channel.js";
 import { RetryBudget } from "./retry.js";
 import { type CallContext, OpenCalls } from "./unary-call.js";
 
@@ -50,8 +50,8 @@ export interface Routes {
   readonly watch: Pick<CallContext<SessionServiceClient>, "retries"> & {
     readonly client: () => RevocationServiceClient;
   };
-  /** Notes that a Sync succeeded, which proves that some instance can use the store. */
-  readonly noteSynced: () => void;
+  /** A successful Sync proves that some instance can use the store. */
+  readonly recordSyncSuccess: () => void;
   /** Closes all channels and cancels the calls in flight. */
   readonly close: () => void;
 }
@@ -62,10 +62,9 @@ type ClientClass<Client> = new (
   options: ClientOptions,
 ) => Client;
 
-/** The settings of one channel. */
 interface Route<Client> extends Pick<
   ConstructorParameters<typeof RedialingChannel>[0],
-  "onAnswered" | "onReplaced"
+  "onResponse" | "onReplaced"
 > {
   readonly target?: string;
   /** True if the first connections may be shared with other clients in this process. */
@@ -94,15 +93,15 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
   const syncs = factory.open({
     Class: RevocationServiceClient,
     // Syncs are sent about once per second, so they are the first to notice that a peer is back.
-    onAnswered: (peer, sentAtMs) => {
-      calls.channel.answeredElsewhere(peer, sentAtMs);
-      revocations.channel.answeredElsewhere(peer, sentAtMs);
+    onResponse: (peer, sentAtMs) => {
+      calls.channel.recordResponseElsewhere(peer, sentAtMs);
+      revocations.channel.recordResponseElsewhere(peer, sentAtMs);
     },
     onReplaced: (sinceMs) => {
       listener.onSyncsLost();
-      calls.channel.redialUnlessHeardSince(sinceMs);
+      calls.channel.redialIfSilentSince(sinceMs);
       if (revocations !== watch) {
-        revocations.channel.redialUnlessHeardSince(sinceMs);
+        revocations.channel.redialIfSilentSince(sinceMs);
         return;
       }
       // A stream to the same target is probably dead too, and reopening it costs only one call.
@@ -122,7 +121,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
         return factory.client(RevocationServiceClient, watchTarget, borrowed);
       },
     },
-    noteSynced: () => {
+    recordSyncSuccess: () => {
       factory.dials.refill(1);
     },
     close: () => {
@@ -137,8 +136,8 @@ class RouteFactory {
   readonly #options: RouteOptions;
   readonly #security: ChannelSecurity;
   readonly #budget = new RetryBudget();
-  readonly #open = new OpenCalls();
-  readonly #opened: { close(): void }[] = [];
+  readonly #openCalls = new OpenCalls();
+  readonly #closables: { close(): void }[] = [];
 
   constructor(options: RouteOptions) {
     this.#options = options;
@@ -163,32 +162,32 @@ class RouteFactory {
     const dial = (address: string, options: ClientOptions): Client =>
       this.client(Class, address, { ...options, ...extra });
     const dialAll = (options: ChannelOptions): Client =>
-      dial(target, followingDns(target, options, this.#options));
-    let next = isShared === true ? SHARED_CHANNEL : OWN_CHANNEL;
+      dial(target, withDnsRefresh(target, options, this.#options));
+    let next = isShared === true ? SHARED_CHANNEL : DEDICATED_CHANNEL;
     const channel = new RedialingChannel({
       ...callbacks,
       clock,
       open: () => {
         const client = dialAll(next);
         // A replacement needs its own connections, because the shared ones may be dead.
-        next = OWN_CHANNEL;
+        next = DEDICATED_CHANNEL;
         return client;
       },
     });
     const direct = directChannel(channel.client.getChannel().getTarget());
     const ejector = new Ejector({
       ...{ channel, clock, randomness, onMoved, dials: this.dials },
-      openAll: () => dialAll(OWN_CHANNEL),
+      openAll: () => dialAll(DEDICATED_CHANNEL),
       openOne: (address) =>
         address === undefined ? dial(target, SINGLE_CHANNEL) : dial(`dns:///${address}`, direct),
     });
-    this.#opened.push(ejector, channel);
+    this.#closables.push(ejector, channel);
     const retries = { clock, randomness, budget: this.#budget, ejector };
-    return { channel, open: this.#open, retries };
+    return { channel, open: this.#openCalls, retries };
   }
 
   close(): void {
-    for (const each of [...this.#opened, ...this.#security.files]) each.close();
-    this.#open.endAll();
+    for (const each of [...this.#closables, ...this.#security.files]) each.close();
+    this.#openCalls.cancelAll();
   }
 }

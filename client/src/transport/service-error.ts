@@ -173,7 +173,6 @@ export function fromUnsentCall(method: string, error: ServiceError): SessionAuth
   });
 }
 
-/** Creates the error for a call that could not get a connection. */
 export function neverConnected(
   method: string,
   connectionFailure: ConnectionFailure,

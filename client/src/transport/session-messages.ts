@@ -3,7 +3,7 @@ import * as wire from "@coatcheck/proto";
 import { unusableReply } from "../base/errors.js";
 import { isSameRevision } from "../base/revision.js";
 import type { ImportOutcome, ValidationReply } from "../base/session.js";
-import type { Naming } from "./owned-session.js";
+import type { SessionIdField } from "./owned-session.js";
 import { fromItemStatus } from "./service-error.js";
 import type {
   ValidateCall,
@@ -113,19 +113,17 @@ export function fromValidateResponse(
   };
 }
 
-/** Encodes a TouchSessions request. */
-export function toTouchRequest(uses: readonly SessionUse[]): wire.TouchSessionsRequest {
+export function toTouchRequest(touches: readonly SessionUse[]): wire.TouchSessionsRequest {
   return {
-    items: uses.map((use) => ({
-      tenantId: use.tenantId,
-      sessionId: use.sessionId,
-      tokenSha256: Buffer.from(use.digest, "hex"),
-      idleFor: toDuration(use.idleForMs),
+    items: touches.map((touch) => ({
+      tenantId: touch.tenantId,
+      sessionId: touch.sessionId,
+      tokenSha256: Buffer.from(touch.digest, "hex"),
+      idleFor: toDuration(touch.idleForMs),
     })),
   };
 }
 
-/** Encodes a ReportRefusals request. */
 export function toReportRequest(call: ReportCall): wire.ReportRefusalsRequest {
   return {
     tenantId: call.tenantId,
@@ -140,7 +138,6 @@ export function toReportRequest(call: ReportCall): wire.ReportRefusalsRequest {
   };
 }
 
-/** Encodes a CreateSession request. */
 export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
   return {
     tenantId: call.tenantId,
@@ -160,7 +157,6 @@ export function toCreateRequest(call: CreateCall): wire.CreateSessionRequest {
   };
 }
 
-/** Decodes a CreateSession response. */
 export function fromCreateResponse(response: wire.CreateSessionResponse): CreateReply {
   return {
     session: fromSession(response.session),
@@ -172,7 +168,6 @@ export function fromCreateResponse(response: wire.CreateSessionResponse): Create
   };
 }
 
-/** Encodes an ImportSessions request for one session. */
 export function toImportRequest(call: CreateCall, foreignId: string): wire.ImportSessionsRequest {
   const session = { ...toCreateRequest(call), tenantId: "", requestId: "", retrySecret: NO_BYTES };
   const items = [{ foreignId, session, idleExpiresAt: undefined }];
@@ -199,23 +194,23 @@ function toSessionData(
   };
 }
 
-/** Decodes a ListSessions response. */
 export function fromListResponse(response: wire.ListSessionsResponse): ListReply {
   return { sessions: response.sessions.map(fromSession), nextPageToken: response.nextPageToken };
 }
 
-/** Decodes a LookupSessions response. */
 export function fromLookupResponse(response: wire.LookupSessionsResponse): LookupReply {
   const { sessions, wasImported, truncated } = response;
   return { sessions: sessions.map(fromSession), wasImported, isTruncated: truncated };
 }
 
-/** Encodes an UpdateSession request. */
-export function toUpdateRequest(call: UpdateCall, naming: Naming): wire.UpdateSessionRequest {
+export function toUpdateRequest(
+  call: UpdateCall,
+  idField: SessionIdField,
+): wire.UpdateSessionRequest {
   return {
     ...toOwner(call),
-    sessionId: naming === "plain" ? call.sessionId : "",
-    ownedSessionId: naming === "owned" ? call.sessionId : "",
+    sessionId: idField === "plain" ? call.sessionId : "",
+    ownedSessionId: idField === "owned" ? call.sessionId : "",
     set: new Map(call.set),
     remove: [...call.remove],
     setPrivate: new Map(call.setPrivate),
@@ -227,7 +222,6 @@ export function toUpdateRequest(call: UpdateCall, naming: Naming): wire.UpdateSe
   };
 }
 
-/** Decodes an UpdateSession response. */
 export function fromUpdateResponse(response: wire.UpdateSessionResponse): UpdateReply {
   return {
     session: fromSession(response.session),
@@ -237,7 +231,6 @@ export function fromUpdateResponse(response: wire.UpdateSessionResponse): Update
   };
 }
 
-/** Encodes a RotateSession request. */
 export function toRotateRequest(call: RotateCall): wire.RotateSessionRequest {
   return {
     tenantId: call.tenantId,
@@ -256,7 +249,6 @@ export function toRotateRequest(call: RotateCall): wire.RotateSessionRequest {
   };
 }
 
-/** Decodes a RotateSession response. */
 export function fromRotateResponse(response: wire.RotateSessionResponse): RotateReply {
   const outcome = fromOutcome(response.outcome);
   return {
@@ -272,12 +264,10 @@ export function fromRotateResponse(response: wire.RotateSessionResponse): Rotate
   };
 }
 
-/** Encodes a RecoverSession request. */
 export function toRecoverRequest(call: RecoverCall): wire.RecoverSessionRequest {
   return { ...call, restoreVersion: BigInt(call.restoreVersion ?? 0) };
 }
 
-/** Decodes a RecoverSession response. */
 export function fromRecoverResponse(response: wire.RecoverSessionResponse): RecoverReply {
   const outcome = fromOutcome(response.outcome);
   return {
@@ -309,7 +299,6 @@ function toTimeout(timeoutMs: number | undefined): wire.Duration | undefined {
   return timeoutMs === undefined ? undefined : toDuration(timeoutMs);
 }
 
-/** Encodes the tenant and subject that the session must belong to. */
 function toOwner({
   tenantId,
   subject,
@@ -320,8 +309,10 @@ function toOwner({
   return { tenantId, subject };
 }
 
-/** Encodes a RevokeSession request. */
-export function toRevokeRequest(call: RevokeCall, naming: Naming): wire.RevokeSessionRequest {
+export function toRevokeRequest(
+  call: RevokeCall,
+  idField: SessionIdField,
+): wire.RevokeSessionRequest {
   const { target } = call;
   return {
     ...toOwner(call),
@@ -329,14 +320,13 @@ export function toRevokeRequest(call: RevokeCall, naming: Naming): wire.RevokeSe
       target.kind === "token"
         ? { $case: "token", value: target.token }
         : {
-            $case: naming === "owned" ? "ownedSessionId" : "sessionId",
+            $case: idField === "owned" ? "ownedSessionId" : "sessionId",
             value: target.sessionId,
           },
-    ...toWords(call),
+    ...toRevocationFields(call),
   };
 }
 
-/** Decodes a RevokeSession response. */
 export function fromRevokeResponse(response: wire.RevokeSessionResponse): RevokeReply {
   return {
     found: response.found,
@@ -348,17 +338,15 @@ export function fromRevokeResponse(response: wire.RevokeSessionResponse): Revoke
   };
 }
 
-/** Encodes a RevokeSubjectSessions request. */
 export function toRevokeSubjectRequest(call: RevokeSubjectCall): wire.RevokeSubjectSessionsRequest {
   return {
     tenantId: call.tenantId,
     subject: call.subject,
     scope: toScope(call.scope),
-    ...toWords(call),
+    ...toRevocationFields(call),
   };
 }
 
-/** Decodes a RevokeSubjectSessions response. */
 export function fromRevokeSubjectResponse(
   response: wire.RevokeSubjectSessionsResponse,
 ): RevokeSubjectReply {
@@ -370,7 +358,6 @@ export function fromRevokeSubjectResponse(
   };
 }
 
-/** Encodes a RevokeProviderSessions request. */
 export function toRevokeProviderRequest(
   call: RevokeProviderCall,
 ): wire.RevokeProviderSessionsRequest {
@@ -382,7 +369,6 @@ export function toRevokeProviderRequest(
   };
 }
 
-/** Decodes a RevokeProviderSessions response. */
 export function fromRevokeProviderResponse(
   response: wire.RevokeProviderSessionsResponse,
 ): RevokedSession[] {
@@ -392,18 +378,16 @@ export function fromRevokeProviderResponse(
   }));
 }
 
-/** Encodes a RevokeTenantSessions request. */
 export function toRevokeTenantRequest(call: RevokeTenantCall): wire.RevokeTenantSessionsRequest {
   return {
     tenantId: call.tenantId,
     clientId: call.clientId,
     createdBefore: toTimestamp(call.createdBeforeMs),
     dryRun: call.dryRun,
-    ...toWords(call),
+    ...toRevocationFields(call),
   };
 }
 
-/** Decodes a RevokeTenantSessions response. */
 export function fromRevokeTenantResponse(
   response: wire.RevokeTenantSessionsResponse,
 ): RevokeTenantReply {
@@ -427,18 +411,18 @@ function toScope(scope: RevokeSubjectCall["scope"]): wire.RevokeSubjectSessionsR
   }
 }
 
-function toWords(
-  words: RevocationWords,
+function toRevocationFields(
+  fields: RevocationWords,
 ): Pick<
   wire.RevokeSessionRequest,
   "reason" | "initiatingEntity" | "reasonAdmin" | "reasonUser" | "propagation" | "requestId"
 > {
   return {
-    reason: REASONS[words.reason],
-    initiatingEntity: ENTITIES[words.initiatingEntity],
-    reasonAdmin: words.reasonAdmin,
-    reasonUser: words.reasonUser,
-    propagation: PROPAGATIONS[words.propagation],
-    requestId: words.requestId,
+    reason: REASONS[fields.reason],
+    initiatingEntity: ENTITIES[fields.initiatingEntity],
+    reasonAdmin: fields.reasonAdmin,
+    reasonUser: fields.reasonUser,
+    propagation: PROPAGATIONS[fields.propagation],
+    requestId: fields.requestId,
   };
 }

@@ -15,18 +15,16 @@ const DEADLINE_MS = 1_000;
 const PROBES_MIN = 4;
 const PROBES_MAX = 64;
 
-/** The part of a generated client that sends probes. */
-export type Probed = Pick<Client, "makeUnaryRequest">;
+export type ProbeClient = Pick<Client, "makeUnaryRequest">;
 
-/** One authority instance's response to a probe. */
-interface Probe {
+interface ProbeResult {
   readonly peer: string;
   readonly instance: string;
   readonly hasStore: boolean;
 }
 
 /** The state of the authority instances that a channel leads to. */
-export interface Survey {
+export interface InstanceSurvey {
   /** The ids of the instances that have lost the store. */
   readonly failing: readonly string[];
   /** The addresses of the instances that can use the store. */
@@ -43,7 +41,7 @@ export interface Survey {
  * gives consecutive calls to different connections, so a batch of probes has reached all of them if
  * it has reached one twice.
  */
-export async function probeInstances(client: Probed, clock: Clock): Promise<Survey> {
+export async function probeInstances(client: ProbeClient, clock: Clock): Promise<InstanceSurvey> {
   for (let count = PROBES_MIN; ; count *= 4) {
     const sent = Array.from({ length: count }, async () => await probe(client, clock));
     const results = await Promise.all(sent);
@@ -54,7 +52,7 @@ export async function probeInstances(client: Probed, clock: Clock): Promise<Surv
   }
 }
 
-function summarize(probes: readonly Probe[]): Survey {
+function summarize(probes: readonly ProbeResult[]): InstanceSurvey {
   return {
     failing: probes.filter(({ hasStore }) => !hasStore).map(({ instance }) => instance),
     healthy: probes.filter(({ hasStore }) => hasStore).map(({ peer }) => peer),
@@ -65,7 +63,7 @@ function summarize(probes: readonly Probe[]): Survey {
 }
 
 /** Sends one health check. `instance` is empty if the check failed. */
-async function probe(client: Probed, clock: Clock): Promise<Probe> {
+async function probe(client: ProbeClient, clock: Clock): Promise<ProbeResult> {
   return await new Promise((resolve) => {
     let instance = "";
     const deadline = Math.ceil(clock.wallMs() + DEADLINE_MS);

@@ -21,28 +21,26 @@ import type { CallOptions } from "./transport.js";
  * socket.
  */
 export class OpenCalls {
-  readonly #ends = new Set<() => void>();
+  readonly #cancellers = new Set<() => void>();
   #isClosed = false;
 
-  /** True once `endAll` has been called. No further calls may be sent. */
+  /** True once `cancelAll` has been called. No further calls may be sent. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
   /** Registers a call in flight with the function that cancels it. */
   add(end: () => void): void {
-    this.#ends.add(end);
+    this.#cancellers.add(end);
   }
 
-  /** Removes a call that has ended. */
   delete(end: () => void): void {
-    this.#ends.delete(end);
+    this.#cancellers.delete(end);
   }
 
-  /** Cancels all calls in flight. */
-  endAll(): void {
+  cancelAll(): void {
     this.#isClosed = true;
-    for (const end of [...this.#ends]) end();
+    for (const end of [...this.#cancellers]) end();
   }
 }
 
@@ -62,7 +60,7 @@ type AnyClient = Pick<GrpcClient, "close" | "getChannel">;
 /**
  * Describes a unary call: its method name, and the functions that send it and decode its response.
  */
-interface Unary<Client, Res, T> {
+interface UnaryMethod<Client, Res, T> {
   readonly method: string;
   readonly send: (client: Client) => Send<Res>;
   readonly read: (response: Res) => T;
@@ -80,12 +78,12 @@ export interface CallContext<Client extends AnyClient> {
 
 /** Makes a unary call, and retries it if it fails with UNAVAILABLE. */
 export async function callWithRetries<Client extends AnyClient, Res, T>(
-  parts: CallContext<Client>,
+  context: CallContext<Client>,
   options: CallOptions,
-  unary: Unary<Client, Res, T>,
+  unary: UnaryMethod<Client, Res, T>,
 ): Promise<T> {
-  return await withRetries(parts.retries, options.deadlineMs, async (leftMs) => {
-    return await callOnce(parts, { ...options, deadlineMs: leftMs }, unary);
+  return await withRetries(context.retries, options.deadlineMs, async (leftMs) => {
+    return await callOnce(context, { ...options, deadlineMs: leftMs }, unary);
   });
 }
 
@@ -94,14 +92,14 @@ export async function callWithRetries<Client extends AnyClient, Res, T>(
  * SDK also runs its own timer.
  */
 export async function callOnce<Client extends AnyClient, Res, T>(
-  parts: CallContext<Client>,
+  context: CallContext<Client>,
   options: CallOptions,
-  unary: Unary<Client, Res, T>,
+  unary: UnaryMethod<Client, Res, T>,
 ): Promise<T> {
-  if (parts.open.isClosed) throw closed(unary.method, "no");
-  if (options.signal?.aborted === true) throw cancelled(unary.method, "no");
+  if (context.open.isClosed) throw closedError(unary.method, "no");
+  if (options.signal?.aborted === true) throw cancelledError(unary.method, "no");
   try {
-    return await send(parts, options, unary);
+    return await send(context, options, unary);
   } catch (thrown) {
     throw toSessionAuthorityError(thrown);
   }
@@ -111,7 +109,7 @@ export async function callOnce<Client extends AnyClient, Res, T>(
 type MakeError = (method: string, applied: "no" | "unknown") => SessionAuthorityError;
 
 /** One call, and the client that it was made with. */
-interface MadeCall {
+interface StartedCall {
   readonly client: AnyClient;
   readonly call: { getPeer(): string };
 }
@@ -120,33 +118,35 @@ interface MadeCall {
 export function toCallError(
   method: string,
   error: ServiceError,
-  made: MadeCall,
+  started: StartedCall,
 ): SessionAuthorityError {
-  if (error.code === status.UNAVAILABLE && error.details === REFUSED_STREAM) return refused(method);
-  return wasSent(made) ? fromServiceError(method, error) : fromUnsentCall(method, error);
+  if (error.code === status.UNAVAILABLE && error.details === REFUSED_STREAM)
+    return refusedError(method);
+  return wasSent(started) ? fromServiceError(method, error) : fromUnsentCall(method, error);
 }
 
 /**
  * True if a finished call had left this process. Until grpc-js assigns a call to a connection,
  * `getPeer` returns the channel's target instead of a peer address.
  */
-function wasSent({ client, call }: MadeCall): boolean {
+function wasSent({ client, call }: StartedCall): boolean {
   return call.getPeer() !== client.getChannel().getTarget();
 }
 
 async function send<Client extends AnyClient, Res, T>(
   { channel, open, retries: { clock }, tracer }: CallContext<Client>,
   options: CallOptions,
-  unary: Unary<Client, Res, T>,
+  unary: UnaryMethod<Client, Res, T>,
 ): Promise<T> {
   const { signal, deadlineMs } = options;
   return await new Promise<T>((resolve, reject) => {
     const deadline = Math.ceil(clock.wallMs() + deadlineMs);
-    const onChannel = channel.call();
-    const { client } = onChannel;
+    const channelCall = channel.call();
+    const { client } = channelCall;
     /** Set if the SDK itself ended the call. It creates the matching error. */
-    let endedHere: MakeError | undefined;
-    const late: MakeError = (method, applied) => timedOut(method, applied, deadlineMs);
+    let makeLocalError: MakeError | undefined;
+    const makeTimeoutError: MakeError = (method, applied) =>
+      timeoutError(method, applied, deadlineMs);
     const metadata = new Metadata();
     const span =
       tracer &&
@@ -157,14 +157,14 @@ async function send<Client extends AnyClient, Res, T>(
       );
     if (span !== undefined) metadata.set("traceparent", span.traceparent);
     const call = unary.send(client)(metadata, { deadline }, (error, response) => {
-      const isLate = endedHere === late;
-      span?.end(status[isLate ? status.DEADLINE_EXCEEDED : (error?.code ?? status.OK)]);
-      if (endedHere !== undefined) {
-        reject(endedHere(unary.method, wasSent({ client, call }) ? "unknown" : "no"));
+      const hasTimedOut = makeLocalError === makeTimeoutError;
+      span?.end(status[hasTimedOut ? status.DEADLINE_EXCEEDED : (error?.code ?? status.OK)]);
+      if (makeLocalError !== undefined) {
+        reject(makeLocalError(unary.method, wasSent({ client, call }) ? "unknown" : "no"));
         return;
       }
-      onChannel.ended(call.getPeer(), error);
-      settle();
+      channelCall.recordEnd(call.getPeer(), error);
+      cleanUp();
       if (error !== null) {
         reject(toCallError(unary.method, error, { client, call }));
         return;
@@ -178,8 +178,8 @@ async function send<Client extends AnyClient, Res, T>(
     const timer = clock.setTimer(
       deadlineMs,
       () => {
-        onChannel.ranOut(call.getPeer());
-        end(late);
+        channelCall.recordTimeout(call.getPeer());
+        end(makeTimeoutError);
       },
       "keeps-alive",
     );
@@ -187,19 +187,19 @@ async function send<Client extends AnyClient, Res, T>(
     open.add(onClose);
 
     function onAbort(): void {
-      end(cancelled);
+      end(cancelledError);
     }
     function onClose(): void {
-      end(closed);
+      end(closedError);
     }
     // Reject from the grpc-js callback after the cancel, because only then is it known whether the
     // call was sent.
     function end(makeError: MakeError): void {
-      endedHere = makeError;
-      settle();
+      makeLocalError = makeError;
+      cleanUp();
       call.cancel();
     }
-    function settle(): void {
+    function cleanUp(): void {
       timer.cancel();
       open.delete(onClose);
       signal?.removeEventListener("abort", onAbort);
@@ -207,7 +207,7 @@ async function send<Client extends AnyClient, Res, T>(
   });
 }
 
-function timedOut(
+function timeoutError(
   method: string,
   applied: "no" | "unknown",
   deadlineMs: number,
@@ -221,7 +221,7 @@ function timedOut(
 }
 
 /** HTTP/2 guarantees that a refused stream was not processed (RFC 9113, section 8.7). */
-function refused(method: string): SessionAuthorityError {
+function refusedError(method: string): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "overloaded",
     applied: "no",
@@ -230,7 +230,7 @@ function refused(method: string): SessionAuthorityError {
   });
 }
 
-function closed(method: string, applied: "no" | "unknown"): SessionAuthorityError {
+function closedError(method: string, applied: "no" | "unknown"): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "closed",
     applied,
@@ -238,7 +238,7 @@ function closed(method: string, applied: "no" | "unknown"): SessionAuthorityErro
   });
 }
 
-function cancelled(method: string, applied: "no" | "unknown"): SessionAuthorityError {
+function cancelledError(method: string, applied: "no" | "unknown"): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "cancelled",
     applied,

@@ -3,14 +3,14 @@ import type { Span } from "@opentelemetry/api";
 import { SessionAuthorityError } from "../base/errors.js";
 import { PARTITION_COUNT } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
-import { asKnown } from "./retry.js";
+import { withAppliedUnknown } from "./retry.js";
 import type { OutgoingValidation } from "./transport.js";
 
 /**
  * The fraction of its deadline that the oldest request of a partition may have waited before the
  * newest requests are sent first.
  */
-const STANDING_FRACTION = 0.1;
+const LIFO_AFTER_FRACTION = 0.1;
 
 /** Shared, because a stack trace for each expired request would be costly under overload. */
 const EXPIRED = new SessionAuthorityError({
@@ -37,21 +37,20 @@ export interface PendingItem {
 
 /** Returns the error for an item whose deadline passed while it waited to be sent. */
 export function expiredInQueue({ mayHaveApplied }: PendingItem): SessionAuthorityError {
-  return asKnown(EXPIRED, mayHaveApplied);
+  return withAppliedUnknown(EXPIRED, mayHaveApplied);
 }
 
 /**
  * The validations that wait for credit, in one queue per partition (P-114).
  *
- * A queue is first in, first out until it stands. Then the newest request goes first: under
+ * A queue is first in, first out unless congested. Then the newest request goes first: under
  * sustained overload, the oldest would always be sent just before its deadline and answered too
  * late.
  */
 export class ValidationBacklog {
   readonly #queues = Array.from({ length: PARTITION_COUNT }, (): PendingItem[] => []);
   #size = 0;
-  /** The partition that was served last. */
-  #turn = 0;
+  #lastPartition = 0;
 
   get size(): number {
     return this.#size;
@@ -65,14 +64,15 @@ export class ValidationBacklog {
   /** Removes the next item of the next partition that `stream` admits; undefined if there is none. */
   take(stream: { admits(partition: number): boolean }, nowMs: number): PendingItem | undefined {
     for (let tried = 0; tried < PARTITION_COUNT && this.#size > 0; tried += 1) {
-      this.#turn = (this.#turn + 1) % PARTITION_COUNT;
-      const queue = this.#queues[this.#turn];
+      this.#lastPartition = (this.#lastPartition + 1) % PARTITION_COUNT;
+      const queue = this.#queues[this.#lastPartition];
       const oldest = queue?.[0];
-      if (queue === undefined || oldest === undefined || !stream.admits(this.#turn)) continue;
+      if (queue === undefined || oldest === undefined || !stream.admits(this.#lastPartition))
+        continue;
       this.#size -= 1;
-      const isStanding =
-        oldest.endsAtMs - nowMs < oldest.outgoing.deadlineMs * (1 - STANDING_FRACTION);
-      return isStanding ? queue.pop() : queue.shift();
+      const isCongested =
+        oldest.endsAtMs - nowMs < oldest.outgoing.deadlineMs * (1 - LIFO_AFTER_FRACTION);
+      return isCongested ? queue.pop() : queue.shift();
     }
     return undefined;
   }
@@ -81,12 +81,12 @@ export class ValidationBacklog {
   removeDue(untilMs: number): PendingItem[] {
     const due: PendingItem[] = [];
     for (const queue of this.#queues) {
-      let kept = 0;
+      let retainedCount = 0;
       for (const item of queue) {
         if (item.endsAtMs <= untilMs) due.push(item);
-        else queue[kept++] = item;
+        else queue[retainedCount++] = item;
       }
-      queue.length = kept;
+      queue.length = retainedCount;
     }
     this.#size -= due.length;
     return due;

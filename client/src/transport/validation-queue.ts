@@ -12,7 +12,7 @@ import {
 import type { ValidationReply } from "../base/session.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import { activeSpans } from "../telemetry/tracing/spans.js";
-import { asKnown, isStoreFailure, withRetries } from "./retry.js";
+import { withAppliedUnknown, isStoreFailure, withRetries } from "./retry.js";
 import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
 import type { CallContext } from "./unary-call.js";
 import { expiredInQueue, ValidationBacklog, type PendingItem } from "./validation-backlog.js";
@@ -40,15 +40,15 @@ const ITEMS_PER_MS = 50;
 const EXPIRY_SLACK_MAX_MS = 10;
 
 /** Makes one attempt at a unary validation call. */
-type Unary = (call: ValidateCall, options: CallOptions) => Promise<ValidationReply>;
+type ValidateUnary = (call: ValidateCall, options: CallOptions) => Promise<ValidationReply>;
 
 /**
  * Sends validations over a StreamValidations call. It queues them until there is credit, enforces
  * their deadlines, retries them, replaces streams and falls back to unary calls (P-111 to P-117).
  */
 export class ValidationQueue {
-  readonly #parts: CallContext<SessionServiceClient>;
-  readonly #unary: Unary;
+  readonly #context: CallContext<SessionServiceClient>;
+  readonly #unary: ValidateUnary;
   readonly #clock: Clock;
   readonly #backlog = new ValidationBacklog();
   /** The current stream, and the retired ones that have not ended yet. */
@@ -56,7 +56,7 @@ export class ValidationQueue {
   #current: ValidationStream | undefined;
   /** The items that wait for a retry, by the timer that starts it. */
   readonly #retries = new Map<Timer, readonly PendingItem[]>();
-  #expiry: Timer | undefined;
+  #expiryTimer: Timer | undefined;
   #expiryAtMs = Infinity;
   #isFlushDue = false;
   /** Unary calls are used until this time on the monotonic clock. */
@@ -64,11 +64,11 @@ export class ValidationQueue {
   /** True if the last stream that ended reached a peer but got no response. */
   #wasDropped = false;
 
-  constructor(parts: CallContext<SessionServiceClient>, unary: Unary) {
-    this.#parts = parts;
+  constructor(context: CallContext<SessionServiceClient>, unary: ValidateUnary) {
+    this.#context = context;
     this.#unary = unary;
-    this.#clock = parts.retries.clock;
-    parts.open.add(() => {
+    this.#clock = context.retries.clock;
+    context.open.add(() => {
       this.#close();
     });
   }
@@ -77,7 +77,7 @@ export class ValidationQueue {
   send(outgoing: OutgoingValidation): Promise<ValidationReply> {
     const nowMs = this.#clock.monotonicMs();
     const endsAtMs = nowMs + outgoing.deadlineMs;
-    const parents = this.#parts.tracer && activeSpans();
+    const parents = this.#context.tracer && activeSpans();
     return new Promise((resolve, reject) => {
       const item = {
         outgoing,
@@ -88,14 +88,14 @@ export class ValidationQueue {
         failures: 0,
         mayHaveApplied: false,
       };
-      if (nowMs < this.#unaryUntilMs || this.#parts.open.isClosed) this.#sendUnary(item);
+      if (nowMs < this.#unaryUntilMs || this.#context.open.isClosed) this.#sendUnary(item);
       else this.#enqueue(item);
     });
   }
 
   #enqueue(item: PendingItem): void {
     this.#backlog.add(item);
-    this.#expireBy(item.endsAtMs);
+    this.#scheduleExpiry(item.endsAtMs);
     this.#flushSoon();
   }
 
@@ -122,13 +122,13 @@ export class ValidationQueue {
     if (this.#current?.isUsable === true) return this.#current;
     this.#current?.retire();
     const stream: ValidationStream = new ValidationStream(
-      this.#parts,
+      this.#context,
       {
-        onFailure: (item, error, hasMoved) => {
+        onFailure: (item, error, isChannelReplaced) => {
           // The proxy may give the next stream to a healthy instance.
-          if (isStoreFailure(error) && this.#parts.retries.ejector.isMixed) stream.retire();
+          if (isStoreFailure(error) && this.#context.retries.ejector.isMixed) stream.retire();
           // A failure on the previous channel must not count against the instance of the new one.
-          if (hasMoved && error.retryable) {
+          if (isChannelReplaced && error.retryable) {
             item.mayHaveApplied ||= error.applied === "unknown";
             this.#enqueue(item);
           } else this.#sendUnary(item, error);
@@ -149,12 +149,12 @@ export class ValidationQueue {
     return stream;
   }
 
-  #expireBy(atMs: number): void {
+  #scheduleExpiry(atMs: number): void {
     if (atMs >= this.#expiryAtMs) return;
-    this.#expiry?.cancel();
+    this.#expiryTimer?.cancel();
     this.#expiryAtMs = atMs;
     // The stream's call keeps the process alive.
-    this.#expiry = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), () => {
+    this.#expiryTimer = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), () => {
       // Timers run before I/O. In a busy process, the results may have arrived but still be unread.
       setImmediate(this.#expire);
     });
@@ -167,7 +167,7 @@ export class ValidationQueue {
     let nextMs = this.#backlog.nextDeadlineMs();
     for (const stream of this.#streams) nextMs = Math.min(nextMs, stream.expire(nowMs));
     const slackMs = Math.min(Math.floor(this.#backlog.size / ITEMS_PER_MS), EXPIRY_SLACK_MAX_MS);
-    this.#expireBy(Math.max(nextMs, nowMs + slackMs));
+    this.#scheduleExpiry(Math.max(nextMs, nowMs + slackMs));
     // The expired items may have made the stream unusable.
     this.#flushSoon();
   };
@@ -182,7 +182,7 @@ export class ValidationQueue {
     const pauseMs = wasAccepted ? 0 : this.#pauseMsAfter(error);
     if (pauseMs > 0) {
       if (this.#unaryUntilMs === -Infinity) {
-        this.#parts.logger?.info(
+        this.#context.logger?.info(
           "the validation stream was refused; cache misses use unary calls until it is accepted",
           { reason: error.reason },
         );
@@ -212,30 +212,32 @@ export class ValidationQueue {
    * retried (P-86). The stream costs the retry budget one token, however many items it had.
    */
   #retry(items: readonly PendingItem[], error: SessionAuthorityError): void {
-    const { budget, randomness } = this.#parts.retries;
+    const { budget, randomness } = this.#context.retries;
     // The authority has not processed the items of a stream that it refused or drained.
-    const isFree = error.reason === "overloaded" || error.reason === "draining";
-    const mayRetry = error.retryable && !this.#parts.open.isClosed && (isFree || budget.spend());
+    const bypassesBudget = error.reason === "overloaded" || error.reason === "draining";
+    const mayRetry =
+      error.retryable && !this.#context.open.isClosed && (bypassesBudget || budget.spend());
     const stepMs = BACKOFF_STEP_MS * (1 + (items[0]?.failures ?? 0));
     const backoffMs = Math.max(randomness.fraction() * stepMs, retryAfterMsOf(error));
     const retryAtMs = this.#clock.monotonicMs() + backoffMs;
-    const again: PendingItem[] = [];
+    const retryItems: PendingItem[] = [];
     for (const item of items) {
       item.failures += 1;
       item.mayHaveApplied ||= error.applied === "unknown";
-      if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.endsAtMs) again.push(item);
-      else item.reject(asKnown(error, item.mayHaveApplied));
+      if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.endsAtMs)
+        retryItems.push(item);
+      else item.reject(withAppliedUnknown(error, item.mayHaveApplied));
     }
-    if (again.length === 0) return;
+    if (retryItems.length === 0) return;
     const timer = this.#clock.setTimer(
       backoffMs,
       () => {
         this.#retries.delete(timer);
-        for (const item of again) this.#enqueue(item);
+        for (const item of retryItems) this.#enqueue(item);
       },
       "keeps-alive",
     );
-    this.#retries.set(timer, again);
+    this.#retries.set(timer, retryItems);
   }
 
   /**
@@ -244,27 +246,27 @@ export class ValidationQueue {
    */
   #sendUnary(item: PendingItem, failure?: SessionAuthorityError): void {
     const { outgoing, parents } = item;
-    const leftMs = item.endsAtMs - this.#clock.monotonicMs();
-    if (leftMs <= 0) {
+    const remainingMs = item.endsAtMs - this.#clock.monotonicMs();
+    if (remainingMs <= 0) {
       item.reject(failure ?? expiredInQueue(item));
       return;
     }
-    let first = failure;
-    withRetries(this.#parts.retries, leftMs, async (deadlineMs) => {
-      const known = first;
-      first = undefined;
-      if (known !== undefined) throw known;
+    let firstFailure = failure;
+    withRetries(this.#context.retries, remainingMs, async (deadlineMs) => {
+      const streamFailure = firstFailure;
+      firstFailure = undefined;
+      if (streamFailure !== undefined) throw streamFailure;
       outgoing.onSend();
       return await this.#unary(outgoing.call, { deadlineMs, parents });
     }).then(item.resolve, (thrown: unknown) => {
-      item.reject(asKnown(toSessionAuthorityError(thrown), item.mayHaveApplied));
+      item.reject(withAppliedUnknown(toSessionAuthorityError(thrown), item.mayHaveApplied));
     });
   }
 
   #close(): void {
     const message = "Cannot validate the token: the client was closed";
     const error = new SessionAuthorityError({ reason: "closed", applied: "unknown", message });
-    this.#expiry?.cancel();
+    this.#expiryTimer?.cancel();
     for (const item of this.#backlog.removeDue(Infinity)) item.reject(error);
     for (const stream of this.#streams) stream.end(error, Code.CANCELLED);
     for (const [timer, items] of this.#retries) {

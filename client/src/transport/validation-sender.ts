@@ -21,10 +21,10 @@ export function validationSender(
   const isStreaming = batching && Object.hasOwn(transport, "streamValidation");
   if (isStreaming && transport.streamValidation !== undefined) return transport.streamValidation;
   if (batching && transport.validateBatch !== undefined) return batchSender(transport, clock);
-  return (outgoing) => sendAlone(transport, outgoing, outgoing.deadlineMs);
+  return (outgoing) => sendUnary(transport, outgoing, outgoing.deadlineMs);
 }
 
-async function sendAlone(
+async function sendUnary(
   transport: Transport,
   { call, onSend }: OutgoingValidation,
   deadlineMs: number,
@@ -35,13 +35,13 @@ async function sendAlone(
 
 /** Passes the misses of one partition that start in the same tick to `validateBatch`. */
 function batchSender(transport: Transport, clock: Clock): SendValidation {
-  const forming = new Map<number, ReturnType<typeof startBatch>>();
+  const openBatches = new Map<number, ReturnType<typeof startBatch>>();
 
   function startBatch(partition: number) {
     const items: OutgoingValidation[] = [];
     const parents: Span[] = [];
     const replies = Promise.resolve().then(async () => {
-      forming.delete(partition);
+      openBatches.delete(partition);
       if (items.length === 1) return undefined;
       for (const { onSend } of items) onSend();
       const deadlineMs = Math.min(...items.map((item) => item.deadlineMs));
@@ -55,12 +55,12 @@ function batchSender(transport: Transport, clock: Clock): SendValidation {
     const { call, partition, deadlineMs } = outgoing;
     // A batch does not accept `anyTenant`, and with `minRevision` one item would delay the others.
     if (call.anyTenant !== undefined || call.minRevision !== undefined) {
-      return await sendAlone(transport, outgoing, deadlineMs);
+      return await sendUnary(transport, outgoing, deadlineMs);
     }
     const endsAtMs = clock.monotonicMs() + deadlineMs;
-    let batch = forming.get(partition);
+    let batch = openBatches.get(partition);
     if (batch === undefined || batch.items.length === BATCH_ITEMS_MAX) {
-      forming.set(partition, (batch = startBatch(partition)));
+      openBatches.set(partition, (batch = startBatch(partition)));
     }
     batch.parents.push(...activeSpans());
     const index = batch.items.push(outgoing) - 1;
@@ -73,6 +73,6 @@ function batchSender(transport: Transport, clock: Clock): SendValidation {
         reply === replies ? !isShed(reply) : reply.retryable || reply.reason === "internal";
       if (!mayRetry || leftMs <= deadlineMs / 10) throw reply;
     } else if (reply !== undefined) return reply;
-    return await sendAlone(transport, outgoing, Math.max(1, leftMs));
+    return await sendUnary(transport, outgoing, Math.max(1, leftMs));
   };
 }

@@ -44,15 +44,14 @@ const CHECK_INTERVAL_MS = 2_000;
 type ChannelCall = ReturnType<CallContext<SessionServiceClient>["channel"]["call"]>;
 
 /** One send of an item. It holds credit until its result arrives, even after its deadline. */
-interface Sent {
+interface SentItem {
   readonly item: PendingItem;
-  readonly onChannel: ChannelCall;
+  readonly channelCall: ChannelCall;
   readonly sentAtMs: number;
   readonly span: ReturnType<typeof startCallSpan>;
   isExpired: boolean;
 }
 
-/** How a stream ended. */
 export interface StreamEnd {
   readonly error: SessionAuthorityError;
   /** The items that got no result and have not expired. */
@@ -63,8 +62,8 @@ export interface StreamEnd {
 
 /** The callbacks of a stream. None is called after `onEnd`. */
 interface StreamListener {
-  /** Called for an item whose result is an error. `hasMoved`: the channel has since been replaced. */
-  onFailure(item: PendingItem, error: SessionAuthorityError, hasMoved: boolean): void;
+  /** Called for an item whose result is an error. */
+  onFailure(item: PendingItem, error: SessionAuthorityError, isChannelReplaced: boolean): void;
   /** Called after each response, which may have freed credit. */
   onResponse(): void;
   onEnd(stream: ValidationStream, end: StreamEnd): void;
@@ -75,35 +74,35 @@ interface StreamListener {
  * with the send that it belongs to (P-111, P-112).
  */
 export class ValidationStream {
-  readonly #parts: CallContext<SessionServiceClient>;
+  readonly #context: CallContext<SessionServiceClient>;
   readonly #listener: StreamListener;
-  readonly #opened: ChannelCall;
+  readonly #openingCall: ChannelCall;
   readonly #call: ClientDuplexStream<Buffer, StreamValidationsResponse>;
-  readonly #outstanding = new Map<number, Sent>();
-  readonly #outstandingOf = new Uint16Array(PARTITION_COUNT);
+  readonly #outstanding = new Map<number, SentItem>();
+  readonly #outstandingByPartition = new Uint16Array(PARTITION_COUNT);
   readonly #retiresAtMs: number;
   #state: "open" | "retired" | "ended" = "open";
   #credit: number;
   #lastId = 0;
   #expiredCount = 0;
   #sentBytes = 0;
-  #heardAtMs = -Infinity;
+  #lastResponseAtMs = -Infinity;
   #peer: string | undefined;
-  #check: Timer;
+  #ageTimer: Timer;
 
   constructor(
-    parts: CallContext<SessionServiceClient>,
+    context: CallContext<SessionServiceClient>,
     listener: StreamListener,
     replaced: ValidationStream | undefined,
   ) {
-    const { clock, randomness } = parts.retries;
+    const { clock, randomness } = context.retries;
     // If the authority has lowered the credit under load, a routine replacement must not raise it.
     this.#credit = Math.min(INITIAL_CREDIT, replaced ? replaced.#credit : Infinity);
-    this.#parts = parts;
+    this.#context = context;
     this.#listener = listener;
-    this.#opened = parts.channel.call();
+    this.#openingCall = context.channel.call();
     this.#retiresAtMs = clock.monotonicMs() + AGE_MIN_MS * (1 + randomness.fraction());
-    this.#call = this.#opened.client.makeBidiStreamRequest(
+    this.#call = this.#openingCall.client.makeBidiStreamRequest(
       SessionServiceService.streamValidations.path,
       (message: Buffer) => message,
       (message) => StreamValidationsResponse.decode(message),
@@ -118,7 +117,7 @@ export class ValidationStream {
     this.#call.on("end", () => {
       this.end(connectionLost(METHOD, "the authority closed the stream"), Code.UNAVAILABLE);
     });
-    this.#check = this.#checkLater();
+    this.#ageTimer = this.#scheduleAgeCheck();
   }
 
   /** The address of the authority instance, or the channel's target until there is a connection. */
@@ -131,12 +130,13 @@ export class ValidationStream {
    * past their deadline hold half of its credit.
    */
   get isUsable(): boolean {
-    return this.#state === "open" && !this.#hasMoved && 2 * this.#expiredCount < this.#credit;
+    return (
+      this.#state === "open" && !this.#isChannelReplaced && 2 * this.#expiredCount < this.#credit
+    );
   }
 
-  /** True if the channel has been replaced since the stream was opened. */
-  get #hasMoved(): boolean {
-    return this.#opened.client !== this.#parts.channel.client;
+  get #isChannelReplaced(): boolean {
+    return this.#openingCall.client !== this.#context.channel.client;
   }
 
   /**
@@ -146,14 +146,14 @@ export class ValidationStream {
    * @public Called through an interface in validation-backlog.ts.
    */
   admits(partition: number): boolean {
-    return (this.#outstandingOf[partition] ?? 0) < this.#credit - this.#outstanding.size;
+    return (this.#outstandingByPartition[partition] ?? 0) < this.#credit - this.#outstanding.size;
   }
 
   /** Writes one message with as many items as fit. Returns true if more could be written now. */
   write(backlog: ValidationBacklog): boolean {
-    const nowMs = this.#parts.retries.clock.monotonicMs();
+    const nowMs = this.#context.retries.clock.monotonicMs();
     const items: StreamValidationsRequest["items"] = [];
-    let onChannel: ChannelCall | undefined;
+    let channelCall: ChannelCall | undefined;
     let bytes = 0;
     while (bytes < MESSAGE_BYTES_MAX) {
       const item = backlog.take(this, nowMs);
@@ -162,8 +162,8 @@ export class ValidationStream {
         item.reject(expiredInQueue(item));
         continue;
       }
-      onChannel ??= this.#parts.channel.call();
-      items.push(this.#send(item, onChannel, nowMs));
+      channelCall ??= this.#context.channel.call();
+      items.push(this.#send(item, channelCall, nowMs));
       bytes += bytesAtMost(item.outgoing.call);
     }
     if (items.length === 0) return false;
@@ -196,7 +196,7 @@ export class ValidationStream {
   end(error: SessionAuthorityError, code: Code): void {
     if (this.#state === "ended") return;
     this.#state = "ended";
-    this.#check.cancel();
+    this.#ageTimer.cancel();
     this.#call.cancel();
     const live = [...this.#outstanding.values()].filter(({ isExpired }) => !isExpired);
     this.#outstanding.clear();
@@ -207,15 +207,15 @@ export class ValidationStream {
 
   #send(
     item: PendingItem,
-    onChannel: ChannelCall,
+    channelCall: ChannelCall,
     sentAtMs: number,
   ): StreamValidationsRequest["items"][number] {
-    const { tracer } = this.#parts;
+    const { tracer } = this.#context;
     const { outgoing, parents } = item;
     const span = tracer && parents && startCallSpan(tracer, SPAN_NAME, parents);
     const id = ++this.#lastId;
-    this.#outstanding.set(id, { item, onChannel, sentAtMs, span, isExpired: false });
-    this.#count(item, 1);
+    this.#outstanding.set(id, { item, channelCall, sentAtMs, span, isExpired: false });
+    this.#addOutstanding(item, 1);
     outgoing.onSend();
     return {
       id,
@@ -227,7 +227,7 @@ export class ValidationStream {
 
   #receive({ items, credit, retiring }: StreamValidationsResponse): void {
     this.#peer ??= this.#call.getPeer();
-    this.#heardAtMs = this.#parts.retries.clock.monotonicMs();
+    this.#lastResponseAtMs = this.#context.retries.clock.monotonicMs();
     this.#credit = Math.min(Math.max(1, credit), CREDIT_MAX);
     if (retiring) this.retire();
     for (const { id, result } of items) {
@@ -238,18 +238,18 @@ export class ValidationStream {
         return;
       }
       this.#outstanding.delete(id);
-      this.#count(sent.item, -1);
+      this.#addOutstanding(sent.item, -1);
       if (sent.isExpired) this.#expiredCount -= 1;
       this.#complete(sent, result);
     }
     this.#listener.onResponse();
   }
 
-  #complete(sent: Sent, result: StreamValidationsResponse["items"][number]["result"]): void {
-    const { item, onChannel, span } = sent;
+  #complete(sent: SentItem, result: StreamValidationsResponse["items"][number]["result"]): void {
+    const { item, channelCall, span } = sent;
     // Even an error proves that the connection works.
-    onChannel.ended(this.#address, null);
-    const reply = read(result, item.outgoing.call);
+    channelCall.recordEnd(this.#address, null);
+    const reply = decodeResult(result, item.outgoing.call);
     const isFailure = reply instanceof SessionAuthorityError;
     if (sent.isExpired) {
       if (!isFailure) item.outgoing.onLate(reply);
@@ -257,14 +257,14 @@ export class ValidationStream {
     }
     span?.end(Code[result?.$case === "status" ? result.value.code : Code.OK] ?? "UNKNOWN");
     if (isFailure) {
-      this.#listener.onFailure(item, reply, this.#hasMoved);
+      this.#listener.onFailure(item, reply, this.#isChannelReplaced);
       return;
     }
-    this.#parts.retries.budget.credit();
+    this.#context.retries.budget.credit();
     item.resolve(reply);
   }
 
-  #timeOut(sent: Sent): void {
+  #timeOut(sent: SentItem): void {
     const { item, sentAtMs } = sent;
     const { deadlineMs } = item.outgoing;
     sent.isExpired = true;
@@ -272,13 +272,14 @@ export class ValidationStream {
     sent.span?.end(Code[Code.DEADLINE_EXCEEDED]);
     // A timeout says nothing about the connection if the peer has responded since the item was
     // written, or if the item spent most of its deadline in the queue (P-116).
-    const isSilent = this.#heardAtMs <= sentAtMs && item.endsAtMs - sentAtMs >= deadlineMs / 2;
+    const isSilent =
+      this.#lastResponseAtMs <= sentAtMs && item.endsAtMs - sentAtMs >= deadlineMs / 2;
     if (isSilent) {
-      sent.onChannel.ranOut(this.#address);
+      sent.channelCall.recordTimeout(this.#address);
       // The next stream goes to the next authority instance.
       this.retire();
     }
-    const isConnected = this.#address !== this.#opened.client.getChannel().getTarget();
+    const isConnected = this.#address !== this.#openingCall.client.getChannel().getTarget();
     item.reject(
       isConnected || item.mayHaveApplied
         ? new SessionAuthorityError({
@@ -291,21 +292,22 @@ export class ValidationStream {
   }
 
   #fail(error: ServiceError): void {
-    const { client } = this.#opened;
-    if (this.#peer === undefined) this.#opened.ended(this.#address, error);
+    const { client } = this.#openingCall;
+    if (this.#peer === undefined) this.#openingCall.recordEnd(this.#address, error);
     this.end(toCallError(METHOD, error, { client, call: this.#call }), error.code);
   }
 
-  #count({ outgoing: { partition } }: PendingItem, change: number): void {
-    this.#outstandingOf[partition] = (this.#outstandingOf[partition] ?? 0) + change;
+  #addOutstanding({ outgoing: { partition } }: PendingItem, change: number): void {
+    this.#outstandingByPartition[partition] =
+      (this.#outstandingByPartition[partition] ?? 0) + change;
   }
 
   /**
    * Retires the stream if it is old or idle. If the peer does not end a retired stream although no
    * caller is waiting, the stream is cancelled.
    */
-  #checkLater(): Timer {
-    const { clock } = this.#parts.retries;
+  #scheduleAgeCheck(): Timer {
+    const { clock } = this.#context.retries;
     const lastId = this.#lastId;
     return clock.setTimer(CHECK_INTERVAL_MS, () => {
       if (this.#state === "retired" && this.#outstanding.size === this.#expiredCount) {
@@ -313,12 +315,12 @@ export class ValidationStream {
         return;
       }
       if (lastId === this.#lastId || clock.monotonicMs() >= this.#retiresAtMs) this.retire();
-      this.#check = this.#checkLater();
+      this.#ageTimer = this.#scheduleAgeCheck();
     });
   }
 }
 
-function read(
+function decodeResult(
   result: StreamValidationsResponse["items"][number]["result"],
   call: ValidateCall,
 ): ValidationReply | SessionAuthorityError {

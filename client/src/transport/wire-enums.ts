@@ -11,7 +11,6 @@ import type {
   ValidationOutcome,
 } from "../base/session.js";
 
-/** The wire number of each outcome of a validation. */
 export const OUTCOMES = {
   valid: wire.ValidationOutcome.VALID,
   malformed: wire.ValidationOutcome.MALFORMED,
@@ -25,7 +24,6 @@ export const OUTCOMES = {
   "authentication-too-old": wire.ValidationOutcome.AUTHENTICATION_TOO_OLD,
 } satisfies Record<ValidationOutcome, wire.ValidationOutcome>;
 
-/** The wire number of each reason of a revocation. */
 export const REASONS = {
   unspecified: wire.RevocationReason.UNSPECIFIED,
   "user-logout": wire.RevocationReason.USER_LOGOUT,
@@ -39,7 +37,6 @@ export const REASONS = {
   replaced: wire.RevocationReason.REPLACED,
 } satisfies Record<RevocationReason, wire.RevocationReason>;
 
-/** The wire number of each initiator of a revocation. */
 export const ENTITIES = {
   unspecified: wire.InitiatingEntity.UNSPECIFIED,
   admin: wire.InitiatingEntity.ADMIN,
@@ -48,7 +45,6 @@ export const ENTITIES = {
   system: wire.InitiatingEntity.SYSTEM,
 } satisfies Record<InitiatingEntity, wire.InitiatingEntity>;
 
-/** The wire number of each trigger of a rotation. */
 export const TRIGGERS = {
   periodic: wire.RotationTrigger.PERIODIC,
   login: wire.RotationTrigger.LOGIN,
@@ -57,7 +53,6 @@ export const TRIGGERS = {
   "credential-change": wire.RotationTrigger.CREDENTIAL_CHANGE,
 } satisfies Record<RotationTrigger, wire.RotationTrigger>;
 
-/** The wire number of each propagation level. */
 export const PROPAGATIONS = {
   committed: wire.Propagation.COMMITTED,
   replicated: wire.Propagation.REPLICATED,

@@ -28,13 +28,15 @@ type FieldName<Field extends string> = Field extends `${string}${"At" | "Timeout
   ? `${Field}Ms`
   : Field;
 
-type Lacking = Exclude<FieldName<keyof wire.Session>, keyof Session>;
+type MissingFields = Exclude<FieldName<keyof wire.Session>, keyof Session>;
 
 /**
  * Equals `Session` if that has every protobuf field. Otherwise it causes a compile error that names
  * the missing field.
  */
-type CompleteSession = [Lacking] extends [never] ? Session : { readonly "Session lacks": Lacking };
+type CompleteSession = [MissingFields] extends [never]
+  ? Session
+  : { readonly "Session lacks": MissingFields };
 
 /**
  * Decodes a required session. The result is frozen, because many callers share a cached session.
@@ -70,7 +72,6 @@ export function fromSession(session: wire.Session | undefined): CompleteSession 
   });
 }
 
-/** Encodes the claims of a login at an OpenID Connect provider. */
 export function toProvider(login: ProviderLogin): wire.ProviderLogin {
   const { issuer, clientId, subject = "", sessionId = "", issuedAtMs } = login;
   return { issuer, clientId, subject, sessionId, issuedAt: toTimestamp(issuedAtMs) };
@@ -95,15 +96,15 @@ function fromDevice(device: wire.Session["device"]): Device {
 }
 
 function fromBindingPolicy(policy: wire.Session["bindingPolicy"]): BindingPolicy {
-  const read = {
+  const decoded = {
     ipAddress: fromBindingMode(policy?.ipAddress),
     userAgent: fromBindingMode(policy?.userAgent),
     deviceId: fromBindingMode(policy?.deviceId),
     ipPrefixV4: policy?.ipPrefixV4 ?? 0,
     ipPrefixV6: policy?.ipPrefixV6 ?? 0,
   };
-  const isOff = Object.values(read).every((value) => value === "off" || value === 0);
-  return isOff ? NO_BINDING : Object.freeze(read);
+  const isOff = Object.values(decoded).every((value) => value === "off" || value === 0);
+  return isOff ? NO_BINDING : Object.freeze(decoded);
 }
 
 /**

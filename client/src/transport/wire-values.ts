@@ -32,9 +32,9 @@ export function toTimestamp(atMs: number | undefined): wire.Timestamp | undefine
 
 /** Decodes a required revision. It throws if it is missing, so that later code need not check. */
 export function fromRevision(revision: wire.Revision | undefined): Revision {
-  const known = fromOptionalRevision(revision);
-  if (known === undefined) throw unusableReply("a revision is missing");
-  return known;
+  const decoded = fromOptionalRevision(revision);
+  if (decoded === undefined) throw unusableReply("a revision is missing");
+  return decoded;
 }
 
 /** Reads a revision; undefined if there is none. */
@@ -49,7 +49,6 @@ export function fromOptionalRevision(revision: wire.Revision | undefined): Revis
   return { partition, generation: Number(generation), sequence: Number(sequence) };
 }
 
-/** Writes a revision. */
 export function toRevision(revision: Revision): wire.Revision {
   return {
     partition: revision.partition,

@@ -14,7 +14,6 @@ export interface ResolvedConditions {
   readonly requiredAmr: readonly string[];
 }
 
-/** The result of checking a session against a call's conditions. */
 export type ConditionVerdict =
   | { readonly kind: "met"; readonly bindingWarnings: readonly BindingField[] }
   | {
@@ -75,8 +74,8 @@ function compareBinding(
   if (presented === undefined || isOff) return { mismatches: NO_FIELDS, warnings: NO_FIELDS };
   const fields: readonly (readonly [BindingField, BindingMode, () => boolean])[] = [
     ["ip_address", policy.ipAddress, () => isSameClientAddress(presented.ipAddress, session)],
-    ["user_agent", policy.userAgent, () => isSameText(presented.userAgent, device.userAgent)],
-    ["device_id", policy.deviceId, () => isSameText(presented.deviceId, device.id)],
+    ["user_agent", policy.userAgent, () => isSameString(presented.userAgent, device.userAgent)],
+    ["device_id", policy.deviceId, () => isSameString(presented.deviceId, device.id)],
   ];
   const differing = fields.filter(([, mode, isSame]) => mode !== "off" && !isSame());
   return {
@@ -86,8 +85,8 @@ function compareBinding(
 }
 
 /** Compares two strings. A value that the request did not present never matches (S-11). */
-function isSameText(input: string, known: string): boolean {
-  return input !== "" && input === known;
+function isSameString(input: string, stored: string): boolean {
+  return input !== "" && input === stored;
 }
 
 function isSameClientAddress(

@@ -26,7 +26,6 @@ const REFUSALS_MAX = 1_000_000;
  */
 const REJECTED_PAUSE_MS = 10 * 60_000;
 
-/** The reporter's dependencies and settings. */
 export interface RefusalReporterOptions {
   readonly transport: Transport;
   readonly clock: Clock;
@@ -36,8 +35,7 @@ export interface RefusalReporterOptions {
   readonly deadlineMs: number;
 }
 
-/** One session's binding mismatches that have not been reported yet. */
-interface Waiting {
+interface PendingMismatches {
   readonly fields: Set<BindingField>;
   count: number;
 }
@@ -54,10 +52,10 @@ interface Waiting {
  */
 export class RefusalReporter {
   readonly #options: RefusalReporterOptions;
-  #waiting = new Map<string, Waiting>();
+  #mismatches = new Map<string, PendingMismatches>();
   #omitted = 0;
-  #counts = new Map<RoutineRefusal, number>();
-  #sending: Promise<void> | undefined;
+  #routineCounts = new Map<RoutineRefusal, number>();
+  #reportInFlight: Promise<void> | undefined;
   #timer: Timer | undefined;
   /** The time on the monotonic clock before which nothing is sent. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
@@ -69,12 +67,12 @@ export class RefusalReporter {
 
   /** Records a binding mismatch. The session id is stored, so it must not be a slice of a token. */
   recordMismatch(sessionId: string, fields: readonly BindingField[]): void {
-    this.#add({ sessionId, outcome: "binding-mismatch", count: 1, bindingFields: fields });
+    this.#addMismatch({ sessionId, outcome: "binding-mismatch", count: 1, bindingFields: fields });
   }
 
   /** Records a routine rejection, which is reported only as a count. */
   recordRoutine(outcome: RoutineRefusal): void {
-    this.#count(outcome, 1);
+    this.#addRoutine(outcome, 1);
     this.#schedule();
   }
 
@@ -85,25 +83,25 @@ export class RefusalReporter {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
-    await this.#sending;
+    await this.#reportInFlight;
     if (this.#options.clock.monotonicMs() >= this.#notBeforeMs) await this.#flush();
-    this.#options.counters.refusalsDropped += totalOf(this.#take());
+    this.#options.counters.refusalsDropped += totalOf(this.#takePending());
   }
 
-  #add({ sessionId, count, bindingFields }: FoundRefusal): void {
-    const waiting = this.#waiting.get(sessionId) ?? { count: 0, fields: new Set() };
-    if (waiting.count > 0 || this.#waiting.size < SESSIONS_MAX) {
-      waiting.count = clampCount(waiting.count + count);
-      for (const field of bindingFields) waiting.fields.add(field);
-      this.#waiting.set(sessionId, waiting);
+  #addMismatch({ sessionId, count, bindingFields }: FoundRefusal): void {
+    const pending = this.#mismatches.get(sessionId) ?? { count: 0, fields: new Set() };
+    if (pending.count > 0 || this.#mismatches.size < SESSIONS_MAX) {
+      pending.count = clampCount(pending.count + count);
+      for (const field of bindingFields) pending.fields.add(field);
+      this.#mismatches.set(sessionId, pending);
     } else {
       this.#omitted = clampCount(this.#omitted + count);
     }
     this.#schedule();
   }
 
-  #count(outcome: RoutineRefusal, count: number): void {
-    this.#counts.set(outcome, clampCount((this.#counts.get(outcome) ?? 0) + count));
+  #addRoutine(outcome: RoutineRefusal, count: number): void {
+    this.#routineCounts.set(outcome, clampCount((this.#routineCounts.get(outcome) ?? 0) + count));
   }
 
   #schedule(): void {
@@ -119,25 +117,24 @@ export class RefusalReporter {
   }
 
   async #flush(): Promise<void> {
-    const report = this.#take();
+    const report = this.#takePending();
     if (totalOf(report) === 0) return;
-    this.#sending = inBackground(() => this.#send(report));
-    await this.#sending;
+    this.#reportInFlight = inBackground(() => this.#send(report));
+    await this.#reportInFlight;
   }
 
-  /** Removes and returns everything that is pending. */
-  #take(): ReportCall {
-    const refusals = [...this.#waiting].map(([sessionId, { count, fields }]): FoundRefusal => ({
+  #takePending(): ReportCall {
+    const refusals = [...this.#mismatches].map(([sessionId, { count, fields }]): FoundRefusal => ({
       sessionId,
       outcome: "binding-mismatch",
       count,
       bindingFields: [...fields],
     }));
     const { tenantId } = this.#options;
-    const report = { tenantId, refusals, omitted: this.#omitted, counts: this.#counts };
-    this.#waiting = new Map();
+    const report = { tenantId, refusals, omitted: this.#omitted, counts: this.#routineCounts };
+    this.#mismatches = new Map();
     this.#omitted = 0;
-    this.#counts = new Map();
+    this.#routineCounts = new Map();
     return report;
   }
 
@@ -147,13 +144,13 @@ export class RefusalReporter {
       await transport.reportRefusals(report, { deadlineMs });
       counters.refusalsReported += totalOf(report);
     } catch (thrown) {
-      if (this.#isPermanent(toSessionAuthorityError(thrown))) {
+      if (this.#pauseAfter(toSessionAuthorityError(thrown))) {
         counters.refusalsDropped += totalOf(report);
         return;
       }
       this.#omitted = clampCount(this.#omitted + report.omitted);
-      for (const [outcome, count] of report.counts) this.#count(outcome, count);
-      for (const refusal of report.refusals) this.#add(refusal);
+      for (const [outcome, count] of report.counts) this.#addRoutine(outcome, count);
+      for (const refusal of report.refusals) this.#addMismatch(refusal);
       this.#schedule();
     }
   }
@@ -162,7 +159,7 @@ export class RefusalReporter {
    * Starts the pause after a failed report. Returns true if the authority does not accept reports
    * at all.
    */
-  #isPermanent(error: SessionAuthorityError): boolean {
+  #pauseAfter(error: SessionAuthorityError): boolean {
     const isRefused =
       error.reason === "not-implemented" ||
       error.reason === "caller-not-allowed" ||

@@ -3,13 +3,16 @@ import type { Clock } from "../base/clock.js";
 import { type FailureReason, retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 
 /** The failure reasons that an immediate retry for the same token would get again. */
-const REFUSALS: ReadonlySet<FailureReason> = new Set<FailureReason>(["overloaded", "rate-limited"]);
+const THROTTLED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
+  "overloaded",
+  "rate-limited",
+]);
 
 /** The number of paused requests to remember. Beyond that, the oldest may be retried early. */
-const HELD_MAX = 10_000;
+const DELAYS_MAX = 10_000;
 
 /** A rejected request's error, and the time at which it may be retried. */
-interface Held {
+interface RetryDelay {
   readonly untilMs: number;
   readonly error: SessionAuthorityError;
 }
@@ -23,7 +26,7 @@ interface Held {
  */
 export class RetryAfterGate {
   readonly #clock: Clock;
-  readonly #held = new BoundedMap<string, Held>(HELD_MAX, () => undefined);
+  readonly #delays = new BoundedMap<string, RetryDelay>(DELAYS_MAX, () => undefined);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -34,8 +37,8 @@ export class RetryAfterGate {
    */
   record(key: string, error: SessionAuthorityError): void {
     const pauseMs = retryAfterMsOf(error);
-    if (pauseMs <= 0 || !REFUSALS.has(error.reason)) return;
-    this.#held.set(key, { untilMs: this.#clock.monotonicMs() + pauseMs, error });
+    if (pauseMs <= 0 || !THROTTLED_REASONS.has(error.reason)) return;
+    this.#delays.set(key, { untilMs: this.#clock.monotonicMs() + pauseMs, error });
   }
 
   /**
@@ -43,14 +46,14 @@ export class RetryAfterGate {
    * sent.
    */
   find(key: string): SessionAuthorityError | undefined {
-    const held = this.#held.get(key);
-    if (held === undefined) return undefined;
-    const retryAfterMs = held.untilMs - this.#clock.monotonicMs();
+    const delay = this.#delays.get(key);
+    if (delay === undefined) return undefined;
+    const retryAfterMs = delay.untilMs - this.#clock.monotonicMs();
     if (retryAfterMs <= 0) {
-      this.#held.delete(key);
+      this.#delays.delete(key);
       return undefined;
     }
-    const { reason, message, metadata } = held.error;
+    const { reason, message, metadata } = delay.error;
     return new SessionAuthorityError({ reason, applied: "no", message, metadata, retryAfterMs });
   }
 }

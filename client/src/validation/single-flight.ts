@@ -3,7 +3,7 @@ import type { ValidationReply } from "../base/session.js";
 import type { PendingValidation } from "../cache/verdict.js";
 
 /** A validation's key, and the request as it was last passed to the transport (P-112). */
-export interface Sending {
+export interface SendState {
   readonly key: string;
   /** Undefined while the validation is queued. */
   request: PendingValidation | undefined;
@@ -22,7 +22,7 @@ export type FlightOutcome = Exchange | { readonly error: SessionAuthorityError }
 
 /** A validation in flight, which other callers with the same token may join. */
 export interface Flight {
-  readonly sending: Sending;
+  readonly sendState: SendState;
   /** True if the request counts as activity. If not, callers report their activity separately. */
   readonly touch: boolean;
   /** Never rejects, because under overload an exception for each failure would be costly. */
@@ -46,25 +46,23 @@ export class SingleFlight {
   /** Returns the flight for a key if its request is still unsent or `isJoinable` accepts it. */
   find(key: string, isJoinable: (request: PendingValidation) => boolean): Flight | undefined {
     const flight = this.#flights.get(key);
-    const request = flight?.sending.request;
+    const request = flight?.sendState.request;
     return request === undefined || isJoinable(request) ? flight : undefined;
   }
 
   /** Registers a flight for others to join. It replaces any earlier flight with the same key. */
   add(flight: Flight): void {
-    this.#flights.set(flight.sending.key, flight);
+    this.#flights.set(flight.sendState.key, flight);
   }
 
-  /** Counts a flight as in progress until `ended` is called. */
-  started(): void {
+  recordStart(): void {
     this.#count += 1;
   }
 
-  /** Removes a flight whose request has succeeded or failed. */
-  ended(sending: Sending): void {
-    const { key } = sending;
+  recordEnd(sendState: SendState): void {
+    const { key } = sendState;
     this.#count -= 1;
-    if (this.#flights.get(key)?.sending === sending) this.#flights.delete(key);
+    if (this.#flights.get(key)?.sendState === sendState) this.#flights.delete(key);
   }
 }
 
@@ -78,15 +76,15 @@ export async function unlessAborted(
 ): Promise<FlightOutcome> {
   return await new Promise((resolve, reject) => {
     function finish(result: FlightOutcome): void {
-      signal.removeEventListener("abort", giveUp);
+      signal.removeEventListener("abort", onAbort);
       resolve(result);
     }
-    function giveUp(): void {
+    function onAbort(): void {
       finish({ error: abortedError() });
     }
     outcome.then(finish, reject);
-    if (signal.aborted) giveUp();
-    else signal.addEventListener("abort", giveUp);
+    if (signal.aborted) onAbort();
+    else signal.addEventListener("abort", onAbort);
   });
 }
 

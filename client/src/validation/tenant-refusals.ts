@@ -27,8 +27,8 @@ export class TenantRefusals {
    */
   of(tenantId: string | undefined): RefusalReporter | undefined {
     if (tenantId === undefined) return undefined;
-    const known = this.#reporters.get(tenantId);
-    if (known !== undefined || this.#isClosed) return known;
+    const existing = this.#reporters.get(tenantId);
+    if (existing !== undefined || this.#isClosed) return existing;
     const reporter = new RefusalReporter({ ...this.#options, tenantId });
     this.#reporters.set(tenantId, reporter);
     return reporter;

@@ -24,7 +24,6 @@ const TOUCHES_PER_CALL_MAX = 1_000;
  */
 const FIRST_FLUSH_JITTER = 0.9;
 
-/** The reporter's dependencies and settings. */
 interface TouchReporterOptions {
   readonly transport: Transport;
   readonly cache: ValidationCache;
@@ -41,7 +40,7 @@ interface TouchReporterOptions {
 }
 
 /** A session's latest activity that has not been reported yet. */
-interface Use {
+interface PendingTouch {
   readonly tenantId: string;
   readonly digest: string;
   readonly at: MovingInstant;
@@ -55,12 +54,12 @@ interface Use {
  */
 export class TouchReporter {
   readonly #options: TouchReporterOptions;
-  #waiting = new Map<string, Use>();
+  #pending = new Map<string, PendingTouch>();
   #timer: Timer | undefined;
   #nextDelayMs: number;
   /** The end of the retry delay that the authority requested, on the monotonic clock. */
   #notBeforeMs = Number.NEGATIVE_INFINITY;
-  readonly #flushing = new Set<Promise<void>>();
+  readonly #flushesInFlight = new Set<Promise<void>>();
   #isClosed = false;
 
   constructor(options: TouchReporterOptions) {
@@ -73,12 +72,12 @@ export class TouchReporter {
   /** Records activity. The session id is stored, so it must not be a slice of a token. */
   record({ sessionId, tenantId }: Session, digest: string, at: Instant): void {
     if (this.#isClosed) return;
-    const known = this.#waiting.get(sessionId);
-    if (known?.digest === digest) {
-      moveInstant(known.at, at);
+    const existing = this.#pending.get(sessionId);
+    if (existing?.digest === digest) {
+      moveInstant(existing.at, at);
       return;
     }
-    this.#waiting.set(sessionId, { tenantId, digest, at: copyInstant(at) });
+    this.#pending.set(sessionId, { tenantId, digest, at: copyInstant(at) });
     this.#dropOldest();
     this.#flushLater();
   }
@@ -90,20 +89,20 @@ export class TouchReporter {
    */
   async flush(): Promise<void> {
     const flushing = inBackground(() => this.#flushAll());
-    this.#flushing.add(flushing);
+    this.#flushesInFlight.add(flushing);
     await flushing;
-    this.#flushing.delete(flushing);
+    this.#flushesInFlight.delete(flushing);
   }
 
   async #flushAll(): Promise<void> {
     this.#timer?.cancel();
     this.#timer = undefined;
-    const waiting = [...this.#waiting];
-    this.#waiting = new Map();
-    for (let start = 0; start < waiting.length; start += TOUCHES_PER_CALL_MAX) {
-      const touches = waiting.slice(start, start + TOUCHES_PER_CALL_MAX);
+    const pending = [...this.#pending];
+    this.#pending = new Map();
+    for (let start = 0; start < pending.length; start += TOUCHES_PER_CALL_MAX) {
+      const touches = pending.slice(start, start + TOUCHES_PER_CALL_MAX);
       if (!(await this.#report(touches))) {
-        for (const [sessionId, use] of waiting.slice(start)) this.#keep(sessionId, use);
+        for (const [sessionId, touch] of pending.slice(start)) this.#requeue(sessionId, touch);
         return;
       }
     }
@@ -131,19 +130,19 @@ export class TouchReporter {
    */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#flushing, this.flush()]);
+    await Promise.all([...this.#flushesInFlight, this.flush()]);
   }
 
   /** Sends one report. Returns true if it arrived. */
-  async #report(touches: readonly (readonly [string, Use])[]): Promise<boolean> {
+  async #report(touches: readonly (readonly [string, PendingTouch])[]): Promise<boolean> {
     const { transport, clock, counters, deadlineMs } = this.#options;
     const now = instantOf(clock);
-    const items = touches.map(([sessionId, use]): SessionUse => {
-      const { tenantId } = use;
-      const age = ageMs(use.at, now);
+    const items = touches.map(([sessionId, touch]): SessionUse => {
+      const { tenantId } = touch;
+      const age = ageMs(touch.at, now);
       // If a clock jump made the age unknown, report 0. The error is at most one interval.
       const idleForMs = Number.isFinite(age) ? age : 0;
-      return { tenantId, sessionId, digest: toHexDigest(use.digest), idleForMs };
+      return { tenantId, sessionId, digest: toHexDigest(touch.digest), idleForMs };
     });
     try {
       const outcomes = await transport.touch(items, { deadlineMs });
@@ -163,13 +162,13 @@ export class TouchReporter {
     }
   }
 
-  #keep(sessionId: string, use: Use): void {
-    if (this.#waiting.has(sessionId)) return;
+  #requeue(sessionId: string, touch: PendingTouch): void {
+    if (this.#pending.has(sessionId)) return;
     if (this.#isClosed) {
       this.#options.counters.touchesDropped += 1;
       return;
     }
-    this.#waiting.set(sessionId, use);
+    this.#pending.set(sessionId, touch);
     this.#dropOldest();
     this.#flushLater();
   }
@@ -183,9 +182,9 @@ export class TouchReporter {
   }
 
   #dropOldest(): void {
-    if (this.#waiting.size <= this.#options.touchesMax) return;
-    for (const sessionId of this.#waiting.keys()) {
-      this.#waiting.delete(sessionId);
+    if (this.#pending.size <= this.#options.touchesMax) return;
+    for (const sessionId of this.#pending.keys()) {
+      this.#pending.delete(sessionId);
       this.#options.counters.touchesDropped += 1;
       return;
     }

@@ -1,50 +1,48 @@
 import type { Revision } from "../base/revision.js";
 import {
   flag,
-  methods,
+  authMethods,
   name,
-  narrowing,
-  presented,
+  notUndefined,
+  untrustedString,
   signal,
-  texts,
-  whole,
-  within,
+  stringList,
+  integer,
+  numberInRange,
 } from "../options/option-validators.js";
-import { nested, type Shape } from "../options/read-options.js";
+import { nested, type Schema } from "../options/read-options.js";
 
 /** The upper limit of `maxStaleOnErrorMs` (S-22). */
 const STALE_MAX_MS = 30_000;
 const AUDIENCE_MAX = 1_024;
 
-const BINDING: Shape<PresentedBinding> = {
-  ipAddress: presented,
-  userAgent: presented,
-  deviceId: presented,
+const BINDING: Schema<PresentedBinding> = {
+  ipAddress: untrustedString,
+  userAgent: untrustedString,
+  deviceId: untrustedString,
 };
 
-/** The validators for `Requirements`. */
-export const REQUIREMENTS: Shape<Requirements> = {
-  minAal: narrowing(whole(0, 3)),
-  maxAuthAgeMs: narrowing(within(0, Number.MAX_SAFE_INTEGER, "ms")),
-  requiredAmr: narrowing(methods),
+export const REQUIREMENTS: Schema<Requirements> = {
+  minAal: notUndefined(integer(0, 3)),
+  maxAuthAgeMs: notUndefined(numberInRange(0, Number.MAX_SAFE_INTEGER, "ms")),
+  requiredAmr: notUndefined(authMethods),
 };
 
-const REVISION: Shape<Revision> = {
-  partition: whole(0, 15),
-  generation: whole(0, Number.MAX_SAFE_INTEGER),
-  sequence: whole(0, Number.MAX_SAFE_INTEGER),
+const REVISION: Schema<Revision> = {
+  partition: integer(0, 15),
+  generation: integer(0, Number.MAX_SAFE_INTEGER),
+  sequence: integer(0, Number.MAX_SAFE_INTEGER),
 };
 
-/** The validators for the options of `validate` and `peek`. */
-export const VALIDATE: Shape<ValidateOptions> = {
-  tenantId: narrowing(name),
-  audienceClientIds: narrowing(texts(1, AUDIENCE_MAX)),
+export const VALIDATE: Schema<ValidateOptions> = {
+  tenantId: notUndefined(name),
+  audienceClientIds: notUndefined(stringList(1, AUDIENCE_MAX)),
   binding: nested(BINDING),
   requirements: nested(REQUIREMENTS),
   touch: flag,
   minRevision: nested(REVISION),
-  versionHint: whole(0, Number.MAX_SAFE_INTEGER),
-  maxStaleOnErrorMs: within(0, STALE_MAX_MS, "ms"),
+  versionHint: integer(0, Number.MAX_SAFE_INTEGER),
+  maxStaleOnErrorMs: numberInRange(0, STALE_MAX_MS, "ms"),
   signal,
 };
 

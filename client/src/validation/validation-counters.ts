@@ -44,7 +44,6 @@ export interface ValidationCounters {
 /** The key of the client's method through which a web adapter increments `withheldCookies`. */
 export const COUNT_WITHHELD = Symbol("count a withheld cookie");
 
-/** Creates counters at zero. */
 export function createValidationCounters(): ValidationCounters {
   return {
     hits: 0,
@@ -62,7 +61,6 @@ export function createValidationCounters(): ValidationCounters {
   };
 }
 
-/** Increments the counter with this name. */
 export function countOne<K extends string>(counts: Partial<Record<K, number>>, name: K): void {
   counts[name] = (counts[name] ?? 0) + 1;
 }

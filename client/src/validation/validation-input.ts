@@ -10,7 +10,7 @@ import { type Conditions, VALIDATE, type ValidateOptions } from "./validate-opti
 import type { Validation } from "./validation.js";
 
 /** A followed session as it was last returned, and the token family to validate. */
-export interface Followed {
+export interface FollowTarget {
   readonly session: Session;
   readonly tokenFamily: Revision;
 }
@@ -33,7 +33,7 @@ export interface ValidationInput {
   readonly sessionId: string;
   /** The token's digest. For a followed session, it is a key that cannot collide with a digest. */
   readonly digest: string;
-  readonly followed: Followed | undefined;
+  readonly followed: FollowTarget | undefined;
   readonly touch: boolean;
   readonly conditions: ResolvedConditions | undefined;
   readonly minRevision: Revision | undefined;
@@ -52,7 +52,7 @@ const NO_OPTIONS: ValidateOptions = {};
  * malformed. The token is untrusted input and never causes an exception, but an invalid option
  * does.
  */
-export function readCall(
+export function parseValidationInput(
   token: unknown,
   input: ValidateOptions | undefined,
   { scope, cache }: { readonly scope: TenantScope; readonly cache: ValidationCache },
@@ -89,7 +89,7 @@ export function readCall(
 
 /** Builds the validation of a followed session. It is not activity and accepts no stale result. */
 export function followedInput(
-  followed: Followed,
+  followed: FollowTarget,
   minRevision: Revision | undefined,
 ): ValidationInput {
   const {

@@ -12,7 +12,7 @@ import type { ValidationCache } from "../cache/validation-cache.js";
 import type { LookupResult, PendingValidation } from "../cache/verdict.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import { isServed } from "../options/tenant-choice.js";
-import type { RevocationWatch } from "../sync/cache-synchronizer.js";
+import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
 import { traceMiss } from "../telemetry/tracing/spans.js";
 import type { ValidateCall, Transport } from "../transport/transport.js";
 import { validationSender, type SendValidation } from "../transport/validation-sender.js";
@@ -22,7 +22,7 @@ import {
   type Exchange,
   type Flight,
   type FlightOutcome,
-  type Sending,
+  type SendState,
   SingleFlight,
   unlessAborted,
   unusableResponses,
@@ -35,9 +35,9 @@ import {
   followedInput,
   isOtherTenant,
   keyOf,
-  readCall,
+  parseValidationInput,
   type ValidationInput,
-  type Followed,
+  type FollowTarget,
   type TenantScope,
 } from "./validation-input.js";
 import type { ValidationResult } from "./validation.js";
@@ -47,7 +47,7 @@ import { Rereader } from "./version-hint.js";
 const REQUESTS_MAX = 3;
 
 /** The failures that allow a stale result. Authentication and permission failures are excluded. */
-const STALE_AFTER: ReadonlySet<FailureReason> = new Set<FailureReason>([
+const STALE_ALLOWED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "unreachable",
   "timeout",
   "overloaded",
@@ -61,17 +61,16 @@ const STALE_AFTER: ReadonlySet<FailureReason> = new Set<FailureReason>([
 ]);
 
 /** The verdict for another tenant's session, which is treated as if it did not exist. */
-const FOREIGN = { kind: "refused", outcome: "not-found" } as const;
+const OTHER_TENANT = { kind: "refused", outcome: "not-found" } as const;
 
 /** The failure of a validation that would exceed `inFlightMax`. */
 const TOO_MANY_CALLS = { reason: "too-many-calls", retryAfterMs: undefined } as const;
 
-/** The validator's dependencies. */
 interface ValidatorContext {
   readonly options: ResolvedOptions;
   readonly transport: Transport;
   readonly cache: ValidationCache;
-  readonly watch: RevocationWatch;
+  readonly synchronizer: CacheSynchronizer;
   readonly touches: TouchReporter;
   readonly refusals: TenantRefusals;
   readonly counters: ValidationCounters;
@@ -97,7 +96,7 @@ export class Validator {
     this.#rereader = new Rereader({
       clock: this.#clock,
       flights: this.#flights,
-      boundMs: () => context.watch.boundMs,
+      boundMs: () => context.synchronizer.boundMs,
       fromCache: (input) => this.#fromCache(input, instantOf(this.#clock)),
       validate: (input) => this.#validate(input),
     });
@@ -115,7 +114,7 @@ export class Validator {
     options: ValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | undefined {
-    const input = readCall(token, options, { scope, cache: this.#context.cache });
+    const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
     if (input.kind !== "input") return { validation: input };
     return this.#fromCache(input, instantOf(this.#clock));
   }
@@ -126,24 +125,24 @@ export class Validator {
     options: ValidateOptions | undefined,
     scope: TenantScope,
   ): ValidationResult | Promise<ValidationResult> {
-    const input = readCall(token, options, { scope, cache: this.#context.cache });
+    const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
     if (input.kind !== "input") return { validation: input };
-    if (input.staleMaxMs > 0) this.#context.watch.recordStaleAllowed();
+    if (input.staleMaxMs > 0) this.#context.synchronizer.recordStaleAllowed();
     return input.versionHint > 0 ? this.#rereader.validate({ ...input }) : this.#validate(input);
   }
 
   /** Checks that a followed session is still live and still has the same token family. */
   async validateFollowed(
-    followed: Followed,
+    followed: FollowTarget,
     minRevision: Revision | undefined,
   ): Promise<ValidationResult> {
     return await this.#validate(followedInput(followed, minRevision));
   }
 
   #validate(input: ValidationInput): ValidationResult | Promise<ValidationResult> {
-    // Copy the input on a miss. If the objects from `readCall` survived garbage collections while
-    // the cache fills, V8 would allocate all later ones in the old generation, including those for
-    // hits.
+    // Copy the input on a miss. If the objects from `parseValidationInput` survived garbage
+    // collections while the cache fills, V8 would allocate all later ones in the old generation,
+    // including those for hits.
     return this.#fromCache(input, instantOf(this.#clock)) ?? this.#miss({ ...input });
   }
 
@@ -163,9 +162,10 @@ export class Validator {
     const elapsedMs = ageMs(hit.entry.sentAt, now);
     // Near the idle deadline a background touch could arrive too late, so ask the authority
     // directly.
-    if (input.touch && this.#isNearIdle(snapshot, elapsedMs)) return undefined;
+    if (input.touch && this.#isNearIdleExpiry(snapshot, elapsedMs)) return undefined;
     counters.hits += 1;
-    if (isOtherTenant(input, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
+    if (isOtherTenant(input, snapshot.session.tenantId))
+      return this.#refuse(snapshot, OTHER_TENANT);
     const verdict = checkConditions(snapshot, input.conditions, elapsedMs);
     if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
     if (input.touch) this.#context.touches.record(snapshot.session, input.digest, now);
@@ -211,14 +211,14 @@ export class Validator {
       if (flight === undefined) return this.#onFailure(input, TOO_MANY_CALLS);
       const { signal } = input;
       const outcome = await (signal ? unlessAborted(flight.outcome, signal) : flight.outcome);
-      if ("error" in outcome && !flight.sending.isWithdrawn) {
+      if ("error" in outcome && !flight.sendState.isWithdrawn) {
         return this.#onFailure(input, outcome.error);
       }
-      const validate =
+      const result =
         "error" in outcome
           ? (this.#fromCache(input, instantOf(this.#clock)) ?? "retry")
           : this.#checkResponse(input, flight, outcome);
-      if (validate !== "retry") return validate;
+      if (result !== "retry") return result;
       if (requests >= REQUESTS_MAX) return this.#onFailure(input, unusableResponses(requests));
     }
   }
@@ -251,7 +251,7 @@ export class Validator {
     if (conditions.kind === "refused") return this.#refuse(snapshot, conditions);
     if (input.touch && !flight.touch) {
       touches.record(snapshot.session, input.digest, now);
-      if (this.#isNearIdle(snapshot, verdict.ageMs)) touches.flushSoon();
+      if (this.#isNearIdleExpiry(snapshot, verdict.ageMs)) touches.flushSoon();
     }
     const cacheableMs = reply.cacheable ? Math.min(verdict.grantedMs, snapshot.validForMs) : 0;
     return {
@@ -274,37 +274,37 @@ export class Validator {
     const inFlight = this.#flights.find(key, (request) => cache.isJoinable(request));
     if (inFlight !== undefined && input.minRevision === undefined) return inFlight;
     if (this.#flights.count >= options.inFlightMax) return undefined;
-    const sending: Sending = { key, request: undefined, isWithdrawn: false };
+    const sendState: SendState = { key, request: undefined, isWithdrawn: false };
     // A call with conditions counts as activity only after the conditions have passed.
     const touch = input.touch && input.conditions === undefined;
-    const flight = { sending, touch, outcome: this.#send(input, sending, touch) };
+    const flight = { sendState, touch, outcome: this.#send(input, sendState, touch) };
     this.#flights.add(flight);
     return flight;
   }
 
-  #send(input: ValidationInput, sending: Sending, touch: boolean): Promise<FlightOutcome> {
-    const { cache, options, watch } = this.#context;
+  #send(input: ValidationInput, sendState: SendState, touch: boolean): Promise<FlightOutcome> {
+    const { cache, options, synchronizer } = this.#context;
     const { tenantId = "", token, minRevision } = input;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
-    this.#flights.started();
+    this.#flights.recordStart();
     return this.#sender({
-      call: { tenantId, anyTenant, token, followed: nameOf(input), touch, minRevision },
+      call: { tenantId, anyTenant, token, followed: followedSessionOf(input), touch, minRevision },
       partition: partitionOf(input.sessionId),
-      deadlineMs: Math.min(options.deadlineMs, watch.boundMs / 2),
+      deadlineMs: Math.min(options.deadlineMs, synchronizer.boundMs / 2),
       isNeeded: () => {
-        sending.isWithdrawn = this.#isHit(input);
-        return !sending.isWithdrawn;
+        sendState.isWithdrawn = this.#isHit(input);
+        return !sendState.isWithdrawn;
       },
       onSend: () => {
-        sending.request = cache.beginValidation(input.sessionId, instantOf(this.#clock));
+        sendState.request = cache.beginValidation(input.sessionId, instantOf(this.#clock));
       },
       // The caller has given up, but the response can still serve the next one from the cache.
-      onLate: (late) => this.#onResponse(input, sending, late),
+      onLate: (lateReply) => this.#onResponse(input, sendState, lateReply),
     }).then(
-      (validate) => {
-        this.#flights.ended(sending);
+      (response) => {
+        this.#flights.recordEnd(sendState);
         try {
-          return this.#onResponse(input, sending, validate);
+          return this.#onResponse(input, sendState, response);
         } catch (thrown) {
           // A custom transport can return anything.
           return { error: toSessionAuthorityError(thrown) };
@@ -312,8 +312,8 @@ export class Validator {
       },
       (thrown: unknown) => {
         const error = toSessionAuthorityError(thrown);
-        this.#flights.ended(sending);
-        this.#retryAfter.record(sending.key, error);
+        this.#flights.recordEnd(sendState);
+        this.#retryAfter.record(sendState.key, error);
         return { error };
       },
     );
@@ -324,18 +324,20 @@ export class Validator {
     const now = instantOf(this.#clock);
     const hit = this.#context.cache.lookup(input, now);
     if (hit.kind !== "hit" || input.skipsCache) return false;
-    return !input.touch || !this.#isNearIdle(hit.entry.snapshot, ageMs(hit.entry.sentAt, now));
+    return (
+      !input.touch || !this.#isNearIdleExpiry(hit.entry.snapshot, ageMs(hit.entry.sentAt, now))
+    );
   }
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
-  #onResponse(input: ValidationInput, { request }: Sending, validate: ValidationReply): Exchange {
+  #onResponse(input: ValidationInput, { request }: SendState, response: ValidationReply): Exchange {
     const { cache, counters, options } = this.#context;
     const { tenantId = "", digest, followed } = input;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;
     if (request === undefined)
       throw new Error("Internal error: a validation response arrived before its request was sent");
-    if (followed !== undefined) return { request, reply: withSession(validate, followed) };
-    const reply = this.#ifCovered(ofTenant(validate, anyTenant ?? [tenantId]));
+    if (followed !== undefined) return { request, reply: withSession(response, followed) };
+    const reply = this.#restrictToCoverage(restrictToTenants(response, anyTenant ?? [tenantId]));
     const rejection = cache.fill(request, { digest, reply }, instantOf(this.#clock));
     if (rejection !== undefined) countOne(counters.fillsRefused, rejection);
     this.#context.onResponse(request, reply);
@@ -345,8 +347,8 @@ export class Validator {
   /**
    * Marks a response as not cacheable if this client may not receive its tenant's events (P-62).
    */
-  #ifCovered(reply: ValidationReply): ValidationReply {
-    const isCovered = this.#context.watch.coverage.includes(reply.session?.tenantId ?? "");
+  #restrictToCoverage(reply: ValidationReply): ValidationReply {
+    const isCovered = this.#context.synchronizer.coverage.includes(reply.session?.tenantId ?? "");
     return isCovered ? reply : { ...reply, cacheable: false };
   }
 
@@ -360,7 +362,7 @@ export class Validator {
   ): ValidationResult {
     const { cache, counters } = this.#context;
     const now = instantOf(this.#clock);
-    const mayBeStale = STALE_AFTER.has(error.reason) && input.staleMaxMs > 0;
+    const mayBeStale = STALE_ALLOWED_REASONS.has(error.reason) && input.staleMaxMs > 0;
     const stale = mayBeStale ? cache.lookupStale(input, now) : undefined;
     if (stale !== undefined) {
       return this.#fromStale(input, stale.entry, { ageMs: stale.ageMs, now });
@@ -381,13 +383,14 @@ export class Validator {
     entry: CacheEntry,
     age: { ageMs: number; now: Instant },
   ): ValidationResult {
-    const { counters, touches, watch } = this.#context;
+    const { counters, touches, synchronizer } = this.#context;
     const { snapshot } = entry;
-    if (isOtherTenant(input, snapshot.session.tenantId)) return this.#refuse(snapshot, FOREIGN);
+    if (isOtherTenant(input, snapshot.session.tenantId))
+      return this.#refuse(snapshot, OTHER_TENANT);
     const verdict = checkConditions(snapshot, input.conditions, ageMs(entry.sentAt, age.now));
     if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
     counters.staleAccepts += 1;
-    watch.recordStaleAccept();
+    synchronizer.recordStaleAccept();
     if (input.touch) touches.record(snapshot.session, input.digest, age.now);
     return { validation: { kind: "stale", session: snapshot.session, ageMs: age.ageMs } };
   }
@@ -402,7 +405,7 @@ export class Validator {
     return { validation: { kind: "invalid", outcome } };
   }
 
-  #isNearIdle(snapshot: SessionSnapshot, elapsedMs: number): boolean {
+  #isNearIdleExpiry(snapshot: SessionSnapshot, elapsedMs: number): boolean {
     if (snapshot.session.idleExpiresAtMs === undefined) return false;
     return snapshot.validForMs - elapsedMs <= 2 * this.#context.options.touchFlushMs;
   }
@@ -412,19 +415,19 @@ export class Validator {
  * Removes the session from a response about another tenant, so that the response is discarded
  * (P-103).
  */
-function ofTenant(reply: ValidationReply, tenantIds: readonly string[]): ValidationReply {
-  const isForeign = reply.session !== undefined && !isServed(tenantIds, reply.session.tenantId);
-  return isForeign ? { ...reply, session: undefined } : reply;
+function restrictToTenants(reply: ValidationReply, tenantIds: readonly string[]): ValidationReply {
+  const isOutOfScope = reply.session !== undefined && !isServed(tenantIds, reply.session.tenantId);
+  return isOutOfScope ? { ...reply, session: undefined } : reply;
 }
 
 /**
  * Adds the already known session to a response for a followed session, which carries no session
  * data.
  */
-function withSession(reply: ValidationReply, { session }: Followed): ValidationReply {
+function withSession(reply: ValidationReply, { session }: FollowTarget): ValidationReply {
   return { ...reply, session };
 }
 
-function nameOf({ followed, sessionId }: ValidationInput): ValidateCall["followed"] {
+function followedSessionOf({ followed, sessionId }: ValidationInput): ValidateCall["followed"] {
   return followed && { sessionId, tokenFamily: followed.tokenFamily };
 }

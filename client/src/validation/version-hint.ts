@@ -42,8 +42,8 @@ export class Rereader {
     const { clock, flights, boundMs, fromCache, validate } = this.#context;
     const calledAt = instantOf(clock);
     // A request that was sent before this call may also have been sent before the write.
-    const earlier = flights.find(keyOf(input), () => true);
-    const mayHaveJoined = earlier?.sending.request !== undefined;
+    const earlierFlight = flights.find(keyOf(input), () => true);
+    const mayHaveJoined = earlierFlight?.sendState.request !== undefined;
     const first = await validate(input);
     const { validation } = first;
     if (validation.kind !== "valid" || !isOlder(first, input)) return first;
@@ -53,12 +53,12 @@ export class Rereader {
     // Give up while the first result is still usable, so that a hint cannot cause a failure.
     const { holdsForMs } = validation;
     const usableMs = holdsForMs > 0 ? holdsForMs : boundMs() - validation.ageMs;
-    const limit = AbortSignal.timeout(Math.max(0, Math.floor(usableMs / 2)));
+    const timeout = AbortSignal.timeout(Math.max(0, Math.floor(usableMs / 2)));
     const signal =
-      input.signal instanceof AbortSignal ? AbortSignal.any([limit, input.signal]) : limit;
+      input.signal instanceof AbortSignal ? AbortSignal.any([timeout, input.signal]) : timeout;
     const reread = { ...input, signal, touch: false, staleMaxMs: 0 };
     // Waiting keeps one reread in flight per token, which the callers that waited then share.
-    if (mayHaveJoined) await unlessAborted(earlier.outcome, signal);
+    if (mayHaveJoined) await unlessAborted(earlierFlight.outcome, signal);
     const cached = mayHaveJoined ? fromCache(reread) : undefined;
     if (cached !== undefined && !isOlder(cached, input)) return cached;
 

@@ -14,7 +14,6 @@ import { readArgument } from "../options/read-options.js";
  * A revision is "<generation>-<sequence>" in base 36, or empty if the partition has no position.
  */
 
-/** The content of a checkpoint. */
 export interface Checkpoint {
   /** Empty if the watch has not reached an authority yet. */
   readonly deploymentId: string;
@@ -27,7 +26,6 @@ export interface Checkpoint {
 const LENGTH_MAX = 1_024;
 const SHAPE = /^ccw1\.([\w-]*)\.([\da-f]*)\.([\w-]+)\.[\da-f]+$/;
 
-/** Encodes a checkpoint. */
 export function formatCheckpoint({ deploymentId, tenants, position }: Checkpoint): string {
   const revisions = position.map((revision) =>
     revision ? `${revision.generation.toString(36)}-${revision.sequence.toString(36)}` : "",

@@ -10,7 +10,7 @@ import type { WatchCall } from "../transport/transport.js";
 import { type Checkpoint, formatCheckpoint, shortDigest } from "./checkpoint.js";
 import type { GapEvent, LogEvent } from "./watch-event.js";
 
-type Found = LogEvent | GapEvent;
+type CursorEvent = LogEvent | GapEvent;
 
 /**
  * Tracks one watcher's position in the log, and turns stream messages into events.
@@ -24,7 +24,7 @@ export class LogCursor {
   #tenants: string;
   #position: (Revision | undefined)[];
   /** True once the consumer may have a checkpoint. A partition that starts later has a gap. */
-  #isGuaranteed: boolean;
+  #hasIssuedCheckpoint: boolean;
   /** True if the authority refused the position. It stays in checkpoints until a stream opens. */
   #isRefused = false;
 
@@ -34,17 +34,16 @@ export class LogCursor {
     this.#deploymentId = from?.deploymentId ?? "";
     this.#tenants = from?.tenants ?? "";
     this.#position = from === undefined ? noPosition() : [...from.position];
-    this.#isGuaranteed = from !== undefined;
+    this.#hasIssuedCheckpoint = from !== undefined;
   }
 
   /** True if a partition without a position can still start without a gap. */
   get isStarting(): boolean {
-    return !this.#isGuaranteed && this.#position.includes(undefined);
+    return !this.#hasIssuedCheckpoint && this.#position.includes(undefined);
   }
 
-  /** Returns the checkpoint of the current position. */
   checkpoint(): string {
-    this.#isGuaranteed = true;
+    this.#hasIssuedCheckpoint = true;
     const position = this.#position;
     return formatCheckpoint({
       deploymentId: this.#deploymentId,
@@ -61,12 +60,12 @@ export class LogCursor {
   }
 
   /** Makes the next request start at the end of the log. Its `opened` message then has a gap. */
-  refuse(): void {
+  markRefused(): void {
     this.#isRefused = true;
   }
 
   /** Advances past a message, and returns its events and gaps in order. */
-  apply(message: WatchMessage): readonly Found[] {
+  apply(message: WatchMessage): readonly CursorEvent[] {
     switch (message.kind) {
       case "opened":
         return this.#open(message);
@@ -81,33 +80,40 @@ export class LogCursor {
     }
   }
 
-  #open(opened: Extract<WatchMessage, { kind: "opened" }>): readonly Found[] {
-    const isOther = this.#deploymentId !== "" && this.#deploymentId !== opened.deploymentId;
-    const isLost = isOther || this.#isRefused;
+  #open(opened: Extract<WatchMessage, { kind: "opened" }>): readonly CursorEvent[] {
+    const isOtherDeployment =
+      this.#deploymentId !== "" && this.#deploymentId !== opened.deploymentId;
+    const isLost = isOtherDeployment || this.#isRefused;
     const covered = this.#tenantIds.length > 0 ? this.#tenantIds : opened.coverage;
     // An older authority does not report the tenants that it covers.
     const tenants = covered === undefined ? this.#tenants : digestOf(covered);
-    const areTenantsOther = this.#tenants !== "" && this.#tenants !== tenants;
+    const haveTenantsChanged = this.#tenants !== "" && this.#tenants !== tenants;
     this.#deploymentId = opened.deploymentId;
     this.#tenants = tenants;
     this.#isRefused = false;
     if (isLost) {
       this.#position = noPosition();
-      return this.#skipTo(opened.position, isOther ? "other-deployment" : "position-refused");
+      return this.#skipTo(
+        opened.position,
+        isOtherDeployment ? "other-deployment" : "position-refused",
+      );
     }
-    if (!areTenantsOther) return this.#start(opened.position);
+    if (!haveTenantsChanged) return this.#start(opened.position);
     for (const at of opened.position) this.#position[at.partition] ??= at;
     return this.#gap("tenants-changed", this.request().position);
   }
 
   /** Takes the first position of each partition that has none. */
-  #start(revisions: readonly Revision[]): readonly Found[] {
+  #start(revisions: readonly Revision[]): readonly CursorEvent[] {
     const first = revisions.filter(({ partition }) => this.#position[partition] === undefined);
     for (const at of first) this.#position[at.partition] = at;
-    return this.#isGuaranteed ? this.#gap("late-start", first) : [];
+    return this.#hasIssuedCheckpoint ? this.#gap("late-start", first) : [];
   }
 
-  #advance(ranges: readonly RevisionRange[], events: readonly RevocationEvent[]): readonly Found[] {
+  #advance(
+    ranges: readonly RevisionRange[],
+    events: readonly RevocationEvent[],
+  ): readonly CursorEvent[] {
     return [
       ...this.#start(ranges.map(({ fromExclusive }) => fromExclusive)),
       ...this.#findGaps(ranges),
@@ -115,7 +121,7 @@ export class LogCursor {
     ];
   }
 
-  #findGaps(ranges: readonly RevisionRange[]): readonly Found[] {
+  #findGaps(ranges: readonly RevisionRange[]): readonly CursorEvent[] {
     const starts = ranges.map(({ fromExclusive }) => fromExclusive);
     const holes = starts.filter((start) => this.#isAhead(start));
     // Redis may have lost events between two generations, although the log continues (P-22). The
@@ -126,17 +132,17 @@ export class LogCursor {
     return [...this.#skipTo(holes, "unspecified"), ...this.#gap("new-generation", renewed)];
   }
 
-  #deliver({ through }: RevisionRange, events: readonly RevocationEvent[]): readonly Found[] {
+  #deliver({ through }: RevisionRange, events: readonly RevocationEvent[]): readonly CursorEvent[] {
     const { partition } = through;
     if (!this.#isAhead(through)) return [];
-    const own = events.filter(
+    const rangeEvents = events.filter(
       ({ revision }) =>
         revision.partition === partition &&
         this.#isAhead(revision) &&
         compareRevisions(revision, through) <= 0,
     );
-    const found = own.map((event, index): LogEvent => {
-      const next = own[index + 1]?.revision;
+    const logEvents = rangeEvents.map((event, index): LogEvent => {
+      const next = rangeEvents[index + 1]?.revision;
       // A revision is complete only after the last event that has it.
       if (!isSameRevision(next, event.revision)) {
         this.#position[partition] = next === undefined ? through : event.revision;
@@ -144,15 +150,15 @@ export class LogCursor {
       return { ...event, kind: kindOf(event), checkpoint: this.checkpoint() };
     });
     this.#position[partition] = through;
-    return found;
+    return logEvents;
   }
 
-  #skipTo(revisions: readonly Revision[], reason: GapReason): readonly Found[] {
+  #skipTo(revisions: readonly Revision[], reason: GapReason): readonly CursorEvent[] {
     for (const at of revisions) this.#position[at.partition] = at;
     return this.#gap(reason, revisions);
   }
 
-  #gap(reason: GapReason, revisions: readonly Revision[]): readonly Found[] {
+  #gap(reason: GapReason, revisions: readonly Revision[]): readonly CursorEvent[] {
     if (revisions.length === 0) return [];
     return [{ kind: "gap", reason, revisions, checkpoint: this.checkpoint() }];
   }

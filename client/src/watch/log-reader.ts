@@ -2,7 +2,7 @@ import { type Clock, type Timer, TIMER_MAX_MS } from "../base/clock.js";
 import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { WatchMessage } from "../base/event.js";
 import type { Randomness } from "../base/random.js";
-import { Backoff, STEADY_MS } from "../sync/backoff.js";
+import { Backoff, STABLE_STREAM_MS } from "../sync/backoff.js";
 import { causeOf, PERSISTENT_FAILURES_MIN, PERSISTENT_CAUSES } from "../sync/failure-tracker.js";
 import { isPositionRefused } from "../sync/sync-context.js";
 import { inBackground } from "../telemetry/tracing/background.js";
@@ -18,14 +18,12 @@ export interface ReaderContext {
   readonly identity: Pick<WatchCall, "clientName" | "instanceId" | "sdkVersion">;
 }
 
-/** The receiver of a reader's results. */
 interface ReaderSink {
   deliver(events: readonly WatchEvent[]): void;
   /** Called for a failure that retrying does not fix. The reader has stopped. */
   fail(error: SessionAuthorityError): void;
 }
 
-/** One attempt at a stream. */
 interface Attempt {
   readonly hasPosition: boolean;
   stream?: WatchStream;
@@ -52,12 +50,11 @@ export class LogReader {
   readonly #sink: ReaderSink;
   readonly #backoff: Backoff;
   #attempt: Attempt | undefined;
-  /** The timer that opens the next stream. */
-  #opening: Timer | undefined;
-  #silence: Timer | undefined;
+  #reopenTimer: Timer | undefined;
+  #silenceTimer: Timer | undefined;
   #silenceMs = SILENCE_MIN_MS;
   #persistentFailures = 0;
-  #reported: "connected" | "disconnected" | undefined;
+  #reportedState: "connected" | "disconnected" | undefined;
   #lastCheckpoint = "";
 
   constructor(context: ReaderContext, cursor: LogCursor, sink: ReaderSink) {
@@ -69,7 +66,7 @@ export class LogReader {
 
   /** Starts reading at the cursor, unless the reader is already running. */
   start(): void {
-    if (this.#attempt === undefined && this.#opening === undefined) {
+    if (this.#attempt === undefined && this.#reopenTimer === undefined) {
       inBackground(this.#open.bind(this));
     }
   }
@@ -77,10 +74,10 @@ export class LogReader {
   /** Closes the stream and stops reconnecting, until the next `start`. */
   stop(): void {
     this.#attempt?.stream?.cancel();
-    this.#opening?.cancel();
-    this.#silence?.cancel();
+    this.#reopenTimer?.cancel();
+    this.#silenceTimer?.cancel();
     this.#attempt = undefined;
-    this.#opening = undefined;
+    this.#reopenTimer = undefined;
   }
 
   #open(): void {
@@ -106,16 +103,16 @@ export class LogReader {
   }
 
   #openIn(delayMs: number): void {
-    this.#opening?.cancel();
-    this.#opening = this.#context.clock.setTimer(delayMs, this.#open.bind(this), "keeps-alive");
+    this.#reopenTimer?.cancel();
+    this.#reopenTimer = this.#context.clock.setTimer(delayMs, this.#open.bind(this), "keeps-alive");
   }
 
   #expectMessage(attempt: Attempt): void {
     const onSilence = (): void => {
-      this.#onEnd(attempt, silent(this.#silenceMs));
+      this.#onEnd(attempt, silenceError(this.#silenceMs));
     };
-    this.#silence?.cancel();
-    this.#silence = this.#context.clock.setTimer(this.#silenceMs, onSilence, "keeps-alive");
+    this.#silenceTimer?.cancel();
+    this.#silenceTimer = this.#context.clock.setTimer(this.#silenceMs, onSilence, "keeps-alive");
   }
 
   #onMessage(attempt: Attempt, message: WatchMessage): void {
@@ -133,9 +130,9 @@ export class LogReader {
     this.#expectMessage(attempt);
     // A watch that is still starting has to report `connected` before its first log event.
     const before = message.kind === "batch" ? this.#connected() : [];
-    const found = this.#cursor.apply(message);
+    const cursorEvents = this.#cursor.apply(message);
     if (this.#cursor.isStarting && attempt.messages < STARTING_MESSAGES_MAX) return;
-    const events = [...before, ...found, ...this.#connected()];
+    const events = [...before, ...cursorEvents, ...this.#connected()];
     const checkpoint = this.#cursor.checkpoint();
     const hasMoved = checkpoint !== (events.at(-1)?.checkpoint ?? this.#lastCheckpoint);
     this.#lastCheckpoint = checkpoint;
@@ -143,8 +140,8 @@ export class LogReader {
   }
 
   #connected(): readonly WatchEvent[] {
-    if (this.#reported === "connected") return [];
-    this.#reported = "connected";
+    if (this.#reportedState === "connected") return [];
+    this.#reportedState = "connected";
     return [{ kind: "connected", checkpoint: this.#cursor.checkpoint() }];
   }
 
@@ -157,18 +154,18 @@ export class LogReader {
       this.#sink.fail(error);
       return;
     }
-    if (this.#context.clock.monotonicMs() - openedAtMs >= STEADY_MS) this.#backoff.reset();
+    if (this.#context.clock.monotonicMs() - openedAtMs >= STABLE_STREAM_MS) this.#backoff.reset();
     this.#openIn(retryAfterMsOf(error) + this.#backoff.nextMs());
     if (isRefused) {
-      this.#cursor.refuse();
-    } else if (this.#reported !== "disconnected") {
-      this.#reported = "disconnected";
+      this.#cursor.markRefused();
+    } else if (this.#reportedState !== "disconnected") {
+      this.#reportedState = "disconnected";
       this.#sink.deliver([{ kind: "disconnected", error, checkpoint: this.#cursor.checkpoint() }]);
     }
   }
 }
 
-function silent(forMs: number): SessionAuthorityError {
+function silenceError(forMs: number): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "timeout",
     applied: "no",

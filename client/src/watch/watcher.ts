@@ -21,7 +21,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
   readonly #signals: readonly AbortSignal[];
   #buffer: WatchEvent[] = [];
   /** The calls of `next` that wait for an event. */
-  #waiting: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
   #failure: SessionAuthorityError | undefined;
   #isDone = false;
 
@@ -53,7 +53,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
         throw this.#failure;
       }
       await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve);
+        this.#waiters.push(resolve);
         // Adding the same listener again has no effect.
         for (const signal of this.#signals) signal.addEventListener("abort", this.#end);
         this.#reader.start();
@@ -78,9 +78,9 @@ export class Watcher implements AsyncIterableIterator<WatchEvent> {
   }
 
   #wake(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const wake of waiting) wake();
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
   }
 
   readonly #end = (): void => {

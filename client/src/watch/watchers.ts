@@ -4,7 +4,7 @@ import type { RevocationGap } from "../base/event.js";
 import type { ValidationReply } from "../base/session.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { callback, signal, text } from "../options/option-validators.js";
-import { readOptions, type Shape } from "../options/read-options.js";
+import { readOptions, type Schema } from "../options/read-options.js";
 import { parseCheckpoint } from "./checkpoint.js";
 import { LogCursor } from "./log-cursor.js";
 import type { ReaderContext } from "./log-reader.js";
@@ -23,8 +23,7 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The validators for the options of `watch`. */
-export const WATCH: Shape<WatchOptions> = { checkpoint: text, signal };
+export const WATCH: Schema<WatchOptions> = { checkpoint: text, signal };
 
 /** The options of {@link SessionClient.onRevoked}. */
 export interface OnRevokedOptions {
@@ -35,8 +34,7 @@ export interface OnRevokedOptions {
   readonly onGap?: (gap: RevocationGap) => void;
 }
 
-/** The validators for the options of `onRevoked`. */
-export const ON_REVOKED: Shape<OnRevokedOptions> = { onGap: callback() };
+export const ON_REVOKED: Schema<OnRevokedOptions> = { onGap: callback() };
 
 /** Implements `watch` for one client. */
 export class Watchers {

@@ -4,10 +4,10 @@ import type { Validation } from "../validation/validation.js";
  * How soon after its validation a response must be sent to clear a cookie that no handler asked to
  * clear. A slower response could arrive after a login, and delete that login's cookie.
  */
-const PROMPT_MS = 250;
+const CLEAR_WINDOW_MS = 250;
 
 /** The results that no later request with the same token can improve. */
-const FINAL: ReadonlySet<string> = new Set([
+const FINAL_OUTCOMES: ReadonlySet<string> = new Set([
   "revoked",
   "expired-idle",
   "expired-absolute",
@@ -57,8 +57,8 @@ export function decideCookie(inputs: CookieInputs): "set" | "clear" | "keep" {
 }
 
 function isDisposable({ presented, wasRefused, elapsedMs }: CookieInputs): boolean {
-  if (presented?.kind !== "invalid" || !FINAL.has(presented.outcome)) return false;
+  if (presented?.kind !== "invalid" || !FINAL_OUTCOMES.has(presented.outcome)) return false;
   // An unknown token goes even without a refusal. Otherwise every request, even for an image, would
   // count against the authority's rate limit for unknown tokens.
-  return elapsedMs <= PROMPT_MS && (wasRefused || presented.outcome === "not-found");
+  return elapsedMs <= CLEAR_WINDOW_MS && (wasRefused || presented.outcome === "not-found");
 }

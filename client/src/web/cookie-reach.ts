@@ -12,14 +12,14 @@ import type { GateOptions } from "./gate-options.js";
  */
 export type CookieReach = "both" | "elsewhere" | "response" | "neither";
 
-type Described = Pick<GateRequest<unknown>, "method" | "header" | "isEncrypted">;
+type RequestHead = Pick<GateRequest<unknown>, "method" | "header" | "isEncrypted">;
 type Scope = Pick<GateOptions<unknown>, "cookie" | "imported">;
 
 /**
  * Derives the reach from a request's headers. A caller can forge them, so a limited reach must never
  * grant anything.
  */
-export function cookieReach(request: Described, { cookie = {}, imported }: Scope): CookieReach {
+export function cookieReach(request: RequestHead, { cookie = {}, imported }: Scope): CookieReach {
   const limits = [
     cookie.secure === false ? "both" : reachByProtocol(request, imported?.keep === true),
     reachBySite(request, { cookie }),
@@ -31,7 +31,7 @@ export function cookieReach(request: Described, { cookie = {}, imported }: Scope
 }
 
 /** Applies the `SameSite` attribute. */
-export function reachBySite({ method, header }: Described, { cookie = {} }: Scope): CookieReach {
+export function reachBySite({ method, header }: RequestHead, { cookie = {} }: Scope): CookieReach {
   const { sameSite = "lax", partitioned = false } = cookie;
   const site = header("sec-fetch-site");
   const isCrossSite = site === undefined ? isCrossOrigin(header, []) : site === "cross-site";
@@ -45,7 +45,7 @@ export function reachBySite({ method, header }: Described, { cookie = {} }: Scop
 }
 
 /** Applies the `Secure` attribute. */
-function reachByProtocol({ header, isEncrypted }: Described, canWait: boolean): CookieReach {
+function reachByProtocol({ header, isEncrypted }: RequestHead, canWait: boolean): CookieReach {
   const forwarded =
     /^\s*(https?)\b/i.exec(header("x-forwarded-proto") ?? "") ??
     /\bproto="?(https?)\b/i.exec(header("forwarded") ?? "");

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { bytes, type Kind, listOf } from "../options/option-validators.js";
+import { bytes, type OptionValidator, listOf } from "../options/option-validators.js";
 import { isSigned, sign } from "./signatures.js";
 
 /*
@@ -32,8 +32,7 @@ export function isSafeMethod(method: string): boolean {
   return method === "GET" || method === "HEAD" || method === "OPTIONS";
 }
 
-/** The validator for CSRF secrets. */
-export const csrfSecrets: Kind<readonly string[]> = listOf(bytes(32, 1_024), 1, 4);
+export const csrfSecrets: OptionValidator<readonly string[]> = listOf(bytes(32, 1_024), 1, 4);
 
 /**
  * Issues and verifies CSRF tokens that are bound to a session id. A CSRF token stays valid when the

@@ -7,7 +7,6 @@ export const FORWARDED_HEADER = "coatcheck-forwarded";
 /** No session has a longer device id, so a longer one is not worth forwarding. */
 const DEVICE_ID_LENGTH_MAX = 256;
 
-/** The content of the forwarding header. */
 interface Forwarded {
   readonly binding: PresentedBinding;
   readonly version: number | undefined;

@@ -6,12 +6,12 @@ import {
   listOf,
   matching,
   name,
-  narrowing,
+  notUndefined,
   oneOf,
-  within,
+  numberInRange,
   withMethods,
 } from "../options/option-validators.js";
-import { having, nested, readOptions, type Shape } from "../options/read-options.js";
+import { withRequired, nested, readOptions, type Schema } from "../options/read-options.js";
 import {
   type PresentedBinding,
   type Requirements,
@@ -126,7 +126,7 @@ export interface Rule extends Requirements {
   readonly allowAnonymous?: boolean;
 }
 
-const RULE: Shape<Rule> = {
+const RULE: Schema<Rule> = {
   ...REQUIREMENTS,
   audienceClientIds: VALIDATE.audienceClientIds,
   allowAnonymous: flag,
@@ -149,15 +149,15 @@ export function readGateOptions<Native>(input: GateOptions<Native>): GateOptions
   return readOptions<GateOptions<Native>>(input, {
     cookie: nested(COOKIE),
     csrf: nested<CsrfOptions<Native>>({
-      secrets: narrowing(csrfSecrets),
+      secrets: notUndefined(csrfSecrets),
       trustedOrigins: listOf(origin, 0, 256),
       exempt: callback(),
     }),
-    rotation: having<RotationOptions<Native>>(["everyMs"], {
-      everyMs: within(60_000, Number.MAX_SAFE_INTEGER, "ms"),
+    rotation: withRequired<RotationOptions<Native>>(["everyMs"], {
+      everyMs: numberInRange(60_000, Number.MAX_SAFE_INTEGER, "ms"),
       when: callback(),
     }),
-    imported: having<ImportedCookie>(["name", "idOf"], {
+    imported: withRequired<ImportedCookie>(["name", "idOf"], {
       name: cookieName,
       idOf: callback(),
       keep: flag,

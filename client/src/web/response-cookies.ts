@@ -9,7 +9,7 @@ import type { Issued } from "./request-session.js";
 import { readCookie } from "./session-cookies.js";
 
 /** The request's token and its validation when the response is sent. */
-interface Current {
+interface TokenState {
   readonly sessions: TenantSessions;
   readonly token: string | undefined;
   readonly session: Session | undefined;
@@ -70,7 +70,7 @@ export class ResponseCookies<Native> {
    * Validates a token that is about to be set, if another request can have replaced it and the cache
    * cannot tell. An adapter that can delay its response should wait for the returned promise.
    */
-  check({ sessions, token }: Current, isRenewing: boolean): Promise<void> | undefined {
+  check({ sessions, token }: TokenState, isRenewing: boolean): Promise<void> | undefined {
     const isShared = this.#follow !== undefined || (isRenewing && !this.isChanging);
     if (!isShared) return undefined;
     this.#checked = sessions.peek(token, { touch: false });
@@ -90,7 +90,7 @@ export class ResponseCookies<Native> {
   }
 
   /** Returns the `Set-Cookie` values. Call it when the response headers are about to be sent. */
-  take(current: Current): string[] {
+  take(current: TokenState): string[] {
     const { token, session } = current;
     const intent = this.#intent;
     const { validation, atMs } = this.#presented ?? {};
@@ -118,7 +118,7 @@ export class ResponseCookies<Native> {
   }
 
   /** Returns the latest result for the request's token. */
-  latest({ sessions, token, validation }: Current): Validation | undefined {
+  latest({ sessions, token, validation }: TokenState): Validation | undefined {
     if (validation.kind === "invalid" && validation.outcome !== "binding-mismatch")
       return validation;
     const ended = this.#follow?.signal.reason as Validation | undefined;
@@ -133,16 +133,16 @@ export class ResponseCookies<Native> {
         ? this.#clearRecovery()
         : [cookies.set(recoveryToken, session, "recovery")];
     const imported = options.imported?.keep === true ? [] : this.#clearImported();
-    const own = [cookies.set(token, session), ...this.#csrf(session), ...recovery];
-    return [...own, ...imported, ...this.#version()];
+    const sessionCookies = [cookies.set(token, session), ...this.#csrf(session), ...recovery];
+    return [...sessionCookies, ...imported, ...this.#version()];
   }
 
   /** Returns the CSRF cookie, unless the browser has one for this session. */
   #csrf(session: Session): string[] {
     const { cookies, csrfTokens } = this.#context;
     if (csrfTokens === undefined) return [];
-    const held = cookies.read(this.#request.header("cookie"), "csrf");
-    if (csrfTokens.verify(session.sessionId, held)) return [];
+    const csrfCookie = cookies.read(this.#request.header("cookie"), "csrf");
+    if (csrfTokens.verify(session.sessionId, csrfCookie)) return [];
     return [cookies.set(csrfTokens.issue(session.sessionId), session, "csrf")];
   }
 
@@ -178,7 +178,11 @@ export class ResponseCookies<Native> {
     if (readCookie(header, imported.name) === undefined) return [];
     // A second cookie of this name may belong to another application.
     const pairs = header.split(";").filter((pair) => pair.trim().startsWith(`${imported.name}=`));
-    const isWide = this.#wasExchanged && imported.keep !== true && pairs.length === 1;
-    return clearImported(imported, cookie, isWide ? this.#request.header("host") : undefined);
+    const clearsParents = this.#wasExchanged && imported.keep !== true && pairs.length === 1;
+    return clearImported(
+      imported,
+      cookie,
+      clearsParents ? this.#request.header("host") : undefined,
+    );
   }
 }

@@ -47,10 +47,11 @@ export class RotationSchedule {
 
   #claim(key: string, firstWaitMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const known = this.#dueAtMs.get(key);
-    const dueAtMs = known ?? nowMs + firstWaitMs;
+    const scheduledAtMs = this.#dueAtMs.get(key);
+    const dueAtMs = scheduledAtMs ?? nowMs + firstWaitMs;
     const isDue = dueAtMs <= nowMs;
-    if (isDue || known === undefined) this.#dueAtMs.set(key, isDue ? nowMs + RETRY_MS : dueAtMs);
+    if (isDue || scheduledAtMs === undefined)
+      this.#dueAtMs.set(key, isDue ? nowMs + RETRY_MS : dueAtMs);
     return isDue;
   }
 }

@@ -13,7 +13,7 @@ import type {
 import type { UpdatedSession } from "../mutations/mutation-results.js";
 import { ROTATE, SESSION_DATA } from "../mutations/mutation-schemas.js";
 import { name } from "../options/option-validators.js";
-import { readArgument, readOptions, type Shape } from "../options/read-options.js";
+import { readArgument, readOptions, type Schema } from "../options/read-options.js";
 import type { Requirements } from "../validation/validate-options.js";
 import type { Validation } from "../validation/validation.js";
 import { encodeForwarded, FORWARDED_HEADER } from "./forwarding.js";
@@ -27,7 +27,7 @@ import type {
 } from "./request-session.js";
 import { type VisitState, abortedFollow, orUnavailable } from "./visit-state.js";
 
-const LOGIN: Shape<LoginOptions> = {
+const LOGIN: Schema<LoginOptions> = {
   subject: name,
   policy: ROTATE.policy,
   device: ROTATE.device,
@@ -73,7 +73,6 @@ export class SessionActions<Native> implements RequestSession {
     throw new TypeError("Expected the `coatcheck` object of a request");
   }
 
-  /** Returns the state behind the actions. */
   static stateOf<Native>(coatcheck: RequestSession): VisitState<Native> {
     return SessionActions.of<Native>(coatcheck).#state;
   }
@@ -120,12 +119,12 @@ export class SessionActions<Native> implements RequestSession {
         ...input,
         device: this.#deviceOf(input),
       };
-      const whole = {
+      const createOptions = {
         ...details,
         ...(unchanged && { attributes: new Map([...unchanged, ...entriesOf(input.attributes)]) }),
         subject,
       };
-      if (session === undefined) return await this.#create(whole);
+      if (session === undefined) return await this.#create(createOptions);
       // A session keeps its client id, so only carry over an anonymous session of this adapter's
       // client.
       if (session.subject === "" && session.clientId === (context.options.clientId ?? "")) {
@@ -144,7 +143,7 @@ export class SessionActions<Native> implements RequestSession {
         await sessions.revoke({ token }, { reason: "replaced" });
       }
       try {
-        return await this.#create(whole);
+        return await this.#create(createOptions);
       } catch (error) {
         // The old token is revoked but validates as `rotated`, which never clears a cookie, so
         // clear it here.

@@ -3,8 +3,14 @@ import { parseCookie, type SetCookie, stringifySetCookie } from "cookie";
 import { argumentError, InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOf, Token, type TokenLike } from "../base/token.js";
-import { callback, flag, type Kind, matching, oneOf } from "../options/option-validators.js";
-import { readOptions, type Shape } from "../options/read-options.js";
+import {
+  callback,
+  flag,
+  type OptionValidator,
+  matching,
+  oneOf,
+} from "../options/option-validators.js";
+import { readOptions, type Schema } from "../options/read-options.js";
 
 /**
  * The options of the session cookie and its companions. The session cookie always has `HttpOnly`
@@ -58,19 +64,18 @@ export interface CookieOptions {
 }
 
 /** The validator for a cookie's `Domain` attribute. Browsers ignore a leading dot. */
-const cookieDomain: Kind<string> = matching(
+const cookieDomain: OptionValidator<string> = matching(
   /^(?=.{1,253}$)\.?(?!-)[\da-z-]{1,63}(?<!-)(?:\.(?!-)[\da-z-]{1,63}(?<!-))*$/,
   "a lower-case domain name without a scheme or port, such as example.com",
 );
 
 /** The validator for a cookie's name, which is a token in the sense of RFC 9110, or has a colon. */
-export const cookieName: Kind<string> = matching(
+export const cookieName: OptionValidator<string> = matching(
   /^[\w!#$%&'*+.:^`|~-]{1,256}$/,
   "1 to 256 letters, digits or any of !#$%&'*+-.:^_`|~",
 );
 
-/** The validators for `CookieOptions`. */
-export const COOKIE: Shape<CookieOptions> = {
+export const COOKIE: Schema<CookieOptions> = {
   name: cookieName,
   exactName: flag,
   domain: cookieDomain,

@@ -17,7 +17,7 @@ import { readBearerToken, readCookie } from "./session-cookies.js";
 /**
  * The temporary failures, which become a 503 refusal. Other errors are passed on to the handler.
  */
-const PASSING: ReadonlySet<FailureReason> = new Set([
+const TRANSIENT_REASONS: ReadonlySet<FailureReason> = new Set([
   "unreachable",
   "timeout",
   "cancelled",
@@ -35,7 +35,6 @@ const PASSING: ReadonlySet<FailureReason> = new Set([
   "not-started",
 ] as const);
 
-/** The validation result for a request without a token. */
 export const NO_TOKEN: Validation = { kind: "invalid", outcome: "no-token" };
 
 /** One request's token, its latest validation result, and the cookies to set in the response. */
@@ -199,7 +198,6 @@ function readToken<Native>(context: GateContext<Native>, header?: string): strin
   return isShared && sessionIdOf(value ?? "") === undefined ? undefined : value;
 }
 
-/** Returns a `Follow` whose signal has already aborted. */
 export function abortedFollow(reason: Validation): Follow {
   return { signal: AbortSignal.abort(reason), close: () => undefined };
 }
@@ -209,7 +207,8 @@ export async function orUnavailable<Result>(call: Promise<Result>): Promise<Resu
   try {
     return await call;
   } catch (cause) {
-    if (!(cause instanceof SessionAuthorityError) || !PASSING.has(cause.reason)) throw cause;
+    if (!(cause instanceof SessionAuthorityError) || !TRANSIENT_REASONS.has(cause.reason))
+      throw cause;
     throw new SessionRefusal("unavailable", { retryAfterMs: cause.retryAfterMs, cause });
   }
 }

@@ -5,7 +5,7 @@ import { Token } from "#client/base/token.js";
 import {
   CREATE,
   EXCHANGE,
-  FOREIGN,
+  REVOKE_IMPORTED,
   GET,
   IMPORT,
   LIST,
@@ -223,7 +223,9 @@ const FUNCTIONS: Record<keyof SessionClient, Record<string, Call>> = {
   },
   revokeImported: {
     foreignId: (client, value) => client.revokeImported(untyped(value)),
-    ...callsFor(FOREIGN, (client, options) => client.revokeImported("old", untyped(options))),
+    ...callsFor(REVOKE_IMPORTED, (client, options) =>
+      client.revokeImported("old", untyped(options)),
+    ),
   },
   recover: {
     token: (client, value) => client.recover(untyped(value)),

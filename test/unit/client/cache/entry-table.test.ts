@@ -47,7 +47,7 @@ describe("EntryTable", () => {
     table.put(used);
     for (let index = 0; index < 100; index += 1) {
       table.put(entry(String(index)));
-      table.use(used);
+      table.markUsed(used);
     }
     expect(table.get("00used")).toBe(used);
   });

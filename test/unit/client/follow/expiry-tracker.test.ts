@@ -1,4 +1,4 @@
-import { AwaitedEnds } from "#client/follow/expiry-tracker.js";
+import { ExpiryTracker } from "#client/follow/expiry-tracker.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
@@ -55,7 +55,7 @@ describe("expiry tracking", () => {
     const clock = new ManualClock();
     const cache = createCache();
     let requests = 0;
-    const ends = new AwaitedEnds({
+    const ends = new ExpiryTracker({
       clock,
       cache,
       sessionsMax: 20,

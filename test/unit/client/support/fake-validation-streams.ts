@@ -87,7 +87,11 @@ export class FakeValidationChannel {
 
   /** @public Called by the SDK. */
   call(): object {
-    return { client: this.client, ended: () => undefined, ranOut: () => (this.timeouts += 1) };
+    return {
+      client: this.client,
+      recordEnd: () => undefined,
+      recordTimeout: () => (this.timeouts += 1),
+    };
   }
 
   #newClient(): object {

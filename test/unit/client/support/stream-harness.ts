@@ -27,7 +27,7 @@ export async function createStreamBench(
     streamValidation: (outgoing: OutgoingValidation): Promise<ValidationReply> =>
       queue.send(outgoing),
     close: () => {
-      parts.open.endAll();
+      parts.open.cancelAll();
     },
   });
   const bench = await createBench(options, transport);

@@ -1,5 +1,5 @@
 import { SessionAuthorityError } from "#client/base/errors.js";
-import { FailureReport } from "#client/sync/failure-tracker.js";
+import { FailureTracker } from "#client/sync/failure-tracker.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
@@ -16,7 +16,7 @@ function createReport() {
   function note(message: string, { cause = "" }: { cause?: string } = {}): void {
     lines.push(`${message} ${cause}`.trim());
   }
-  const report = new FailureReport(clock, { info: note, warn: note });
+  const report = new FailureTracker(clock, { info: note, warn: note });
   return { clock, report, lines };
 }
 
@@ -34,8 +34,8 @@ describe("the SDK's report of Sync and stream failures", () => {
   it("logs a cause once, however often Sync or the stream fails with it", () => {
     const { report, lines } = createReport();
     for (let times = 0; times < 100; times += 1) {
-      report.failed("stream", unconnected("connection-refused"));
-      report.failed("sync", unconnected("connection-refused"));
+      report.recordFailure("stream", unconnected("connection-refused"));
+      report.recordFailure("sync", unconnected("connection-refused"));
     }
     report.recordSuccess("sync");
     expect(lines).toEqual([`${FAILING} connection-refused`]);
@@ -47,9 +47,9 @@ describe("the SDK's report of Sync and stream failures", () => {
 
   it("logs each new cause, and prefers the cause of Sync if the stream fails too", () => {
     const { report, lines } = createReport();
-    report.failed("sync", authorityError("store-unavailable"));
-    report.failed("stream", authorityError("too-many-watchers"));
-    report.failed("sync", authorityError("overloaded"));
+    report.recordFailure("sync", authorityError("store-unavailable"));
+    report.recordFailure("stream", authorityError("too-many-watchers"));
+    report.recordFailure("sync", authorityError("overloaded"));
     report.recordSuccess("sync");
 
     expect(lines).toEqual([
@@ -62,7 +62,7 @@ describe("the SDK's report of Sync and stream failures", () => {
   it("logs at most five changes a minute, and the current state afterwards", () => {
     const { clock, report, lines } = createReport();
     for (let seconds = 0; seconds < 59; seconds += 1) {
-      report.failed("sync", authorityError(seconds % 2 === 0 ? "timeout" : "overloaded"));
+      report.recordFailure("sync", authorityError(seconds % 2 === 0 ? "timeout" : "overloaded"));
       clock.advance(1_000);
     }
     report.recordSuccess("sync");
@@ -76,15 +76,15 @@ describe("the SDK's report of Sync and stream failures", () => {
   it("treats a failure as lasting after three consecutive Syncs have failed with it", () => {
     const { report } = createReport();
     const unknown = authorityError("caller-unknown");
-    report.failed("stream", unknown);
-    report.failed("sync", unknown);
-    report.failed("sync", unknown);
-    report.failed("sync", authorityError("unreachable"));
-    report.failed("sync", unknown);
-    report.failed("sync", unknown);
+    report.recordFailure("stream", unknown);
+    report.recordFailure("sync", unknown);
+    report.recordFailure("sync", unknown);
+    report.recordFailure("sync", authorityError("unreachable"));
+    report.recordFailure("sync", unknown);
+    report.recordFailure("sync", unknown);
     expect(report.persistent).toBeUndefined();
 
-    report.failed("sync", unknown);
+    report.recordFailure("sync", unknown);
     expect(report.persistent).toBe(unknown);
     report.recordSuccess("sync");
     expect(report.persistent).toBeUndefined();

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { openIdentity, openRoots, openServiceKey } from "#client/transport/credential-files.js";
-import type { LiveFiles } from "#client/transport/reloadable-files.js";
+import type { ReloadableFiles } from "#client/transport/reloadable-files.js";
 import { createSessionClient, type SessionClientOptions } from "@coatcheck/client";
 import { afterAll, describe, expect, it } from "vitest";
 
@@ -25,7 +25,7 @@ afterAll(() => {
 });
 
 /** Watches files with polls that the test triggers, and collects the warnings. */
-function watched(live: LiveFiles<unknown>) {
+function watched(live: ReloadableFiles<unknown>) {
   const warnings: unknown[] = [];
   let next: (() => void) | undefined;
   function setTimer(_: number, run: () => void) {

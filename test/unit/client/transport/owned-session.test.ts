@@ -1,6 +1,6 @@
 import { SessionAuthorityError, type FailureReason } from "#client/base/errors.js";
 import type { Session } from "#client/base/session.js";
-import { changeOwned, type Naming } from "#client/transport/owned-session.js";
+import { changeIfOwner, type SessionIdField } from "#client/transport/owned-session.js";
 import type { CallOptions } from "#client/transport/transport.js";
 import { describe, expect, it } from "vitest";
 
@@ -21,12 +21,12 @@ async function change(
   refusal: SessionAuthorityError | "none" = refused("invalid-field", "target"),
 ) {
   const clock = new ManualClock();
-  const steps: [step: Naming | "read", deadlineMs: number][] = [];
-  function take(step: Naming | "read", { deadlineMs }: CallOptions): void {
+  const steps: [step: SessionIdField | "read", deadlineMs: number][] = [];
+  function take(step: SessionIdField | "read", { deadlineMs }: CallOptions): void {
     steps.push([step, deadlineMs]);
     clock.advance(STEP_MS);
   }
-  const answer = changeOwned(
+  const answer = changeIfOwner(
     clock,
     { deadlineMs: DEADLINE_MS },
     {

@@ -62,17 +62,17 @@ function createChannel() {
     onReplaced: (sinceMs) => {
       replacedSinceMs.push(sinceMs);
     },
-    onAnswered: (peer) => {
+    onResponse: (peer) => {
       answered.push(peer);
     },
   });
   function letRunOut(peer = "a"): void {
     const call = channel.call();
     clock.advance(DEADLINE_MS);
-    call.ranOut(peer);
+    call.recordTimeout(peer);
   }
   function answer(error: ServiceError | null = null, peer = "a"): void {
-    channel.call().ended(peer, error);
+    channel.call().recordEnd(peer, error);
   }
   return { clock, channel, opened, letRunOut, answer, replacedSinceMs, answered };
 }
@@ -89,15 +89,15 @@ describe("a redialing channel", () => {
   it("carries no outage from before its first call into that call", () => {
     const { channel, opened, answer } = createChannel();
     channel.connect();
-    channel.answeredElsewhere("a", 0);
+    channel.recordResponseElsewhere("a", 0);
     expect(closedOnes(opened)).toEqual([false]);
     channel.client.fail();
-    channel.answeredElsewhere("a", 0);
-    channel.redialUnlessHeardSince(0);
+    channel.recordResponseElsewhere("a", 0);
+    channel.redialIfSilentSince(0);
     expect(closedOnes(opened)).toEqual([true, true, false]);
     answer();
     channel.client.fail();
-    channel.answeredElsewhere("a", 0);
+    channel.recordResponseElsewhere("a", 0);
     expect(opened).toHaveLength(3);
   });
 
@@ -120,7 +120,7 @@ describe("a redialing channel", () => {
     const { clock, channel, opened } = createChannel();
     const calls = Array.from({ length: 100 }, () => channel.call());
     clock.advance(DEADLINE_MS);
-    for (const call of calls) call.ranOut("a");
+    for (const call of calls) call.recordTimeout("a");
 
     expect(opened.length).toBe(1);
   });
@@ -155,7 +155,7 @@ describe("a redialing channel", () => {
     for (let calls = 0; calls < 2; calls += 1) {
       const call = channel.call();
       clock.advance(DEADLINE_MS);
-      call.ended("a", failure(Code.DEADLINE_EXCEEDED));
+      call.recordEnd("a", failure(Code.DEADLINE_EXCEEDED));
     }
 
     expect(opened.length).toBe(2);
@@ -168,7 +168,7 @@ describe("a redialing channel", () => {
     letRunOut();
     opened[1]?.shakeHands();
     clock.advance(60_000);
-    for (const call of early) call.ranOut("a");
+    for (const call of early) call.recordTimeout("a");
     letRunOut();
 
     expect(opened.length).toBe(2);
@@ -240,17 +240,17 @@ describe("an answer on another channel", () => {
   it("has a channel dialled on which that peer is silent, and says nothing of other peers", () => {
     const { clock, channel, opened, letRunOut } = createChannel();
     letRunOut("a");
-    channel.answeredElsewhere("b", clock.monotonicMs());
+    channel.recordResponseElsewhere("b", clock.monotonicMs());
     expect(opened.length).toBe(1);
 
-    channel.answeredElsewhere("a", clock.monotonicMs());
+    channel.recordResponseElsewhere("a", clock.monotonicMs());
     expect(opened.length).toBe(2);
   });
 
   it("counts only where it was asked for after the silence began", () => {
     const { clock, channel, opened, letRunOut } = createChannel();
     letRunOut();
-    channel.answeredElsewhere("a", clock.monotonicMs() - 1);
+    channel.recordResponseElsewhere("a", clock.monotonicMs() - 1);
 
     expect(opened.length).toBe(1);
   });
@@ -261,7 +261,7 @@ describe("an answer on another channel", () => {
     for (let rounds = 0; rounds < 40; rounds += 1) {
       const before = opened.length;
       letRunOut();
-      channel.answeredElsewhere("a", clock.monotonicMs());
+      channel.recordResponseElsewhere("a", clock.monotonicMs());
       if (opened.length === before) continue;
       atMs.push(clock.monotonicMs());
       opened.at(-1)?.shakeHands();
@@ -286,16 +286,16 @@ describe("a channel beside one that was found dead", () => {
     const { clock, channel, opened, answer } = createChannel();
     answer();
     clock.advance(1);
-    channel.redialUnlessHeardSince(clock.monotonicMs());
+    channel.redialIfSilentSince(clock.monotonicMs());
 
     expect(opened.length).toBe(2);
   });
 
   it("is left alone where it was answered on since, or never used", () => {
     const { clock, channel, opened, answer } = createChannel();
-    channel.redialUnlessHeardSince(clock.monotonicMs());
+    channel.redialIfSilentSince(clock.monotonicMs());
     answer();
-    channel.redialUnlessHeardSince(clock.monotonicMs());
+    channel.redialIfSilentSince(clock.monotonicMs());
 
     expect(opened.length).toBe(1);
   });
