@@ -37,3 +37,7 @@ export const systemClock: Clock = {
     };
   },
 };
+
+export async function sleep(clock: Clock, ms: number, keepsAlive?: "keeps-alive"): Promise<void> {
+  await new Promise<void>((resolve) => clock.setTimer(ms, resolve, keepsAlive));
+}

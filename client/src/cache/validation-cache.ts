@@ -76,10 +76,7 @@ export class ValidationCache {
   readonly #mutations: MutationApplier;
   readonly #denials = new Denials();
   #log: LogFollower;
-  /**
-   * The number of times that the whole cache was cleared. Responses to requests from an earlier era
-   * are discarded.
-   */
+  /** Responses to requests from before the last `clear` are discarded. */
   #clearCount = 0;
   #lastContactAt: Instant | undefined;
 
@@ -365,11 +362,6 @@ export class ValidationCache {
     return grantedMs > 0 ? grantedMs : this.#grantedMs(NO_LEASE_AGE_MAX_MS);
   }
 }
-
-/*
- * Decides which lease applies to a cache entry, and whether the entry satisfies a caller's
- * `minRevision`. The partition leases are stored in partition-state.ts.
- */
 
 /**
  * Returns the newer of an entry's own lease and the partition's Sync lease, if that covers the

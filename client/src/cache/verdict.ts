@@ -29,10 +29,7 @@ export interface PendingValidation {
    * change.
    */
   readonly floorAtSend: Revision | undefined;
-  /**
-   * The number of times that the cache had been cleared. A response from an earlier era is
-   * discarded.
-   */
+  /** The response is discarded if the cache has been cleared since. */
   readonly clearCount: number;
 }
 

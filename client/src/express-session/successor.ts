@@ -1,4 +1,4 @@
-import { systemClock } from "../base/clock.js";
+import { sleep, systemClock } from "../base/clock.js";
 import type { Session } from "../base/session.js";
 import type { TenantSessions } from "../session-client.js";
 import { decodeSettings } from "./session-data.js";
@@ -20,7 +20,8 @@ export async function findSuccessor(
 ): Promise<Session | undefined> {
   const lineage = lineageOf(previous);
   for (const pauseMs of PAUSES_MS) {
-    if (pauseMs > 0) await pause(pauseMs);
+    // The other request's network calls take real time, even under a test's clock.
+    if (pauseMs > 0) await sleep(systemClock, pauseMs, "keeps-alive");
     let pageToken = "";
     for (let page = 0; page < PAGES_MAX && (page === 0 || pageToken !== ""); page += 1) {
       const listed = await sessions.list(subject, { pageSize: 500, pageToken });
@@ -30,9 +31,4 @@ export async function findSuccessor(
     }
   }
   return undefined;
-}
-
-/** Waits for another request's network calls, which take real time even under a test's clock. */
-async function pause(ms: number): Promise<void> {
-  await new Promise<void>((resolve) => systemClock.setTimer(ms, resolve, "keeps-alive"));
 }

@@ -1,6 +1,6 @@
 import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from "jose";
 
-import { systemClock } from "../base/clock.js";
+import { sleep, systemClock } from "../base/clock.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import { readText } from "../base/read-text.js";
 import { isPlainObject } from "../options/option-validators.js";
@@ -49,10 +49,7 @@ function cached(load: () => Promise<JWTVerifyGetKey>): JWTVerifyGetKey {
   let nextLoadMs = -Infinity;
 
   async function reload(): Promise<JWTVerifyGetKey> {
-    await new Promise<void>((resolve) => {
-      const waitMs = Math.max(0, nextLoadMs - systemClock.monotonicMs());
-      systemClock.setTimer(waitMs, resolve, "keeps-alive");
-    });
+    await sleep(systemClock, Math.max(0, nextLoadMs - systemClock.monotonicMs()), "keeps-alive");
     nextLoadMs = systemClock.monotonicMs() + COOLDOWN_MS;
     try {
       current = { keys: await load(), untilMs: systemClock.monotonicMs() + KEYS_MAX_AGE_MS };

@@ -2,6 +2,7 @@ import type { Timer } from "../base/clock.js";
 import { retryAfterMsOf, SessionAuthorityError, toSessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
 import { instantOf } from "../base/instant.js";
+import type { Revision } from "../base/revision.js";
 import type { PendingSync } from "../cache/log-follower.js";
 import { Backoff, startOverPauseMs } from "./backoff.js";
 import { isPositionRefused, type SyncContext } from "./sync-context.js";
@@ -166,10 +167,7 @@ export class SyncLoop {
   }
 }
 
-function isSamePosition(
-  before: readonly { readonly generation: number; readonly sequence: number }[],
-  after: readonly { readonly generation: number; readonly sequence: number }[],
-): boolean {
+function isSamePosition(before: readonly Revision[], after: readonly Revision[]): boolean {
   return (
     before.length === after.length &&
     before.every(({ generation, sequence }, index) => {

@@ -17,7 +17,7 @@
  */
 import { connectivityState } from "@grpc/grpc-js";
 
-import type { Clock, Timer } from "../base/clock.js";
+import { type Clock, sleep, type Timer } from "../base/clock.js";
 import type { Randomness } from "../base/random.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import type { ChannelClient, RedialingChannel } from "./redialing-channel.js";
@@ -167,7 +167,7 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
       for (const instance of current.failing) failing.add(instance);
       const address = current.healthy[Math.floor(randomness.fraction() * current.healthy.length)];
       if (address === undefined && !dials.take(failing.size)) return "stayed";
-      await this.#sleep(randomness.fraction() * DIAL_STEP_MS * dial);
+      await sleep(clock, randomness.fraction() * DIAL_STEP_MS * dial);
       const candidate = this.#openCandidate(() => openOne(address));
       const hasMoved = await this.#adoptIf(candidate, (survey) => {
         for (const instance of survey.failing) failing.add(instance);
@@ -201,7 +201,7 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
   async #restore(): Promise<void> {
     const candidate = this.#openCandidate(this.#options.openAll);
     candidate.getChannel().getConnectivityState(true);
-    await this.#sleep(HANDSHAKES_MS);
+    await sleep(this.#options.clock, HANDSHAKES_MS);
     await this.#adoptIf(candidate, ({ failing }) => failing.length === 0);
   }
 
@@ -241,11 +241,5 @@ export class Ejector<Client extends ChannelClient & ProbeClient> {
     }
     if (isAdopted) onMoved?.();
     return isAdopted;
-  }
-
-  async #sleep(delayMs: number): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.#options.clock.setTimer(delayMs, resolve);
-    });
   }
 }

@@ -99,19 +99,13 @@ function sessionCalls(
     touch: async (uses, options) =>
       await callWithRetries(context, options, {
         method: "TouchSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.touchSessions(toTouchRequest(uses), ...rest),
+        send: (client, ...rest) => client.touchSessions(toTouchRequest(uses), ...rest),
         read: (response: TouchSessionsResponse) => response.outcomes.map(fromOutcome),
       }),
     reportRefusals: async (call, options) => {
       await callWithRetries(context, options, {
         method: "ReportRefusals",
-        send:
-          (client) =>
-          (...rest) =>
-            client.reportRefusals(toReportRequest(call), ...rest),
+        send: (client, ...rest) => client.reportRefusals(toReportRequest(call), ...rest),
         read: () => undefined,
       });
     },
@@ -119,37 +113,27 @@ function sessionCalls(
     getPrivate: async (call, options) =>
       await callWithRetries(context, options, {
         method: "GetSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.getSession({ ...toGetRequest(call), includePrivate: true }, ...rest),
+        send: (client, ...rest) =>
+          client.getSession({ ...toGetRequest(call), includePrivate: true }, ...rest),
         read: fromPrivate,
       }),
     history: async (call, options) =>
       await callWithRetries(context, options, {
         method: "GetSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.getSession({ ...toGetRequest(call), includeHistory: true }, ...rest),
+        send: (client, ...rest) =>
+          client.getSession({ ...toGetRequest(call), includeHistory: true }, ...rest),
         read: fromHistory,
       }),
     list: async (call, options) =>
       await callWithRetries(context, options, {
         method: "ListSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.listSessions(ListSessionsRequest.create(call), ...rest),
+        send: (client, ...rest) => client.listSessions(ListSessionsRequest.create(call), ...rest),
         read: fromListResponse,
       }),
     lookup: async (call, options) =>
       await callWithRetries(context, options, {
         method: "LookupSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.lookupSessions(call, ...rest),
+        send: (client, ...rest) => client.lookupSessions(call, ...rest),
         read: fromLookupResponse,
       }),
   };
@@ -163,10 +147,7 @@ async function getSession(
   const request = toGetRequest(call);
   return await callWithRetries(context, options, {
     method: "GetSession",
-    send:
-      (client) =>
-      (...rest) =>
-        client.getSession(request, ...rest),
+    send: (client, ...rest) => client.getSession(request, ...rest),
     // An older authority ignores the attribute filter, so apply it here too.
     read: ({ session }: GetSessionResponse) =>
       fromSession(
@@ -187,28 +168,19 @@ function mutations(
     create: async (call, options) =>
       await callWithRetries(context, options, {
         method: "CreateSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.createSession(toCreateRequest(call), ...rest),
+        send: (client, ...rest) => client.createSession(toCreateRequest(call), ...rest),
         read: fromCreateResponse,
       }),
     rotate: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RotateSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.rotateSession(toRotateRequest(call), ...rest),
+        send: (client, ...rest) => client.rotateSession(toRotateRequest(call), ...rest),
         read: fromRotateResponse,
       }),
     recover: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RecoverSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.recoverSession(toRecoverRequest(call), ...rest),
+        send: (client, ...rest) => client.recoverSession(toRecoverRequest(call), ...rest),
         read: fromRecoverResponse,
       }),
     update: async (call, options) =>
@@ -221,29 +193,22 @@ function mutations(
         change: async (idField, remaining) =>
           await callWithRetries(context, remaining, {
             method: "UpdateSession",
-            send:
-              (client) =>
-              (...rest) =>
-                client.updateSession(toUpdateRequest(call, idField), ...rest),
+            send: (client, ...rest) =>
+              client.updateSession(toUpdateRequest(call, idField), ...rest),
             read: fromUpdateResponse,
           }),
       }),
     importSession: async (call, options) =>
       await callWithRetries(context, options, {
         method: "ImportSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.importSessions(toImportRequest(call, call.foreignId), ...rest),
+        send: (client, ...rest) =>
+          client.importSessions(toImportRequest(call, call.foreignId), ...rest),
         read: fromImportResponse,
       }),
     exchange: async (call, options) =>
       await callWithRetries(context, options, {
         method: "ExchangeSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.exchangeSession(call, ...rest),
+        send: (client, ...rest) => client.exchangeSession(call, ...rest),
         read: ({ sessionId, rotation }: ExchangeSessionResponse) =>
           sessionId === "" ? undefined : rotation && { ...fromRotateResponse(rotation), sessionId },
       }),
@@ -259,10 +224,7 @@ function revocations({
       async function change(idField: SessionIdField, remaining: CallOptions): Promise<RevokeReply> {
         return await callWithRetries(context, remaining, {
           method: "RevokeSession",
-          send:
-            (client) =>
-            (...rest) =>
-              client.revokeSession(toRevokeRequest(call, idField), ...rest),
+          send: (client, ...rest) => client.revokeSession(toRevokeRequest(call, idField), ...rest),
           read: fromRevokeResponse,
         });
       }
@@ -278,37 +240,28 @@ function revocations({
     revokeSubject: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RevokeSubjectSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.revokeSubjectSessions(toRevokeSubjectRequest(call), ...rest),
+        send: (client, ...rest) =>
+          client.revokeSubjectSessions(toRevokeSubjectRequest(call), ...rest),
         read: fromRevokeSubjectResponse,
       }),
     revokeProvider: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RevokeProviderSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.revokeProviderSessions(toRevokeProviderRequest(call), ...rest),
+        send: (client, ...rest) =>
+          client.revokeProviderSessions(toRevokeProviderRequest(call), ...rest),
         read: fromRevokeProviderResponse,
       }),
     revokeTenant: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RevokeTenantSessions",
-        send:
-          (client) =>
-          (...rest) =>
-            client.revokeTenantSessions(toRevokeTenantRequest(call), ...rest),
+        send: (client, ...rest) =>
+          client.revokeTenantSessions(toRevokeTenantRequest(call), ...rest),
         read: fromRevokeTenantResponse,
       }),
     revokeImported: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RevokeImportedSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.revokeImportedSession(call, ...rest),
+        send: (client, ...rest) => client.revokeImportedSession(call, ...rest),
         read: ({ sessionId, revocation }: RevokeImportedSessionResponse) =>
           revocation && { ...fromRevokeResponse(revocation), sessionId },
       }),
@@ -322,10 +275,7 @@ function validateCalls(
     return async (call: ValidateCall, options: CallOptions): Promise<ValidationReply> =>
       await invoke(context, options, {
         method: "ValidateSession",
-        send:
-          (client) =>
-          (...rest) =>
-            client.validateSession(toValidateRequest(call), ...rest),
+        send: (client, ...rest) => client.validateSession(toValidateRequest(call), ...rest),
         read: (response: ValidateSessionResponse) => fromValidateResponse(response, call),
       });
   }

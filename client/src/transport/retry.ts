@@ -1,4 +1,4 @@
-import type { Clock } from "../base/clock.js";
+import { type Clock, sleep } from "../base/clock.js";
 import { retryAfterMsOf, SessionAuthorityError } from "../base/errors.js";
 import type { Randomness } from "../base/random.js";
 
@@ -88,7 +88,7 @@ export async function withRetries<T>(
       if (!isAllowed || attempts >= (isMixed ? MIXED_ATTEMPTS_MAX : ATTEMPTS_MAX) || !isInTime) {
         throw withAppliedUnknown(error, mayHaveApplied);
       }
-      await delay(clock, backoffMs);
+      await sleep(clock, backoffMs, "keeps-alive");
     }
   }
 }
@@ -142,11 +142,5 @@ export function withAppliedUnknown(
     connectionFailure,
     metadata,
     cause: error,
-  });
-}
-
-async function delay(clock: Clock, delayMs: number): Promise<void> {
-  await new Promise<void>((resolve) => {
-    clock.setTimer(delayMs, resolve, "keeps-alive");
   });
 }

@@ -42,10 +42,7 @@ export async function sendSync(
         { deadlineMs: remainingMs, signal },
         {
           method: "SyncRevocations",
-          send:
-            (client) =>
-            (...rest) =>
-              client.syncRevocations(toSyncRequest(call), ...rest),
+          send: (client, ...rest) => client.syncRevocations(toSyncRequest(call), ...rest),
           read: fromSyncResponse,
         },
       );

@@ -208,7 +208,8 @@ export function toUpdateRequest(
   idField: SessionIdField,
 ): wire.UpdateSessionRequest {
   return {
-    ...toOwner(call),
+    tenantId: call.tenantId,
+    subject: call.subject,
     sessionId: idField === "plain" ? call.sessionId : "",
     ownedSessionId: idField === "owned" ? call.sessionId : "",
     set: new Map(call.set),
@@ -299,23 +300,14 @@ function toTimeout(timeoutMs: number | undefined): wire.Duration | undefined {
   return timeoutMs === undefined ? undefined : toDuration(timeoutMs);
 }
 
-function toOwner({
-  tenantId,
-  subject,
-}: Pick<UpdateCall, "tenantId" | "subject">): Pick<
-  wire.UpdateSessionRequest,
-  "tenantId" | "subject"
-> {
-  return { tenantId, subject };
-}
-
 export function toRevokeRequest(
   call: RevokeCall,
   idField: SessionIdField,
 ): wire.RevokeSessionRequest {
   const { target } = call;
   return {
-    ...toOwner(call),
+    tenantId: call.tenantId,
+    subject: call.subject,
     target:
       target.kind === "token"
         ? { $case: "token", value: target.token }

@@ -47,22 +47,19 @@ export class OpenCalls {
 /** The message of grpc-js for an HTTP/2 stream that the peer reset with REFUSED_STREAM. */
 const REFUSED_STREAM = "Stream refused by server";
 
-/** A function that sends one attempt of a unary call: the shape of grpc-js's generated methods. */
-type Send<Res> = (
+/** The arguments that follow the request in a generated grpc-js method. */
+type SendArguments<Res> = [
   metadata: Metadata,
   options: Partial<GrpcCallOptions>,
   callback: (error: ServiceError | null, response: Res) => void,
-) => ClientUnaryCall;
+];
 
 /** The part of a generated client that the calls of all services use. */
 type AnyClient = Pick<GrpcClient, "close" | "getChannel">;
 
-/**
- * Describes a unary call: its method name, and the functions that send it and decode its response.
- */
 interface UnaryMethod<Client, Res, T> {
   readonly method: string;
-  readonly send: (client: Client) => Send<Res>;
+  readonly send: (client: Client, ...rest: SendArguments<Res>) => ClientUnaryCall;
   readonly read: (response: Res) => T;
 }
 
@@ -156,7 +153,7 @@ async function send<Client extends AnyClient, Res, T>(
         options.parents ?? activeSpans(),
       );
     if (span !== undefined) metadata.set("traceparent", span.traceparent);
-    const call = unary.send(client)(metadata, { deadline }, (error, response) => {
+    const call = unary.send(client, metadata, { deadline }, (error, response) => {
       const hasTimedOut = makeLocalError === makeTimeoutError;
       span?.end(status[hasTimedOut ? status.DEADLINE_EXCEEDED : (error?.code ?? status.OK)]);
       if (makeLocalError !== undefined) {

@@ -131,34 +131,24 @@ function notReturned(feature: string): SessionAuthorityError {
   return new SessionAuthorityError({ reason: "not-implemented", applied: "no", message });
 }
 
-/** A `Map` that throws on any change after construction. */
-class FrozenMap extends Map<string, string> {
-  #frozen = false;
+const READ_ONLY = "session.attributes is read-only. Use update() to change attributes";
 
+class FrozenMap extends Map<string, string> {
   constructor(entries: Iterable<readonly [string, string]>) {
     super();
     for (const [key, value] of entries) super.set(key, value);
-    this.#frozen = true;
   }
 
-  override set(key: string, value: string): this {
-    this.#refuse();
-    return super.set(key, value);
+  override set(): never {
+    throw new TypeError(READ_ONLY);
   }
 
-  override delete(key: string): boolean {
-    this.#refuse();
-    return super.delete(key);
+  override delete(): never {
+    throw new TypeError(READ_ONLY);
   }
 
-  override clear(): void {
-    this.#refuse();
-    super.clear();
-  }
-
-  #refuse(): void {
-    if (this.#frozen)
-      throw new TypeError("session.attributes is read-only. Use update() to change attributes");
+  override clear(): never {
+    throw new TypeError(READ_ONLY);
   }
 }
 
