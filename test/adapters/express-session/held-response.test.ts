@@ -277,7 +277,7 @@ describe.each(ORDERS)("with compression: %s", (order) => {
 });
 
 describe("a held response", () => {
-  it.each<[string, (...given: Parameters<RequestHandler>) => unknown]>([
+  it.each<[string, (...args: Parameters<RequestHandler>) => unknown]>([
     [
       "next(error)",
       (_request, _response, next) => {

@@ -60,9 +60,9 @@ it.each(["old", "current"] as const)(
 
     await at(both[version], "/logout");
 
-    for (const who of [visitor, thief]) {
+    for (const browser of [visitor, thief]) {
       for (const instance of [current, old])
-        expect((await at(instance, "/", who)).user).toBeUndefined();
+        expect((await at(instance, "/", browser)).user).toBeUndefined();
     }
   },
 );

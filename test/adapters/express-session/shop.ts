@@ -22,8 +22,13 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
     policies: { bound: { binding: { deviceId: "enforce" } }, strong: { minAal: 2 } },
   });
   /** Starts a further instance, such as one of a later deployment. */
-  async function start(more: SessionOptions = {}, own = connect(authority.address, clock)) {
-    const middleware = session(own, { saveUninitialized: false, clock, ...options, ...more });
+  async function start(overrides: SessionOptions = {}, client = connect(authority.address, clock)) {
+    const middleware = session(client, {
+      saveUninitialized: false,
+      clock,
+      ...options,
+      ...overrides,
+    });
     return await startApplication(middleware, routes);
   }
   const visitor = new Visitor([await start(), await start()]);
@@ -37,23 +42,23 @@ export async function openShop(options: SessionOptions = {}, routes?: Routes) {
 
 /** Starts the application with express-session and with its replacement, on one old store. */
 export async function openMigration(
-  given: SessionOptions = {},
+  overrides: SessionOptions = {},
   routes?: Routes,
   oldStore: expressSession.Store = new expressSession.MemoryStore(),
 ) {
   const shop = await openShop({}, routes);
-  const { cookie, name } = given;
+  const { cookie, name } = overrides;
   const options = { secret: "old", cookie, name, resave: false, saveUninitialized: false };
   const oldOptions = { ...options, store: oldStore } as expressSession.SessionOptions;
   const old = await startApplication(expressSession(oldOptions), routes);
   const store = new SessionStore(shop.sessions, { oldStore });
-  const newOptions = { ...options, secret: ["new", "old"], store, ...given };
+  const newOptions = { ...options, secret: ["new", "old"], store, ...overrides };
   const current = await shop.start(newOptions, shop.sessions);
   const { visitor } = shop;
   visitor.instances = [old];
-  async function at(instance: typeof old, path = "/", who = visitor) {
-    who.instances = [instance];
-    return await who.open(path);
+  async function at(instance: typeof old, path = "/", browser = visitor) {
+    browser.instances = [instance];
+    return await browser.open(path);
   }
   return { ...shop, oldStore, store, newOptions, old, current, at };
 }

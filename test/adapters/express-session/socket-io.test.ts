@@ -61,7 +61,7 @@ it("shows the user to express-socket.io-session, which saves a change and surviv
   const sessions = connect(authority.address);
   const server = await startApplication(session(sessions));
   const share = createRequire(import.meta.url)("express-socket.io-session") as (
-    ...given: unknown[]
+    ...args: unknown[]
   ) => () => void;
   new Server(server)
     .use(share(session(sessions), { autoSave: true }))

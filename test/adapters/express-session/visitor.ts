@@ -33,7 +33,7 @@ export class Visitor {
     return this.jar.getCookiesSync(SITE).find(({ key }) => key === name);
   }
 
-  /** Returns a visitor with today's cookies, such as a thief or another tab. */
+  /** Returns a visitor with the current cookies, such as a thief or another tab. */
   copy(): Visitor {
     return new Visitor(this.instances, this.jar.cloneSync());
   }

@@ -11,7 +11,7 @@ async function post(browser: Browser, headers: Record<string, string>): Promise<
 }
 
 describe.for(FRAMEWORKS)("the adapter on %s (S-61)", ([, framework]) => {
-  it("refuses what other sites send, a login too", async () => {
+  it("refuses cross-site requests, including a login", async () => {
     const { browser } = await openSite(framework, {
       csrf: { trustedOrigins: ["https://friend.example"] },
     });
@@ -34,7 +34,7 @@ describe.for(FRAMEWORKS)("the adapter on %s (S-61)", ([, framework]) => {
     );
   });
 
-  it("wants a token of this very session, which outlasts a rotation", async () => {
+  it("requires this session's CSRF token, which stays valid after a rotation", async () => {
     const { browser } = await openSite(framework, { csrf: { secrets } });
     const mallory = browser.copy();
     await mallory.logIn({ subject: "mallory" });
@@ -52,7 +52,7 @@ describe.for(FRAMEWORKS)("the adapter on %s (S-61)", ([, framework]) => {
     expect(await post(browser, headers)).toBe("200 ada");
   });
 
-  it("checks nothing of a request that is exempt", async () => {
+  it("skips the checks for an exempt request", async () => {
     const { browser } = await openSite(framework, { csrf: { secrets, exempt: () => true } });
     await browser.logIn();
 
@@ -61,7 +61,7 @@ describe.for(FRAMEWORKS)("the adapter on %s (S-61)", ([, framework]) => {
 });
 
 describe.for(Object.entries(WEB_FRAMEWORKS))("a page on %s (S-61)", ([, framework]) => {
-  it("is reached by a link of another site, and has a form whose token is taken", async () => {
+  it("opens from a cross-site link, and accepts the CSRF token in its form", async () => {
     const { browser } = await openSite(framework, { csrf: { secrets } });
     await browser.logIn();
     let field = "";

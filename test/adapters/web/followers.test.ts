@@ -68,7 +68,7 @@ describe("no follower is left behind", () => {
     expect(followers()).toBe(0);
   });
 
-  it("by a request of HTTP/2 that is followed before and after it hangs up", async () => {
+  it("by an HTTP/2 request that is followed before and after it disconnects", async () => {
     const { sessions, cookie, followers } = await logIn();
     const app = fastify({ http2: true });
     await app.register(forFastify(sessions));
@@ -91,7 +91,7 @@ describe("no follower is left behind", () => {
   });
 
   it.for([{}, { upgrade: "websocket" }])(
-    "by any stream of the Fetch API that is followed late: %o",
+    "by a Fetch API stream that is followed late: %o",
     async (headers) => {
       const { sessions, cookie, followers } = await logIn();
       let late: RequestSession | undefined;
@@ -108,7 +108,7 @@ describe("no follower is left behind", () => {
     },
   );
 
-  it("by a HEAD of the Fetch API, whose body nobody reads", async () => {
+  it("by a Fetch API HEAD request, whose response body is never read", async () => {
     const { sessions, cookie, followers } = await logIn();
 
     await forFetch(sessions).wrap((_request, coatcheck) => {
@@ -120,7 +120,7 @@ describe("no follower is left behind", () => {
   });
 });
 
-it("follows a WebSocket of Hono, whose server replaces Request and Response", async () => {
+it("follows a WebSocket in Hono, whose server replaces Request and Response", async () => {
   const { sessions, cookie } = await logIn();
   const globals = { Request, Response };
   onTestFinished(() => {

@@ -79,13 +79,13 @@ describe("a request whose body is held back", () => {
     app.post("/pay", { onRequest: auth.require() }, () => "paid");
 
     const headers = { cookie: `__Host-session=${token.reveal()}`, "content-type": "text/plain" };
-    const answer = await app.inject({ method: "POST", url: "/pay", headers, payload });
+    const response = await app.inject({ method: "POST", url: "/pay", headers, payload });
 
     // The browser may have logged in again meanwhile, so only its next request clears the cookie.
-    expect(answer).toMatchObject({ statusCode: 401, cookies: [] });
+    expect(response).toMatchObject({ statusCode: 401, cookies: [] });
   });
 
-  it("changes no attribute once a rotation has cut off its token", async () => {
+  it("changes no attribute once a rotation has invalidated its token", async () => {
     const { browser } = await openSite(onNode);
     await browser.logIn();
 
@@ -98,7 +98,7 @@ describe("a request whose body is held back", () => {
     expect((await browser.session()).attributes.size).toBe(0);
   });
 
-  it("has the attributes of now after require", async () => {
+  it("sees the current attributes after require()", async () => {
     const { browser } = await openSite(onNode);
     await browser.logIn();
     await browser.post((c) => c.update({ set: { role: "admin" } }));

@@ -4,7 +4,7 @@ import { onNode } from "./frameworks/http.js";
 import { FRAMEWORKS, openSite } from "./site.js";
 
 describe("a login", () => {
-  it("makes no user of another client out of that client's visitor", async () => {
+  it("does not inherit the client id of another application's anonymous session", async () => {
     const { browser, sessions } = await openSite(onNode, { clientId: "shop" });
     const visitor = { anonymous: true, policy: "anonymous", clientId: "back-office" } as const;
     const { token } = await sessions.create(visitor);
@@ -15,7 +15,7 @@ describe("a login", () => {
     expect(await browser.session()).toMatchObject({ subject: "ada", clientId: "shop" });
   });
 
-  it("that fails leaves neither handler nor browser with the session that it ended", async () => {
+  it("that fails removes the revoked previous session from the request and the browser", async () => {
     const { browser } = await openSite(onNode);
     await browser.logIn();
 
@@ -30,16 +30,19 @@ describe("a login", () => {
 });
 
 describe.each(FRAMEWORKS)("a login on %s", (_name, framework) => {
-  it.each([false, true])("records the address and user agent (visitor first: %s)", async (was) => {
-    const { browser } = await openSite(framework);
-    const asked = { headers: { "user-agent": "Phone/1" } };
-    if (was) await browser.post((c) => c.ensure());
+  it.each([false, true])(
+    "records the address and user agent (visitor first: %s)",
+    async (wasVisitor) => {
+      const { browser } = await openSite(framework);
+      const request = { headers: { "user-agent": "Phone/1" } };
+      if (wasVisitor) await browser.post((c) => c.ensure());
 
-    await browser.post((c) => c.login({ subject: "ada" }), asked);
+      await browser.post((c) => c.login({ subject: "ada" }), request);
 
-    expect((await browser.session()).device).toMatchObject({
-      ipAddress: expect.stringContaining("127.0.0.1") as string,
-      userAgent: expect.stringMatching(/Phone\/1|^grpc-node/) as string,
-    });
-  });
+      expect((await browser.session()).device).toMatchObject({
+        ipAddress: expect.stringContaining("127.0.0.1") as string,
+        userAgent: expect.stringMatching(/Phone\/1|^grpc-node/) as string,
+      });
+    },
+  );
 });

@@ -22,10 +22,10 @@ export async function runModule(code: string, variables: object = {}): Promise<u
       experimentalDecorators: true,
     },
   });
-  const given = { ...variables, exports: {} };
+  const scope = { ...variables, exports: {} };
   const run = compileFunction(
     `return (async () => { ${outputText}; return exports; })()`,
-    Object.keys(given),
+    Object.keys(scope),
   ) as (...values: unknown[]) => Promise<unknown>;
-  return await run(...Object.values(given));
+  return await run(...Object.values(scope));
 }

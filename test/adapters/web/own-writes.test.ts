@@ -119,8 +119,8 @@ describe("the version cookie", () => {
     hint(`${id}.999999999999999`);
 
     for (let round = 0; round < 10; round += 1) {
-      const answers = await Promise.all(Array.from({ length: 10 }, () => browser.get("user")));
-      expect(new Set(answers.map(({ is }) => is))).toEqual(new Set(["200 ada"]));
+      const responses = await Promise.all(Array.from({ length: 10 }, () => browser.get("user")));
+      expect(new Set(responses.map(({ is }) => is))).toEqual(new Set(["200 ada"]));
     }
 
     const seconds = Math.ceil((clock.monotonicMs() - startMs) / 1_000);
@@ -141,7 +141,7 @@ describe("the version cookie", () => {
     expect(new Set(carts)).toEqual(new Set(["hat"]));
   });
 
-  it("does not settle for a validation that was sent before the write", async () => {
+  it("does not reuse a validation that was sent before the write", async () => {
     const { reader, browser, link, write } = await openReader();
     await reader.ready();
     const replies = new EventEmitter();
@@ -162,7 +162,7 @@ describe("the version cookie", () => {
   it.for<[string, () => unknown]>([
     ["fails", () => Promise.reject(new Error("connection lost"))],
     ["never returns", () => new Promise(() => undefined)],
-  ])("leaves the cached result standing if the reread %s", async ([, onReply]) => {
+  ])("falls back to the cached result if the reread %s", async ([, onReply]) => {
     const { reader, browser, link, write } = await openReader(3_000);
     await warm(reader, browser);
     const before = link.calls;

@@ -17,7 +17,7 @@ async function openDue(framework: Framework): Promise<Site> {
 }
 
 describe.for(FRAMEWORKS)("periodic rotation on %s", ([, framework]) => {
-  it("slides the cookie, also where the handler fails, and hands every tab the same", async () => {
+  it("renews the cookie even if the handler fails, and gives every tab the same token", async () => {
     const { browser, sessions } = await openDue(framework);
     const tab = browser.copy();
 
@@ -44,7 +44,7 @@ describe.for(FRAMEWORKS)("periodic rotation on %s", ([, framework]) => {
     expect((await thief.get("user")).is).toBe("401 revoked");
   });
 
-  it("puts no slow response's token over that of a step-up in another tab", async () => {
+  it("does not let a slow response overwrite the token of a step-up in another tab", async () => {
     const { browser, sessions } = await openDue(framework);
 
     const slow = await browser.post(async () => {
@@ -56,7 +56,7 @@ describe.for(FRAMEWORKS)("periodic rotation on %s", ([, framework]) => {
     expect((await browser.get("strong")).is).toBe("200 ada");
   });
 
-  it("leaves a token in Authorization as it is", async () => {
+  it("does not rotate a bearer token", async () => {
     const { browser, sessions } = await openDue(framework);
 
     expect(
@@ -68,7 +68,7 @@ describe.for(FRAMEWORKS)("periodic rotation on %s", ([, framework]) => {
 });
 
 describe("periodic rotation", () => {
-  it("waits for a GET, and is not put off by updates", async () => {
+  it("waits for a GET, and is not postponed by updates", async () => {
     const { browser, clock } = await openSite(onNode, { rotation: { everyMs } });
     await browser.logIn();
     await browser.get("user");

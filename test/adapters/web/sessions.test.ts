@@ -127,7 +127,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
   it("responds with 503 and keeps the cookie if the authority is unreachable", async () => {
     const { browser, authority, clock } = await openSite(framework);
     await browser.logIn();
-    const away = { is: "503 unavailable", retryAfter: "1", cookies: [] };
+    const unavailable = { is: "503 unavailable", retryAfter: "1", cookies: [] };
 
     const logout = await browser.post(async (c) => {
       await authority.close();
@@ -136,9 +136,9 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     clock.shiftMs += 60_000;
 
     expect([logout, await browser.get("user"), await browser.get("open")]).toMatchObject([
-      away,
-      away,
-      away,
+      unavailable,
+      unavailable,
+      unavailable,
     ]);
     expect((await browser.get("open", { headers: { cookie: "" } })).is).toBe("200 nobody");
   });
@@ -176,7 +176,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     const { browser } = await openSite(framework);
     await browser.logIn();
     await browser.post((c) => c.update({ set: { cart: "hat" } }));
-    const underWay = browser.copy();
+    const inFlight = browser.copy();
 
     expect(await browser.logIn({ subject: "bob", aal: 7 })).toMatchObject({
       is: "500",
@@ -186,7 +186,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     expect((await browser.logIn({ subject: "bob" })).is).toBe("200 bob");
 
     expect((await browser.session()).attributes.size).toBe(0);
-    expect(await underWay.get("user")).toMatchObject({ is: "401 rotated", cookies: [] });
+    expect(await inFlight.get("user")).toMatchObject({ is: "401 rotated", cookies: [] });
   });
 
   it("responds with 403 until the user reauthenticates at a higher AAL, which replaces the cookie", async () => {
@@ -289,7 +289,7 @@ describe.for(FRAMEWORKS)("the adapter on %s", ([, framework]) => {
     await browser.logIn();
     const left = await browser.begin("feed");
     expect(sessions.status().followers).toBe(1);
-    left.hangUp();
+    left.disconnect();
     await eventually(() => sessions.status().followers === 0);
     const feed = await browser.begin("feed");
 

@@ -9,11 +9,11 @@ import type { Instance } from "../../kit/deployment/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ShiftedClock } from "../../kit/time/shifted-clock.js";
 import {
-  type Begun,
+  type OpenResponse,
   type Framework,
   OWN_COOKIE,
-  type Sent,
-  type Served,
+  type TestRequest,
+  type RunningApp,
 } from "./frameworks/framework.js";
 import { onGrpc } from "./frameworks/grpc.js";
 import { onNode, WEB_FRAMEWORKS } from "./frameworks/http.js";
@@ -23,10 +23,10 @@ export const FRAMEWORKS = Object.entries({ ...WEB_FRAMEWORKS, Node: onNode, "grp
 
 type Handler = (coatcheck: RequestSession) => unknown;
 
-/** The handlers of the requests under way, by the names in their headers. */
+/** The handlers of the requests in flight, by their `x-handler` header. */
 const handlers = new Map<unknown, Handler>();
 
-/** An authority and an application with a browser in front. All end with the test. */
+/** An authority, an application and a browser, which are closed after the test. */
 export interface Site {
   readonly authority: Instance;
   readonly clock: ShiftedClock;
@@ -41,7 +41,7 @@ export async function openSite(
   const clock = new ShiftedClock();
   const authority = await deployment.startAuthority({
     clock,
-    // With a short bound, a busy machine would make answers too old to be used.
+    // With a short bound, a busy machine would make responses too old to be used.
     maxStalenessMs: 30_000,
     policies: {
       default: { rotationGraceMs: 60_000 },
@@ -63,12 +63,12 @@ export function connect(target: string, clock = systemClock, serviceKey?: string
   });
 }
 
-/** Serves an application that runs the handler of each request, and then tells the subject. */
+/** Serves an application that runs the handler of each request, and returns the subject. */
 export async function startApplication(
   framework: Framework,
   sessions: SessionClient,
   options: GateOptions<unknown>,
-): Promise<Served> {
+): Promise<RunningApp> {
   const served = await framework({
     sessions,
     options,
@@ -81,28 +81,31 @@ export async function startApplication(
   return served;
 }
 
-interface Asked extends Partial<Omit<Sent, "route">> {
+interface BrowserRequest extends Partial<Omit<TestRequest, "route">> {
   readonly handler?: Handler;
   /** The path for which cookies are chosen. */
   readonly path?: string;
 }
 
-/** A whole response. `cookies` are the adapter's alone. */
-interface Answer extends Pick<Begun, "cookies" | "retryAfter" | "cacheControl" | "header"> {
+/** `cookies` excludes the handler's own cookie. */
+interface BrowserResponse extends Pick<
+  OpenResponse,
+  "cookies" | "retryAfter" | "cacheControl" | "header"
+> {
   /** The status, and the subject or the code of the refusal: `200 ada`, `401 revoked`. */
   readonly is: string;
   readonly body: string;
 }
 
-/** A jar of cookies as RFC 6265 has it, whose requests go to the instances in turn. */
+/** An RFC 6265 cookie jar that sends its requests to the instances in turn. */
 export class Browser {
-  readonly #instances: readonly Served[];
+  readonly #instances: readonly RunningApp[];
   readonly #jar: CookieJar;
   readonly #address: string;
   #sent = 0;
 
   constructor(
-    instances: readonly Served[],
+    instances: readonly RunningApp[],
     jar = new CookieJar(undefined, { prefixSecurity: "strict" }),
     address = "https://shop.example",
   ) {
@@ -126,45 +129,45 @@ export class Browser {
     this.#jar.setCookieSync(cookie, this.#address);
   }
 
-  /** Makes a browser with the cookies of now: a thief's, or that of a request which is under way. */
+  /** Copies the current cookies, to simulate a thief or a request in flight. */
   copy(): Browser {
     return new Browser(this.#instances, this.#jar.cloneSync(), this.#address);
   }
 
   async begin(
-    route: Sent["route"],
-    { method = "GET", headers, body, handler, path = "/" }: Asked = {},
-  ): Promise<Begun> {
+    route: TestRequest["route"],
+    { method = "GET", headers, body, handler, path = "/" }: BrowserRequest = {},
+  ): Promise<OpenResponse> {
     const name = randomUUID();
     if (handler !== undefined) handlers.set(name, handler);
     const cookie = this.#jar.getCookieStringSync(this.#address + path);
     const instance =
       this.#instances[this.#sent++ % this.#instances.length] ?? expect.fail("no instance");
-    const begun = await instance.send({
+    const response = await instance.send({
       method,
       route,
       body,
       headers: { cookie, "x-handler": name, ...headers },
     });
     handlers.delete(name);
-    for (const one of begun.cookies) this.store(one);
-    return begun;
+    for (const one of response.cookies) this.store(one);
+    return response;
   }
 
-  async get(route: Sent["route"], asked?: Asked): Promise<Answer> {
-    const begun = await this.begin(route, asked);
-    const body = await begun.body;
-    const told = begun.status === 200 ? body : /"code":"([a-z-]+)"/.exec(body)?.[1];
-    const cookies = begun.cookies.filter((cookie) => cookie !== OWN_COOKIE);
-    return { ...begun, is: `${begun.status} ${told ?? ""}`.trim(), body, cookies };
+  async get(route: TestRequest["route"], request?: BrowserRequest): Promise<BrowserResponse> {
+    const response = await this.begin(route, request);
+    const body = await response.body;
+    const detail = response.status === 200 ? body : /"code":"([a-z-]+)"/.exec(body)?.[1];
+    const cookies = response.cookies.filter((cookie) => cookie !== OWN_COOKIE);
+    return { ...response, is: `${response.status} ${detail ?? ""}`.trim(), body, cookies };
   }
 
   /** Runs a handler, in a POST to the route that requires nothing. */
-  async post(handler: Handler, asked?: Asked): Promise<Answer> {
-    return await this.get("open", { method: "POST", handler, ...asked });
+  async post(handler: Handler, request?: BrowserRequest): Promise<BrowserResponse> {
+    return await this.get("open", { method: "POST", handler, ...request });
   }
 
-  async logIn(options: Partial<LoginOptions> = {}): Promise<Answer> {
+  async logIn(options: Partial<LoginOptions> = {}): Promise<BrowserResponse> {
     return await this.post((coatcheck) => coatcheck.login({ subject: "ada", ...options }));
   }
 

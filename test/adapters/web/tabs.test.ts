@@ -20,7 +20,7 @@ it("loses no session in 10,000 requests of 8 tabs, which rotate it at one instan
     ),
   );
   await browser.logIn();
-  const answers: Record<string, number> = {};
+  const responses: Record<string, number> = {};
   const tokens = new Set<string>();
   const presented = Array.from({ length: TABS }, () => "");
   let [sent, agedAt, handedOut] = [0, 0, 0];
@@ -29,19 +29,19 @@ it("loses no session in 10,000 requests of 8 tabs, which rotate it at one instan
     while (sent++ < REQUESTS) {
       presented[tab] = browser.token;
       tokens.add(browser.token);
-      // No request lasts a whole period: the next passes once all tabs are on the newest token.
+      // Start the next period only once all tabs have the newest token, so no request spans one.
       if (sent >= agedAt + 25 && new Set(presented).size === 1) {
         clock.shiftMs += everyMs;
         agedAt = sent;
       }
       const { is, cookies } = await browser.get("user");
-      answers[is] = (answers[is] ?? 0) + 1;
+      responses[is] = (responses[is] ?? 0) + 1;
       handedOut += cookies.length;
     }
   }
   await Promise.all([...presented.keys()].map(browse));
 
-  expect(answers).toEqual({ "200 ada": REQUESTS });
+  expect(responses).toEqual({ "200 ada": REQUESTS });
   expect(tokens.size).toBeGreaterThan(50);
   expect(handedOut, "the tabs did rotate at once").toBeGreaterThan(2 * tokens.size);
 }, 600_000);

@@ -156,9 +156,9 @@ describe("the SDK's service key", () => {
 describe("the SDK's client certificate", () => {
   it("makes createSessionClient throw if only the certificate or only the private key is given", () => {
     const ca = deployment.certificateAuthority();
-    const own = ca.issue({ names: "DNS:service.example" });
+    const identity = ca.issue({ names: "DNS:service.example" });
 
-    for (const half of [{ privateKey: own.key }, { certificateChain: own.cert }]) {
+    for (const half of [{ privateKey: identity.key }, { certificateChain: identity.cert }]) {
       expect(() =>
         createSessionClient({
           target: authority.address,

@@ -1,4 +1,4 @@
-// Reads the metrics of a service that links the SDK, through OpenTelemetry as it would use it.
+// Reads the SDK's metrics through OpenTelemetry, as a service would.
 
 import { INSTRUMENTS } from "#client/telemetry/instruments.js";
 import { PrometheusExporter, PrometheusSerializer } from "@opentelemetry/exporter-prometheus";
@@ -14,7 +14,7 @@ import { eventually } from "../../kit/time/eventually.js";
 
 const authority = await suiteDeployment().startAuthority();
 
-/** A provider, and what it would show to Prometheus. */
+/** `read` returns the provider's metrics in the Prometheus text format. */
 function createMeters(): { provider: MeterProvider; read: () => Promise<string> } {
   const reader = new PrometheusExporter({ preventServerStart: true });
   const serializer = new PrometheusSerializer("", false, undefined, true, true);
@@ -44,7 +44,7 @@ describe("a client's metrics", () => {
       meaning,
     }));
     expect(readMetricTable("SDK")).toEqual(table);
-    // Only what has happened has a reason.
+    // These metrics have no series until their first event.
     const byReason = /_(fills_refused|answers_discarded|resets)_total$/;
     expect([...declaredMetrics(text)].filter(([name]) => !byReason.test(name))).toEqual(
       table.filter(({ name }) => !byReason.test(name)).map(({ name, kind }) => [name, kind]),
@@ -57,7 +57,7 @@ describe("a client's metrics", () => {
     }
   });
 
-  it("count hits and misses, and say how old the feed is", async () => {
+  it("count hits and misses, and report the age of the revocation feed", async () => {
     const { provider, read } = createMeters();
     const service = deployment.sdk(authority, { meterProvider: provider });
     const { token } = await service.create({ anonymous: true });
@@ -70,11 +70,11 @@ describe("a client's metrics", () => {
     await service.validate(token);
 
     const text = await read();
-    function answers(answer: string): number | undefined {
+    function validationCount(answer: string): number | undefined {
       return metricValue(text, "coatcheck_client_validations_total", { answer });
     }
-    expect(answers("hit")).toBe(Number(before) + 1);
-    expect(answers("miss")).toBeGreaterThan(0);
+    expect(validationCount("hit")).toBe(Number(before) + 1);
+    expect(validationCount("miss")).toBeGreaterThan(0);
     expect(metricValue(text, "coatcheck_client_state", { state: "fresh" })).toBe(1);
     expect(metricValue(text, "coatcheck_client_fresh_partitions")).toBe(16);
     expect(metricValue(text, "coatcheck_client_feed_age_seconds")).toBeLessThan(3);
@@ -100,11 +100,14 @@ describe("a client's metrics", () => {
     }
   });
 
-  it("add up over the clients of a process, and take the greatest of ages", async () => {
+  it("sum counts and take the maximum age across the clients of a process", async () => {
     const { provider, read } = createMeters();
-    const away = `127.0.0.1:${await freePort()}`;
+    const unreachableAddress = `127.0.0.1:${await freePort()}`;
     const first = deployment.sdk(authority, { meterProvider: provider });
-    const second = deployment.sdk(away, { tenantId: "other", meterProvider: provider });
+    const second = deployment.sdk(unreachableAddress, {
+      tenantId: "other",
+      meterProvider: provider,
+    });
     const { token } = await first.create({ anonymous: true });
     await first.ready();
     await first.validate(token);
@@ -118,7 +121,7 @@ describe("a client's metrics", () => {
     expect(metricValue(text, "coatcheck_client_lease_age_seconds")).toBe(Infinity);
   });
 
-  it("end with the client: a provider that outlives it does not hold it", async () => {
+  it("are removed from the provider when the client closes", async () => {
     const { provider, read } = createMeters();
     const first = deployment.sdk(authority, { meterProvider: provider });
     const second = deployment.sdk(authority, { meterProvider: provider });

@@ -54,7 +54,7 @@ describe("a CommonJS consumer", () => {
     expect(stdout.trim()).toBe("invalid no-token function");
   });
 
-  it("finds the types as `module: nodenext` sees them", async () => {
+  it("resolves the types with `module: nodenext`", async () => {
     writeFileSync(
       join(consumer, "consumer.cts"),
       `import coatcheck = require("@coatcheck/client");

@@ -1,4 +1,4 @@
-// A service with the role of a validator alone follows sessions, as its SDK does and as a raw caller.
+// Follows sessions with only the validator role, through the SDK and through raw gRPC calls.
 
 import type { SessionClient } from "#client/session-client.js";
 import type { Authority } from "#server/authority/create-authority.js";
@@ -49,14 +49,14 @@ async function rotate(token: string, trigger: RotationTrigger, times = 1): Promi
   return current;
 }
 
-/** Changes the session in a way that makes its followers ask again. */
+/** Changes the session in a way that makes its followers revalidate. */
 async function change(sessionId: string, plan: string): Promise<void> {
   const set = new Map([["plan", plan]]);
   await issuer.update({ ...UpdateSessionRequest.create(), sessionId, set, invalidateCaches: true });
 }
 
-/** The refused calls that are in the audit trail, once a refusal made now is there. */
-async function refusals(): Promise<readonly string[]> {
+/** Causes a marker refusal, and returns the audit trail's refused methods once it appears. */
+async function refusedMethods(): Promise<readonly string[]> {
   await failure(edge.create({ tenantId: "acme" }));
   return await eventually(async () => {
     const list = issuer.admin.listAuditEvents.bind(issuer.admin);
@@ -66,16 +66,14 @@ async function refusals(): Promise<readonly string[]> {
   });
 }
 
-/** Waits until the SDK has asked so often, and been answered. */
-async function settled(misses: number): Promise<void> {
+async function waitForMisses(misses: number): Promise<void> {
   await eventually(() => {
     const { counters, inFlight } = sdk.status();
     return Promise.resolve(counters.misses >= misses && inFlight === 0);
   });
 }
 
-/** Asks as a raw caller about a followed session. */
-async function ask(
+async function validateFollowed(
   api: SessionApi,
   followed: FollowedSession,
   request: Partial<ValidateSessionRequest> = {},
@@ -83,7 +81,6 @@ async function ask(
   return await api.validate("", { followed, touch: TouchMode.PEEK, ...request });
 }
 
-/** Creates a session and returns its name for followers. */
 async function createFollowed(): Promise<FollowedSession & { readonly token: string }> {
   const { token, session } = await issuer.create();
   const { tokenFamily } = await edge.validate(token);
@@ -94,15 +91,15 @@ describe("an SDK that may only validate", () => {
   it.each([1, 3, 7])("follows a session over %i PERIODIC rotations", async (times) => {
     const { token, session } = await issuer.create();
     const { signal } = sdk.follow(token);
-    await settled(1);
+    await waitForMisses(1);
     await sdk.ready();
 
     const current = await rotate(token, RotationTrigger.PERIODIC, times);
     await change(session?.sessionId ?? "", "gold");
-    await settled(2);
+    await waitForMisses(2);
 
     expect(signal.reason).toBeUndefined();
-    expect(await refusals()).toEqual(["coatcheck.v1.SessionService/CreateSession"]);
+    expect(await refusedMethods()).toEqual(["coatcheck.v1.SessionService/CreateSession"]);
 
     await rotate(current, RotationTrigger.LOGIN);
     await eventually(() => Promise.resolve(signal.aborted));
@@ -110,14 +107,14 @@ describe("an SDK that may only validate", () => {
   });
 });
 
-describe("a question about a followed session", () => {
-  it("is told that it lives and for how long, and neither whose it is nor to keep it", async () => {
+describe("the validation of a followed session", () => {
+  it("returns the remaining lifetime but no session data, and is not cacheable", async () => {
     const followed = await createFollowed();
     await rotate(followed.token, RotationTrigger.PERIODIC, 6);
 
-    const answer = await ask(edge, followed);
+    const response = await validateFollowed(edge, followed);
 
-    expect(answer).toMatchObject({
+    expect(response).toMatchObject({
       outcome: ValidationOutcome.VALID,
       session: undefined,
       cacheable: false,
@@ -125,42 +122,42 @@ describe("a question about a followed session", () => {
       tokenFamily: followed.tokenFamily,
       maxStaleness: { seconds: 3n, nanos: 0 },
     });
-    expect(answer.issued).toEqual(followed.tokenFamily);
-    expect(Number(answer.validFor?.seconds)).toBeGreaterThan(29 * 60);
+    expect(response.issued).toEqual(followed.tokenFamily);
+    expect(Number(response.validFor?.seconds)).toBeGreaterThan(29 * 60);
   });
 
-  it("is ROTATED by any other rotation, and told an end", async () => {
+  it("returns ROTATED after a non-periodic rotation, and REVOKED after a revocation", async () => {
     const followed = await createFollowed();
     const current = await rotate(followed.token, RotationTrigger.CREDENTIAL_CHANGE);
-    expect(await ask(edge, followed)).toMatchObject({
+    expect(await validateFollowed(edge, followed)).toMatchObject({
       outcome: ValidationOutcome.ROTATED,
       ended: undefined,
       tokenFamily: undefined,
     });
 
     await issuer.revoke({ target: { $case: "token", value: current } });
-    const { outcome, ended } = await ask(edge, followed);
+    const { outcome, ended } = await validateFollowed(edge, followed);
     expect(outcome).toBe(ValidationOutcome.REVOKED);
     expect(ended).toBeDefined();
   });
 
-  it("knows no session of another tenant, and no caller of one (S-28)", async () => {
+  it("finds no session of another tenant, and refuses a tenant that the caller lacks (S-28)", async () => {
     const followed = await createFollowed();
-    const own = await failure(ask(edge, followed, { tenantId: "globex" }));
+    const refusal = await failure(validateFollowed(edge, followed, { tenantId: "globex" }));
     const globex = deployment.api(authority, { serviceKey: OTHER.key });
-    const foreign = await ask(globex, followed, { tenantId: "globex" });
+    const foreign = await validateFollowed(globex, followed, { tenantId: "globex" });
     globex.close();
 
-    expect(own).toMatchObject({ reason: "CALLER_NOT_ALLOWED" });
+    expect(refusal).toMatchObject({ reason: "CALLER_NOT_ALLOWED" });
     expect(foreign).toMatchObject({ outcome: ValidationOutcome.NOT_FOUND, ended: undefined });
   });
 
-  it("is no guess at a token, however often its session is gone (S-39)", async () => {
+  it("is not rate-limited as token guessing if the session does not exist (S-39)", async () => {
     const { tokenFamily } = await createFollowed();
     const gone = { sessionId: `${hex(tokenFamily?.partition)}${"0".repeat(22)}`, tokenFamily };
 
-    for (let asked = 0; asked < 20; asked += 1) {
-      expect((await ask(edge, gone)).outcome).toBe(ValidationOutcome.NOT_FOUND);
+    for (let attempt = 0; attempt < 20; attempt += 1) {
+      expect((await validateFollowed(edge, gone)).outcome).toBe(ValidationOutcome.NOT_FOUND);
     }
     const { items } = await edge.batch(
       Array.from({ length: 20 }, () => ({ followed: gone, touch: TouchMode.PEEK })),
@@ -168,7 +165,7 @@ describe("a question about a followed session", () => {
     expect(items.every(({ result }) => result?.$case === "response")).toBe(true);
   });
 
-  it("is refused as a use, with a token, without a family, or with another partition's", async () => {
+  it("is refused with a touch, a token, a malformed id or an invalid token family", async () => {
     const followed = await createFollowed();
     const family = followed.tokenFamily ?? expect.fail("no family");
     const elsewhere = { ...family, partition: (family.partition + 1) % 16 };
@@ -181,7 +178,7 @@ describe("a question about a followed session", () => {
       [{ followed: { ...followed, sessionId: "no id" } }, "followed.session_id"],
       [{ followed: { ...followed, tokenFamily: elsewhere } }, "followed.token_family.partition"],
     ] as const) {
-      expect(await failure(ask(edge, followed, request))).toMatchObject({
+      expect(await failure(validateFollowed(edge, followed, request))).toMatchObject({
         code: "INVALID_ARGUMENT",
         metadata: { field },
       });

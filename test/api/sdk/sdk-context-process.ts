@@ -46,7 +46,7 @@ function currentRequests(): (Request | undefined)[] {
   return [traced, ...storages.map((storage) => storage.getStore())];
 }
 
-function note(callback: string): void {
+function recordContext(callback: string): void {
   const names = currentRequests().map((request) => request?.name ?? "none");
   callbacks[callback] = [...new Set([...(callbacks[callback] ?? []), ...names])];
 }
@@ -79,7 +79,7 @@ requests.length = 0;
 storages.push(new AsyncLocalStorage());
 
 function log(): void {
-  note("logger");
+  recordContext("logger");
 }
 const options = { deadlineMs: 30_000, touchFlushMs: 100, logger: { info: log, warn: log } };
 const service = await serve("construct", () => createService(target, options));
@@ -88,10 +88,10 @@ const own = await serve("create", () => service.create({ subject: "ada" }));
 const other = await serve("create", () => issuer.create({ subject: "bob" }));
 await serve("listen", () => {
   service.onEnded(() => {
-    note("onEnded");
+    recordContext("onEnded");
   });
   service.onRevoked(() => {
-    note("onRevoked");
+    recordContext("onRevoked");
     traces.tracerProvider.getTracer("service").startSpan("listener").end();
     // Before Node 24, this changes the asynchronous resource that the listener runs in.
     storages[0]?.enterWith({ name: "listener" });
@@ -102,7 +102,7 @@ const follows = [];
 for (const { token } of [own, other]) {
   await serve("validate", () => warm(service, token.reveal()));
   const { signal } = await serve("follow", () => service.follow(token));
-  signal.addEventListener("abort", note.bind(undefined, "follow"));
+  signal.addEventListener("abort", recordContext.bind(undefined, "follow"));
   follows.push(signal);
 }
 const watch = service.watch();

@@ -10,16 +10,16 @@ const CALL = "grpc.coatcheck.v1.SessionService";
 let report: ContextReport;
 
 beforeAll(async () => {
-  await using own = new Deployment();
-  const authority = await own.startAuthority({
+  await using deployment = new Deployment();
+  const authority = await deployment.startAuthority({
     createStore: wrappedStore({
       before: (method) => {
         if (method === "list") throw new StoreUnavailableError("one partition", "no");
       },
     }),
   });
-  const proxy = await own.startProxy(authority);
-  const child = own.startChild("test/api/sdk/sdk-context-process.ts", {
+  const proxy = await deployment.startProxy(authority);
+  const child = deployment.startChild("test/api/sdk/sdk-context-process.ts", {
     // A host name, so that the client also looks it up.
     args: [`localhost:${proxy.port}`],
     nodeArgs: ["--expose-gc"],

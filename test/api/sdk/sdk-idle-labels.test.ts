@@ -92,14 +92,14 @@ describe("the idle timeout", () => {
     });
   });
 
-  it("is part of an update's identity", async () => {
+  it("must match when an update's request id is reused", async () => {
     const { sessions } = await start();
     const { sessionId } = (await sessions.create()).session;
     await sessions.update(sessionId, { idleTimeoutMs: 9_000, requestId: "one" });
 
-    const again = sessions.update(sessionId, { idleTimeoutMs: 8_000, requestId: "one" });
+    const retry = sessions.update(sessionId, { idleTimeoutMs: 8_000, requestId: "one" });
 
-    await expect(again).rejects.toMatchObject({ reason: "request-id-reused" });
+    await expect(retry).rejects.toMatchObject({ reason: "request-id-reused" });
   });
 
   it("has the ceiling of the login or import, which a recovery keeps", async () => {
@@ -171,12 +171,12 @@ describe("the idle timeout", () => {
 describe("lookup", () => {
   it("finds the sessions of one label and client id, live ones first", async () => {
     const { sessions } = await start();
-    const named = { label: "sid", clientId: "shop" };
-    const { token } = await sessions.create(named);
+    const labelled = { label: "sid", clientId: "shop" };
+    const { token } = await sessions.create(labelled);
     await sessions.rotate(token, { trigger: "login", bindSubject: "ada", label: "sid" });
-    await sessions.revoke(await sessions.create({ ...named, subject: "bob" }));
-    await sessions.create({ ...named, subject: "carol", clientId: "blog" });
-    await sessions.create({ ...named, subject: "dave", label: "other" });
+    await sessions.revoke(await sessions.create({ ...labelled, subject: "bob" }));
+    await sessions.create({ ...labelled, subject: "carol", clientId: "blog" });
+    await sessions.create({ ...labelled, subject: "dave", label: "other" });
 
     const found = await sessions.lookup("sid", { clientId: "shop" });
 
@@ -185,7 +185,7 @@ describe("lookup", () => {
     expect(states(await sessions.lookup("sid"))).toEqual([]);
   });
 
-  it("is no activity", async () => {
+  it("does not count as activity", async () => {
     const { sessions, advance } = await start();
     await sessions.create({ label: "sid", subject: "ada" });
 
@@ -198,11 +198,11 @@ describe("lookup", () => {
 
   it("reports truncation only if a live session is left out", async () => {
     const { sessions } = await start();
-    const named = { label: "sid", subject: "ada" };
-    for (let count = 0; count < 101; count += 1) await sessions.create(named);
+    const labelled = { label: "sid", subject: "ada" };
+    for (let count = 0; count < 101; count += 1) await sessions.create(labelled);
     const full = await sessions.lookup("sid");
     await sessions.revokeSubject("ada");
-    await sessions.create(named);
+    await sessions.create(labelled);
 
     const found = await sessions.lookup("sid");
 
@@ -256,8 +256,8 @@ describe("lookup", () => {
     await expect(sessions.rotate(token, { trigger: "login", label })).rejects.toThrow(
       "bindSubject",
     );
-    const again = sessions.rotate(token, { trigger: "login", bindSubject: "ada", label });
-    await expect(again).rejects.toMatchObject({ reason: "subject-already-bound" });
+    const retry = sessions.rotate(token, { trigger: "login", bindSubject: "ada", label });
+    await expect(retry).rejects.toMatchObject({ reason: "subject-already-bound" });
   });
 });
 
@@ -277,7 +277,7 @@ it("a late exchange with harmlessIfLate revokes nothing", async () => {
 });
 
 describe("a numeric subject", () => {
-  it.each([42, 42n])("names the sessions of its digits: %s", async (subject) => {
+  it.each([42, 42n])("matches the subject that is its decimal string: %s", async (subject) => {
     const { sessions } = await start();
     const { token, session } = await sessions.create({ subject: "42" });
 

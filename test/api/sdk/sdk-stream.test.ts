@@ -15,7 +15,7 @@ import { deferred } from "../../unit/client/support/fake-transport.js";
 
 const PARTITIONS = Array.from({ length: 16 }, (_, partition) => partition);
 
-/** Starts an authority, and a client whose clock stands still and lets no deadline pass. */
+/** Starts an authority, and a client whose clock is stopped, so that no deadline passes. */
 async function start(limits: object = {}) {
   const intercept: Intercept = {};
   const authority = await deployment.startAuthority({
@@ -26,71 +26,74 @@ async function start(limits: object = {}) {
   const proxy = await deployment.startProxy(authority);
   const clock = new ManualClock(Date.now() + 600_000);
   const client = deployment.sdk(proxy, { tenantIds: ["acme", "other"], clock });
-  /** Validates tokens that nobody made. Returns the different answers. */
-  async function ask(partitions: readonly number[], each: number): Promise<string[]> {
+  /** Validates unknown tokens, and returns the distinct outcomes. */
+  async function validateMany(
+    partitions: readonly number[],
+    perPartition: number,
+  ): Promise<string[]> {
     const tokens = partitions.flatMap((partition) =>
-      Array.from({ length: each }, (_, index) => tokenInPartition(partition, index)),
+      Array.from({ length: perPartition }, (_, index) => tokenInPartition(partition, index)),
     );
-    const answers = await Promise.all(tokens.map((token) => client.tenant("acme").validate(token)));
-    return [...new Set(answers.map(wordOf))];
+    const results = await Promise.all(tokens.map((token) => client.tenant("acme").validate(token)));
+    return [...new Set(results.map(summarize))];
   }
-  return { authority, client, clock, proxy, intercept, ask };
+  return { authority, client, clock, proxy, intercept, validateMany };
 }
 
-function wordOf(answer: Validation): string {
-  if (answer.kind === "invalid") return answer.outcome;
-  return answer.kind === "unavailable" ? answer.reason : answer.session.sessionId;
+function summarize(result: Validation): string {
+  if (result.kind === "invalid") return result.outcome;
+  return result.kind === "unavailable" ? result.reason : result.session.sessionId;
 }
 
 describe("streamed validations of the SDK", () => {
-  it("answer each caller for its own token and tenant, on one stream", async () => {
+  it("return each caller the result for its own token and tenant, on one stream", async () => {
     const { client, authority } = await start();
     const acme = client.tenant("acme");
-    const made = await Promise.all([1, 2, 3].map(() => acme.create({ subject: "ada" })));
-    const ids = made.map(({ session }) => session.sessionId);
-    const answers = await Promise.all([
-      ...made.map(({ token }) => client.tenant("other").validate(token)),
-      ...made.map(({ token }) => acme.validate(token)),
-      ...made.map(({ token }) => client.validateAnyTenant(token)),
+    const created = await Promise.all([1, 2, 3].map(() => acme.create({ subject: "ada" })));
+    const ids = created.map(({ session }) => session.sessionId);
+    const results = await Promise.all([
+      ...created.map(({ token }) => client.tenant("other").validate(token)),
+      ...created.map(({ token }) => acme.validate(token)),
+      ...created.map(({ token }) => client.validateAnyTenant(token)),
     ]);
-    expect(answers.map(wordOf)).toEqual([...ids.map(() => "not-found"), ...ids, ...ids]);
+    expect(results.map(summarize)).toEqual([...ids.map(() => "not-found"), ...ids, ...ids]);
     const metrics = await (await fetch(`http://${authority.metricsAddress ?? ""}/metrics`)).text();
     expect(metrics).toMatch(/_count\{[^}]*StreamValidations[^}]*\} 1$/m);
   });
 
   it("leave fifteen partitions unaffected while one is frozen", async () => {
-    const { intercept, ask } = await start();
+    const { intercept, validateMany } = await start();
     const thaw = deferred<undefined>();
     intercept.before = async (_method, command) => {
       if (partitionOf((command as ValidateCommand).sessionId) === 0) await thaw.promise;
     };
-    const frozen = ask([0], 300);
-    expect(await ask(PARTITIONS.slice(1), 20)).toEqual(["not-found"]);
+    const frozen = validateMany([0], 300);
+    expect(await validateMany(PARTITIONS.slice(1), 20)).toEqual(["not-found"]);
     expect(await Promise.race([frozen, Promise.resolve("waiting")])).toBe("waiting");
     thaw.resolve(undefined);
     expect(await frozen).toEqual(["not-found"]);
   });
 
   it("fail only the item that the store fails", async () => {
-    const { intercept, ask } = await start();
-    let asked = 0;
+    const { intercept, validateMany } = await start();
+    let storeCalls = 0;
     intercept.before = () => {
-      asked += 1;
-      if (asked === 1) throw new Error("a corrupt record");
+      storeCalls += 1;
+      if (storeCalls === 1) throw new Error("a corrupt record");
     };
-    expect(await ask([0], 3)).toEqual(["internal", "not-found"]);
+    expect(await validateMany([0], 3)).toEqual(["internal", "not-found"]);
   });
 
-  it("tell the refusal of an item to its caller alone", async () => {
-    const { ask } = await start({ missesPerCallerMax: 2 });
-    expect(await ask([0], 3)).toEqual(["not-found", "rate-limited"]);
+  it("report a refused item only to its own caller", async () => {
+    const { validateMany } = await start({ missesPerCallerMax: 2 });
+    expect(await validateMany([0], 3)).toEqual(["not-found", "rate-limited"]);
   });
 
-  it("end with the client, sent or not", async () => {
-    const { client, clock, ask } = await start();
-    const answers = ask([0], 300);
+  it("fail when the client closes, whether sent or queued", async () => {
+    const { client, clock, validateMany } = await start();
+    const results = validateMany([0], 300);
     await client.close();
-    expect(await answers).toEqual(["closed"]);
+    expect(await results).toEqual(["closed"]);
     expect(clock.timerCount).toBe(0);
   });
 });
@@ -108,23 +111,23 @@ describe("a rotated service key (P-115)", () => {
     });
     const client = deployment.sdk(authority, { serviceKey: () => key, deadlineMs: 30_000 });
     await client.ready();
-    expect(wordOf(await client.validate(tokenInPartition(0, 0)))).toBe("not-found");
+    expect(summarize(await client.validate(tokenInPartition(0, 0)))).toBe("not-found");
 
     key = newServiceKey();
     file.write(callers());
     const inFlight = client.validate(tokenInPartition(0, 1));
     authority.reload();
 
-    expect(wordOf(await inFlight)).toBe("not-found");
+    expect(summarize(await inFlight)).toBe("not-found");
   });
 });
 
 describe("the first request of a client that is ready", () => {
   it("finds its connection open, beside those of Sync and the stream", async () => {
-    const { client, clock, proxy, ask } = await start();
+    const { client, clock, proxy, validateMany } = await start();
     await Promise.all([client.ready(), clock.advanceAsync(0)]);
     await eventually(() => proxy.acceptedCount === 3);
-    expect(await ask([0], 1)).toEqual(["not-found"]);
+    expect(await validateMany([0], 1)).toEqual(["not-found"]);
     expect(proxy.acceptedCount).toBe(3);
   });
 });

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 
 import {
   batch,
-  createBench,
+  createHarness,
   createColdClient,
   ended,
   SESSION_ID,
@@ -24,7 +24,7 @@ describe("a client", () => {
   });
 
   it("leaves no timer and no stream behind when it is closed", async () => {
-    const { client, transport, clock } = await createBench();
+    const { client, transport, clock } = await createHarness();
     client.follow(TOKEN);
 
     await client.close();
@@ -40,14 +40,14 @@ describe("a client", () => {
   });
 
   it("refuses options outside their bounds", () => {
-    const given = { target: "x", tenantId: "acme", clientName: "test" };
+    const options = { target: "x", tenantId: "acme", clientName: "test" };
 
-    expect(() => createSessionClient({ ...given, tenantId: "" })).toThrow(TypeError);
-    expect(() => createSessionClient({ ...given, target: "" })).toThrow(TypeError);
-    expect(() => createSessionClient({ ...given, maxStalenessMs: 99 })).toThrow(
+    expect(() => createSessionClient({ ...options, tenantId: "" })).toThrow(TypeError);
+    expect(() => createSessionClient({ ...options, target: "" })).toThrow(TypeError);
+    expect(() => createSessionClient({ ...options, maxStalenessMs: 99 })).toThrow(
       "Invalid maxStalenessMs: expected a number from 100 to 60000 ms; received 99",
     );
-    expect(() => createSessionClient({ ...given, cacheEntriesMax: Number.NaN })).toThrow(
+    expect(() => createSessionClient({ ...options, cacheEntriesMax: Number.NaN })).toThrow(
       InvalidArgumentError,
     );
   });
@@ -61,19 +61,19 @@ describe("a client", () => {
 
 describe("onRevoked", () => {
   it("still calls the other listeners if one listener throws", async () => {
-    await using bench = await createBench();
+    await using harness = await createHarness();
     const eventIds: string[] = [];
-    bench.client.onRevoked(() => {
+    harness.client.onRevoked(() => {
       throw new Error("mine");
     });
-    const stop = bench.client.onRevoked(({ eventId }) => eventIds.push(eventId));
-    bench.transport.emit(batch(0, 1, ended(1)));
+    const stop = harness.client.onRevoked(({ eventId }) => eventIds.push(eventId));
+    harness.transport.emit(batch(0, 1, ended(1)));
     stop();
     const other = { kind: "session", sessionId: "07bbbbbbbbbbbbbbbbbbbbbb" } as const;
-    bench.transport.emit(batch(1, 2, { ...ended(2), target: other }));
+    harness.transport.emit(batch(1, 2, { ...ended(2), target: other }));
 
     expect(eventIds).toEqual([ended(1).eventId]);
-    expect(bench.client.status().tombstones).toBe(2);
+    expect(harness.client.status().tombstones).toBe(2);
   });
 });
 
@@ -82,8 +82,8 @@ describe("an application's logger or listener", () => {
     function broken(): never {
       throw new Error("mine");
     }
-    await using bench = await createBench({ logger: { info: broken, warn: broken } });
-    const { client, transport, clock } = bench;
+    await using harness = await createHarness({ logger: { info: broken, warn: broken } });
+    const { client, transport, clock } = harness;
     // eslint-disable-next-line @typescript-eslint/no-misused-promises -- what JavaScript can pass
     client.onRevoked(async () => {
       await Promise.resolve();

@@ -2,11 +2,11 @@ import { createSessionClient } from "#client/session-client.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../kit/time/manual-clock.js";
-import { SESSION_ID, TOKEN, yes } from "./support/client-harness.js";
+import { SESSION_ID, TOKEN, validReply } from "./support/client-harness.js";
 import { FakeTransport } from "./support/fake-transport.js";
 import { session } from "./support/fixtures.js";
 
-const GIVEN = { target: "x", clientName: "test", tenantIds: ["acme", "globex"] };
+const OPTIONS = { target: "x", clientName: "test", tenantIds: ["acme", "globex"] };
 
 describe("a client of several tenants", () => {
   it.each([
@@ -15,12 +15,12 @@ describe("a client of several tenants", () => {
     { tenantIds: ["acme", ""] },
     { tenantIds: Array.from({ length: 65 }, (_, index) => `t${index}`) },
   ])("requires 1 to 64 tenantIds and no tenantId: %#", (options) => {
-    expect(() => createSessionClient({ ...GIVEN, ...options })).toThrow(/tenantIds/);
+    expect(() => createSessionClient({ ...OPTIONS, ...options })).toThrow(/tenantIds/);
   });
 
   it("requires each call to name one of its configured tenants", async () => {
     const transport = new FakeTransport();
-    await using client = createSessionClient({ ...GIVEN, transport, clock: new ManualClock() });
+    await using client = createSessionClient({ ...OPTIONS, transport, clock: new ManualClock() });
 
     await expect(client.validate(undefined)).rejects.toThrow(TypeError);
     await expect(client.create({ subject: "ada" })).rejects.toThrow(TypeError);
@@ -33,14 +33,14 @@ describe("a client of several tenants", () => {
 
   it("reports touches and refusals under their session's tenant", async () => {
     const transport = new FakeTransport();
-    const client = createSessionClient({ ...GIVEN, transport, clock: new ManualClock() });
-    const answers = [1, 3].map((minAal) =>
+    const client = createSessionClient({ ...OPTIONS, transport, clock: new ManualClock() });
+    const results = [1, 3].map((minAal) =>
       client.validateAnyTenant(TOKEN, { requirements: { minAal } }),
     );
     transport.lastValidation.reply.resolve(
-      yes({ session: session({ sessionId: SESSION_ID, tenantId: "globex" }) }),
+      validReply({ session: session({ sessionId: SESSION_ID, tenantId: "globex" }) }),
     );
-    await Promise.all(answers);
+    await Promise.all(results);
     await client.close();
 
     expect(transport.touches).toMatchObject([[{ tenantId: "globex" }]]);

@@ -27,12 +27,12 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import {
   batch,
-  createBench,
+  createHarness,
   ended,
   RECOVERY_TOKEN,
   SESSION_ID,
   TOKEN,
-  yes,
+  validReply,
 } from "./support/client-harness.js";
 import { fakeToken } from "./support/fake-token.js";
 import { authorityError, FakeTransport } from "./support/fake-transport.js";
@@ -291,7 +291,7 @@ function holdsSecret(text: string): boolean {
 }
 
 describe("unexpected input to the SDK", () => {
-  let bench: Awaited<ReturnType<typeof createBench>>;
+  let harness: Awaited<ReturnType<typeof createHarness>>;
   let logged: unknown[] = [];
 
   beforeEach(async () => {
@@ -299,16 +299,16 @@ describe("unexpected input to the SDK", () => {
     function note(...args: unknown[]): void {
       logged.push(args);
     }
-    bench = await createBench({ logger: { info: note, warn: note } });
-    const { transport } = bench;
+    harness = await createHarness({ logger: { info: note, warn: note } });
+    const { transport } = harness;
     const stored = session({ sessionId: SESSION_ID });
-    await bench.warm();
+    await harness.warm();
     transport.storedSession = stored;
     transport.updateReply = authorityError("unreachable");
   });
 
   afterEach(async () => {
-    await bench.client.close();
+    await harness.client.close();
   });
 
   it.each(ROWS)(
@@ -324,7 +324,7 @@ describe("unexpected input to the SDK", () => {
         }
         expect(holdsSecret(shown(result)), place).toBe(false);
         expect(holdsSecret(shown(logged)), place).toBe(false);
-        expect(holdsSecret(shown(bench.client.status())), place).toBe(false);
+        expect(holdsSecret(shown(harness.client.status())), place).toBe(false);
       }
     },
   );
@@ -334,12 +334,12 @@ describe("unexpected input to the SDK", () => {
    */
   async function outcomeOf(call: Call, value: unknown): Promise<unknown> {
     try {
-      const running = Promise.resolve(call(bench.client, value));
+      const running = Promise.resolve(call(harness.client, value));
       const answered = running.catch((thrown: unknown) => thrown);
       // The SDK retries a response that is about another session, up to three attempts in total.
       for (let turns = 0; turns < 4; turns += 1) {
-        for (const { reply } of bench.transport.validations) reply.resolve(yes());
-        await bench.clock.advanceAsync(0);
+        for (const { reply } of harness.transport.validations) reply.resolve(validReply());
+        await harness.clock.advanceAsync(0);
       }
       return await answered;
     } catch (thrown) {
@@ -352,9 +352,9 @@ describe("unexpected input to the SDK", () => {
     async (nothing) => {
       const none = { kind: "invalid", outcome: "no-token" };
 
-      expect(await bench.client.validate(nothing)).toEqual(none);
-      expect(bench.client.peek(nothing)).toEqual(none);
-      expect(bench.client.follow(nothing).signal.reason).toEqual(none);
+      expect(await harness.client.validate(nothing)).toEqual(none);
+      expect(harness.client.peek(nothing)).toEqual(none);
+      expect(harness.client.follow(nothing).signal.reason).toEqual(none);
     },
   );
 
@@ -365,17 +365,17 @@ describe("unexpected input to the SDK", () => {
     async (kind) => {
       const value = UNEXPECTED_VALUES[kind]?.() as never;
       const malformed = { kind: "invalid", outcome: "malformed" };
-      const before = bench.transport.validations.length;
+      const before = harness.transport.validations.length;
 
-      expect(await bench.client.validate(value)).toEqual(malformed);
-      expect(bench.client.peek(value)).toEqual(malformed);
-      expect(bench.client.follow(value).signal.reason).toEqual(malformed);
-      expect(bench.transport.validations.length).toBe(before);
+      expect(await harness.client.validate(value)).toEqual(malformed);
+      expect(harness.client.peek(value)).toEqual(malformed);
+      expect(harness.client.follow(value).signal.reason).toEqual(malformed);
+      expect(harness.transport.validations.length).toBe(before);
     },
   );
 
   it("is rejected with the option's name before anything is sent", async () => {
-    const { client, transport } = bench;
+    const { client, transport } = harness;
     const refused: [string, () => Promise<unknown>][] = [
       ["target", () => client.revoke(untyped(SECRET))],
       ["target", () => client.revoke(untyped({}))],
@@ -465,7 +465,7 @@ describe("unexpected input to the SDK", () => {
   ])(
     "is described by its type, size or number in the message and the stack: %#",
     async (options, message) => {
-      const thrown: unknown = await bench.client
+      const thrown: unknown = await harness.client
         .create(untyped(options))
         .catch((error: unknown) => error);
 
@@ -474,7 +474,7 @@ describe("unexpected input to the SDK", () => {
   );
 
   it("is rejected if ignoring an undefined or empty option would drop a restriction", async () => {
-    const { client, transport } = bench;
+    const { client, transport } = harness;
     const missing: [string, () => Promise<unknown>][] = [
       ["deviceId", () => client.revokeSubject("ada", untyped({ deviceId: undefined }))],
       ["deviceId", () => client.revokeSubject("ada", { deviceId: "" })],
@@ -501,14 +501,14 @@ describe("unexpected input to the SDK", () => {
         () => client.validate(TOKEN, untyped({ requirements: { minAal: undefined } })),
       ],
     ];
-    const asked = transport.validations.length;
+    const sentCount = transport.validations.length;
     for (const [option, call] of missing) {
       const thrown: unknown = await call().catch((error: unknown) => error);
       expect(thrown, option).toBeInstanceOf(InvalidArgumentError);
       expect(thrown).toMatchObject({ option });
     }
 
-    expect(transport.validations.length).toBe(asked);
+    expect(transport.validations.length).toBe(sentCount);
     expect([transport.creates, transport.revokes, transport.reads]).toEqual([[], [], []]);
   });
 
@@ -516,30 +516,30 @@ describe("unexpected input to the SDK", () => {
     const device = { id: "7", name: "", ipAddress: "", userAgent: "" };
     const bindingPolicy = { ipAddress: "off", userAgent: "off", deviceId: "enforce" } as const;
     const bound = session({ sessionId: SESSION_ID, device, bindingPolicy });
-    await using own = await createBench();
-    const first = own.ask({ binding: { deviceId: "7" } });
-    own.transport.lastValidation.reply.resolve(yes({ session: bound }));
+    await using own = await createHarness();
+    const first = own.validate({ binding: { deviceId: "7" } });
+    own.transport.lastValidation.reply.resolve(validReply({ session: bound }));
     expect(await first).toMatchObject({ kind: "valid" });
 
     for (const deviceId of [["7"], ["7", "7"], 7, { 0: "7" }, "8", "", null]) {
-      const answer = await own.client.validate(TOKEN, untyped({ binding: { deviceId } }));
-      expect(answer).toMatchObject({ kind: "invalid", outcome: "binding-mismatch" });
+      const result = await own.client.validate(TOKEN, untyped({ binding: { deviceId } }));
+      expect(result).toMatchObject({ kind: "invalid", outcome: "binding-mismatch" });
     }
   });
 
   it("gives the outcome no-token in validate and follow if it is an empty Token", async () => {
     const none = { kind: "invalid", outcome: "no-token" };
 
-    expect(await bench.client.validate(new Token(""))).toEqual(none);
-    expect(bench.client.follow(new Token("")).signal.reason).toEqual(none);
+    expect(await harness.client.validate(new Token(""))).toEqual(none);
+    expect(harness.client.follow(new Token("")).signal.reason).toEqual(none);
   });
 
   it("in the form of an error from a listener is logged by its class, without its message", async () => {
-    bench.client.onRevoked(() => {
+    harness.client.onRevoked(() => {
       throw new RangeError(`Cannot end ${SECRET}`);
     });
-    bench.transport.emit(batch(0, 1, ended(1)));
-    await bench.clock.advanceAsync(0);
+    harness.transport.emit(batch(0, 1, ended(1)));
+    await harness.clock.advanceAsync(0);
 
     expect(logged).toContainEqual([
       "an onRevoked listener threw or rejected; the error is ignored and other listeners still run",
@@ -549,7 +549,7 @@ describe("unexpected input to the SDK", () => {
   });
 
   it("in place of a session id fails with invalid-field, and no revocation is sent", async () => {
-    const { client, transport } = bench;
+    const { client, transport } = harness;
     const invalid = { reason: "invalid-field", applied: "no" };
 
     for (const odd of [SECRET, "", "x", `${SESSION_ID} `]) {
@@ -565,13 +565,13 @@ describe("unexpected input to the SDK", () => {
 });
 
 describe("the options of a client", () => {
-  const GIVEN = { target: "127.0.0.1:1", tenantId: "acme", clientName: "test" };
+  const BASE_OPTIONS = { target: "127.0.0.1:1", tenantId: "acme", clientName: "test" };
 
   it.each(["options", ...Object.keys(CLIENT)])(
     "accept an unexpected value or throw InvalidArgumentError, and leak no secret: %s",
     async (option) => {
       for (const [kind, value] of Object.entries(UNEXPECTED_VALUES)) {
-        const options = option === "options" ? value() : { ...GIVEN, [option]: value() };
+        const options = option === "options" ? value() : { ...BASE_OPTIONS, [option]: value() };
         let result: unknown;
         try {
           const client = createSessionClient(untyped(options));
@@ -587,16 +587,19 @@ describe("the options of a client", () => {
   );
 
   it.each([
-    ["credentials", { ...GIVEN, credentials: "insecure" }],
-    ["credentials", { ...GIVEN, credentials: { privateKey: Buffer.alloc(1) } }],
-    ["credentials.rootCertificates", { ...GIVEN, credentials: { rootCertificates: "PEM" } }],
-    ["serviceKey", { ...GIVEN, serviceKey: "short" }],
-    ["serviceKey", { ...GIVEN, serviceKey: async () => await Promise.resolve("k".repeat(43)) }],
-    ["tenantID", { ...GIVEN, tenantID: "acme" }],
+    ["credentials", { ...BASE_OPTIONS, credentials: "insecure" }],
+    ["credentials", { ...BASE_OPTIONS, credentials: { privateKey: Buffer.alloc(1) } }],
+    ["credentials.rootCertificates", { ...BASE_OPTIONS, credentials: { rootCertificates: "PEM" } }],
+    ["serviceKey", { ...BASE_OPTIONS, serviceKey: "short" }],
+    [
+      "serviceKey",
+      { ...BASE_OPTIONS, serviceKey: async () => await Promise.resolve("k".repeat(43)) },
+    ],
+    ["tenantID", { ...BASE_OPTIONS, tenantID: "acme" }],
     ["tenantId", { target: "x", clientName: "test" }],
-    ["cacheEntriesMax", { ...GIVEN, cacheEntriesMax: 1.5 }],
+    ["cacheEntriesMax", { ...BASE_OPTIONS, cacheEntriesMax: 1.5 }],
     ["target", { tenantId: "acme", clientName: "test" }],
-    ["clock", { ...GIVEN, clock: {} }],
+    ["clock", { ...BASE_OPTIONS, clock: {} }],
     ["options", undefined],
   ])("are rejected with an error that names the invalid option: %s", (option, options) => {
     let thrown: unknown;
@@ -611,7 +614,11 @@ describe("the options of a client", () => {
 
   it("accept an instance of a subclass as the transport", async () => {
     class OwnTransport extends FakeTransport {}
-    const client = createSessionClient({ ...GIVEN, target: "", transport: new OwnTransport() });
+    const client = createSessionClient({
+      ...BASE_OPTIONS,
+      target: "",
+      transport: new OwnTransport(),
+    });
 
     expect(client.status().state).toBe("cold");
     await client.close();

@@ -20,9 +20,9 @@ describe("the addresses of a binding", () => {
       .map((parts) => parts.flat().join(""));
 
     fc.assert(
-      fc.property(text, (given) => {
-        const isAddress = isSameAddress(given, `${given}%zone`, { v4: 0, v6: 0 });
-        expect(isAddress).toBe(isIP(given) === 6);
+      fc.property(text, (input) => {
+        const isAddress = isSameAddress(input, `${input}%zone`, { v4: 0, v6: 0 });
+        expect(isAddress).toBe(isIP(input) === 6);
       }),
       { numRuns: 2_000 },
     );

@@ -40,27 +40,27 @@ export function compare(
   replacements: readonly Entry[],
 ): Comparison {
   let [equal, since] = [0, [] as Step[]];
-  let lasting: string | undefined;
-  let ofCookie: string | undefined;
+  let sessionDifference: string | undefined;
+  let cookieDifference: string | undefined;
   for (const [index, { step, exchange: replaced, cookieLeftMs = 1 }] of replacements.entries()) {
     const { exchange: original, cookieLeftMs: originalLeftMs = 1 } = originals[index] ?? {};
-    if (cookieLeftMs > 0 !== originalLeftMs > 0) lasting ??= ofCookie;
+    if (cookieLeftMs > 0 !== originalLeftMs > 0) sessionDifference ??= cookieDifference;
     if (original === undefined || replaced === undefined) {
       since.push(step);
       continue;
     }
     for (const [name, { applies, isCookieOnly }] of Object.entries(DIFFERENCES)) {
       if (!applies({ program, original, replaced, since })) continue;
-      if (isCookieOnly) ofCookie = name;
-      else lasting = name;
+      if (isCookieOnly) cookieDifference = name;
+      else sessionDifference = name;
     }
     const [expected, actual] = [outcomeOf(originals, index), outcomeOf(replacements, index)];
     const field = Object.keys(expected).find(
       (name) => !isDeepStrictEqual(expected[name], actual[name]),
     );
-    if (field === undefined && cookieLeftMs === originalLeftMs) ofCookie = undefined;
-    if (field !== undefined && (field !== "cookie lifetime" || ofCookie === undefined)) {
-      if (lasting !== undefined) return { equal, allowed: lasting };
+    if (field === undefined && cookieLeftMs === originalLeftMs) cookieDifference = undefined;
+    if (field !== undefined && (field !== "cookie lifetime" || cookieDifference === undefined)) {
+      if (sessionDifference !== undefined) return { equal, allowed: sessionDifference };
       const detail = `at entry ${index}, ${JSON.stringify(expected[field])} became ${JSON.stringify(actual[field])}`;
       return { equal, violation: [`differs from express-session in ${field}`, detail] };
     }

@@ -19,7 +19,7 @@ const TOUCH_FLUSH_MS = 4_321;
 
 const LONG = { idleTimeoutMs: 400 * DAY, absoluteTimeoutMs: 400 * DAY, maxSessionsPerSubject: 0 };
 
-/** Moves only in `pass`. express-session has no clock option, so this clock also controls `Date`. */
+/** Moves only in `advance`. express-session has no clock option, so this clock also controls `Date`. */
 class SteppedClock implements Clock {
   readonly touchReports = new Set<() => void>();
   readonly monotonicMs = (): number => Date.now();
@@ -30,14 +30,14 @@ class SteppedClock implements Clock {
     return { cancel: () => void this.touchReports.delete(run) };
   };
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     vi.setSystemTime(Date.now() + ms);
   }
 }
 
-export type World = Awaited<ReturnType<typeof openWorld>>;
+export type SharedContext = Awaited<ReturnType<typeof openSharedContext>>;
 
-export async function openWorld() {
+export async function openSharedContext() {
   const sdk = await loadSdk();
   vi.useFakeTimers({ toFake: ["Date"], now: Math.floor(Date.now() / 1_000) * 1_000 });
   const warnings = vi.spyOn(process, "emitWarning").mockReturnValue();
@@ -98,7 +98,7 @@ export async function openWorld() {
   }
 
   /** Lets time pass, after the clients have reported the activity that their caches served. */
-  async function pass(ms: number): Promise<void> {
+  async function advance(ms: number): Promise<void> {
     function reported(): number[] {
       return clients
         .map((each) => each.status().counters)
@@ -110,11 +110,11 @@ export async function openWorld() {
       report();
       await until("the touches are reported", () => String(reported()) !== before);
     }
-    clock.pass(ms);
+    clock.advance(ms);
   }
 
   const { port } = server.address() as AddressInfo;
-  return { sdk, clock, clients, redis, routes, http: { agent, port }, propagate, pass };
+  return { sdk, clock, clients, redis, routes, http: { agent, port }, propagate, advance };
 }
 
 /** Polls in every turn of the event loop, because a timer would take longer than a step. */

@@ -7,7 +7,7 @@ import type { RequestSession } from "@coatcheck/client/express";
 import type { LoginDetails } from "@coatcheck/client/express-session";
 import expressSession from "express-session";
 
-import type { World } from "./context.js";
+import type { SharedContext } from "./context.js";
 import type { Exchange, User, View } from "./exchange.js";
 import type { OldStore } from "./old-store.js";
 import { servePlain } from "./plain-application.js";
@@ -16,15 +16,15 @@ import { serveSession, userIn } from "./session-application.js";
 
 const SECRET = "a secret of the application";
 
-export interface Setting {
-  readonly world: World;
+export interface RunContext {
+  readonly shared: SharedContext;
   readonly program: Program;
   readonly oldStore: OldStore;
   readonly termsOf: (user: User | undefined) => LoginDetails | undefined;
 }
 
 /** One instance, as the browser and the operator use it. */
-export interface Deployed {
+export interface AppInstance {
   listener(exchange: Exchange): Promise<RequestListener> | RequestListener;
   /** Calls `destroy` on the store that the application passes to its middleware. */
   readonly destroy?: (sessionID: string) => Promise<unknown>;
@@ -36,7 +36,7 @@ function sharedOptions({ adapter, name }: Program, { rolling, saveUninitialized,
 }
 
 /** express-session. Before a move, its cookie has express-session's default attributes. */
-export function deployOriginal({ program, oldStore }: Setting, options: Options): Deployed {
+export function deployOriginal({ program, oldStore }: RunContext, options: Options): AppInstance {
   const { sameSite, userKey } = program;
   const cookie = {
     ...(options.maxAge !== null && { maxAge: options.maxAge }),
@@ -54,14 +54,14 @@ export function deployOriginal({ program, oldStore }: Setting, options: Options)
 }
 
 export function deployCoatcheck(
-  setting: Setting,
+  context: RunContext,
   options: Options,
   sessions: SessionClient,
-): Deployed {
-  const { world, program, termsOf } = setting;
+): AppInstance {
+  const { shared, program, termsOf } = context;
   const { adapter, sameSite, userKey } = program;
-  const { sdk, clock } = world;
-  const oldStore = program.oldStore === "none" ? undefined : setting.oldStore;
+  const { sdk, clock } = shared;
+  const oldStore = program.oldStore === "none" ? undefined : context.oldStore;
   const common = { clock, ...(options.rotates && { rotation: { everyMs: MINUTE } }) };
   function inspect(coatcheck: RequestSession): Partial<View> {
     const { session, validation } = coatcheck;
@@ -76,7 +76,7 @@ export function deployCoatcheck(
     };
     const gate = { ...common, cookie: { sameSite }, ...(oldStore && { imported }) };
     const instance = { adapter, sessions, options: gate, termsOf, inspect };
-    return { listener: (exchange) => servePlain(world, exchange, instance) };
+    return { listener: (exchange) => servePlain(shared, exchange, instance) };
   }
   // A release without `SessionStore` takes the old store itself.
   const { SessionStore } = sdk.replacement as Partial<typeof sdk.replacement>;
@@ -98,12 +98,12 @@ export function deployCoatcheck(
 }
 
 /** Copies the old store's logins to the authority, as `coatcheck import` does for a plain adapter. */
-export async function importSessions({ world, program, oldStore }: Setting): Promise<void> {
+export async function importSessions({ shared, program, oldStore }: RunContext): Promise<void> {
   for (const [id, record] of await oldStore.records()) {
     const user = userIn(record, program.userKey);
     if (user === undefined) continue;
     const attributes = { user: JSON.stringify(user) };
-    await world.clients[0].importSession(id, {
+    await shared.clients[0].importSession(id, {
       subject: String(user.id),
       policy: "long",
       attributes,

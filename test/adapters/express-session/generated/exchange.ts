@@ -12,15 +12,15 @@ import { text } from "node:stream/consumers";
 
 import type { Session, Validation } from "@coatcheck/client";
 
-import type { World } from "./context.js";
+import type { SharedContext } from "./context.js";
 import { type Jar, tokenIn } from "./jar.js";
 import type { Gate, Operation, Options, RequestStep } from "./program.js";
 
 /** The real time after which a response counts as stuck. */
-const PATIENCE_MS = 10_000;
+const STUCK_AFTER_MS = 10_000;
 /** Once flushed headers have failed to arrive, the run has failed, so later requests wait less. */
-let flushPatienceMs = PATIENCE_MS / 2;
-let started = 0;
+let flushTimeoutMs = STUCK_AFTER_MS / 2;
+let requestCount = 0;
 
 /** The user in a session's data. `login` numbers the login, so that the oracle can recognize it. */
 export interface User {
@@ -96,8 +96,8 @@ export class Exchange {
   }
 
   /** Sends the request, and resolves once it has reached a gate or its response is complete. */
-  async start({ http, routes }: World, listener: RequestListener): Promise<void> {
-    const path = `/${++started}`;
+  async start({ http, routes }: SharedContext, listener: RequestListener): Promise<void> {
+    const path = `/${++requestCount}`;
     const closed = new Promise((resolve) => {
       routes.set(path, (request, response) => {
         response.once("close", resolve);
@@ -122,7 +122,7 @@ export class Exchange {
 
   async resume(): Promise<void> {
     this.gate = undefined;
-    const hasStopped = await within(PATIENCE_MS, (done) => {
+    const hasStopped = await within(STUCK_AFTER_MS, (done) => {
       this.#onStop = done;
       this.#open();
     });
@@ -155,9 +155,9 @@ export class Exchange {
 
   /** Waits until the browser has the response's headers, as an event stream does. */
   async headersArrived(): Promise<void> {
-    if (await within(flushPatienceMs, (done) => (this.#onHeaders = done))) return;
+    if (await within(flushTimeoutMs, (done) => (this.#onHeaders = done))) return;
     this.isStuck = true;
-    flushPatienceMs = 100;
+    flushTimeoutMs = 100;
   }
 
   did(...names: Operation["do"][]): boolean {

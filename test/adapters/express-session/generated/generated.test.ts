@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 
 import { print } from "../../../kit/process/print.js";
-import { openWorld } from "./context.js";
+import { openSharedContext } from "./context.js";
 import { HOUR, programs } from "./program.js";
 import { search } from "./search.js";
 
@@ -19,7 +19,7 @@ it.for([
   async ([adapter, schedule, share]) => {
     const limits = { steps: STEPS * share, compares: schedule === "sequential" };
     const { failures, counts } = await search(
-      await openWorld(),
+      await openSharedContext(),
       programs(adapter, schedule),
       limits,
     );

@@ -1,6 +1,6 @@
 import { RedisStore } from "connect-redis";
 
-import type { World } from "./context.js";
+import type { SharedContext } from "./context.js";
 import type { Program } from "./program.js";
 
 /** Takes a duration off a key's lifetime, because Redis does not follow the injected clock. */
@@ -12,10 +12,10 @@ end`;
 export class OldStore extends RedisStore {
   /** The id of every record that was written. */
   readonly written = new Set<string>();
-  readonly #redis: World["redis"];
+  readonly #redis: SharedContext["redis"];
   readonly #variant: Program["oldStore"];
 
-  constructor(redis: World["redis"], variant: Program["oldStore"]) {
+  constructor(redis: SharedContext["redis"], variant: Program["oldStore"]) {
     super({ client: redis, prefix: "generated:", disableTouch: variant === "disable-touch" });
     this.#redis = redis;
     this.#variant = variant;
@@ -30,9 +30,9 @@ export class OldStore extends RedisStore {
     return record;
   }
 
-  override async set(...given: Parameters<RedisStore["set"]>): Promise<void> {
-    this.written.add(given[0]);
-    await super.set(...given);
+  override async set(...args: Parameters<RedisStore["set"]>): Promise<void> {
+    this.written.add(args[0]);
+    await super.set(...args);
   }
 
   async age(ms: number): Promise<void> {

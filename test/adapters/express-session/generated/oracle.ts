@@ -27,7 +27,7 @@ const HARMLESS: readonly Operation["do"][] = [
   "max-age",
 ];
 
-interface Notes {
+interface RequestState {
   readonly isReplay: boolean;
   /** The browser's login and token when it sent the request. */
   readonly expected: Login | undefined;
@@ -48,7 +48,7 @@ export class Oracle implements Observer {
   lastSeen: View | undefined;
   readonly #program: Program;
   readonly #jar: Jar;
-  readonly #notes = new Map<Exchange, Notes>();
+  readonly #requests = new Map<Exchange, RequestState>();
   /** For each token, the first token of the chain of requests that led to it. */
   readonly #origins = new Map<string | undefined, string>();
   #isOriginal = false;
@@ -96,7 +96,7 @@ export class Oracle implements Observer {
     if (hasSucceeded) login?.end("store.destroy");
     else if (login?.mayHaveEnded === false) this.report("store.destroy fails for a live session");
     // A login without `regenerate` keeps the id.
-    for (const [{ last }, { held }] of this.#notes) {
+    for (const [{ last }, { held }] of this.#requests) {
       if (last?.sessionID === sessionID)
         for (const login of held) login.attempts.push("store.destroy");
     }
@@ -106,7 +106,7 @@ export class Oracle implements Observer {
     if ((this.#jar.expiresAtMs ?? Infinity) <= Date.now()) {
       this.#expected?.attempts.push("the cookie's expiry");
     }
-    this.#notes.set(exchange, {
+    this.#requests.set(exchange, {
       isReplay: !isBrowser,
       expected: this.#expected,
       jarToken: this.#jar.token,
@@ -115,13 +115,13 @@ export class Oracle implements Observer {
   }
 
   entered(exchange: Exchange, view: View): void {
-    const notes = this.#notesOf(exchange);
+    const state = this.#stateOf(exchange);
     const login = this.ledger.find(view.user);
     const presented = this.ledger.tokens.get(exchange.token ?? "");
     // Only a current token ends its session from another address.
     if (presented && isMismatch(presented, exchange) && outcomeOf(view) !== "rotated")
-      notes.held.add(presented);
-    if (!notes.isReplay) this.#checkStillLoggedIn(exchange, view);
+      state.held.add(presented);
+    if (!state.isReplay) this.#checkStillLoggedIn(exchange, view);
     this.ledger.sawToken(view.token, login, true);
     if (login === undefined) return;
     if (login.isPending && view.session !== undefined) {
@@ -130,32 +130,32 @@ export class Oracle implements Observer {
     }
     this.#checkAccepted(login, exchange);
     this.#checkTerms(login, view);
-    notes.held.add(login);
+    state.held.add(login);
     login.usedAtMs = Date.now();
     login.hadMaxAge(view.maxAge);
-    if (notes.isReplay) return;
+    if (state.isReplay) return;
     login.cookies.add(exchange.headers.cookie);
     this.lastSeen = view;
-    if (notes.jarToken === this.#jar.token && notes.expected === this.#expected)
+    if (state.jarToken === this.#jar.token && state.expected === this.#expected)
       this.#expect(login);
   }
 
   starting(exchange: Exchange, operation: Operation, view: View): User | undefined {
-    const notes = this.#notesOf(exchange);
+    const state = this.#stateOf(exchange);
     const current = this.ledger.find(view.user);
     const id = "user" in operation ? this.ledger.users[operation.user] : undefined;
     if (operation.do === "assign-user" && !this.#isPlain && current?.user.id === id)
       return view.user;
     if (isLogout(operation) || id !== undefined || operation.do === "copy") {
       // A request that was refused its session can still end it, by its token or its old cookie.
-      for (const login of new Set([...notes.held, notes.expected]))
+      for (const login of new Set([...state.held, state.expected]))
         login?.attempts.push(operation.do);
     }
     const copied = operation.do === "copy" ? current : undefined;
     const userId = id ?? copied?.user.id;
     if (userId === undefined) return undefined;
-    const made = (notes.made = this.ledger.add(userId));
-    made.predecessors = [...notes.held].flatMap((held) => [held, ...held.predecessors]);
+    const made = (state.made = this.ledger.add(userId));
+    made.predecessors = [...state.held].flatMap((held) => [held, ...held.predecessors]);
     made.hasSubject = this.#hasSubject;
     made.isElsewhere = exchange.step.isElsewhere;
     if (this.#hasSubject && !this.#isOriginal)
@@ -169,7 +169,7 @@ export class Oracle implements Observer {
   }
 
   succeeded(exchange: Exchange, operation: Operation, view: View): void {
-    const { held, made } = this.#notesOf(exchange);
+    const { held, made } = this.#stateOf(exchange);
     const login = this.ledger.find(view.user);
     const isLogin = operation.do === "login" || (this.#isPlain && operation.do === "assign-user");
     if (ENDING.includes(operation.do) || isLogin) {
@@ -200,27 +200,27 @@ export class Oracle implements Observer {
   }
 
   responded(exchange: Exchange): void {
-    const notes = this.#notesOf(exchange);
+    const state = this.#stateOf(exchange);
     const { last, failure, reply, options } = exchange;
     const login = this.ledger.find(last?.user);
     this.#logOutSuccessors(exchange);
     if (login !== undefined && exchange.did("max-age")) login.changedAtMs = Date.now();
     if (exchange.isStuck) this.report(`the response is stuck (${exchange.step.respond})`);
     const token = tokenIn(reply?.cookies ?? []);
-    this.ledger.sawToken(token, last?.data === undefined ? notes.made : login, false);
+    this.ledger.sawToken(token, last?.data === undefined ? state.made : login, false);
     if (token !== undefined && !this.#origins.has(token)) {
       const { session, token: loaded = token } = exchange.first ?? {};
       const origin = session && (this.#origins.get(exchange.token) ?? this.#origins.get(loaded));
       this.#origins.set(token, origin ?? loaded);
     }
-    notes.tokensAtResponse = this.ledger.tokens.size;
+    state.tokensAtResponse = this.ledger.tokens.size;
     if (failure !== undefined) this.#checkRefusal(exchange);
     if (failure !== undefined || last === undefined || this.#isOriginal) return;
-    if (login !== undefined && login === notes.made) {
+    if (login !== undefined && login === state.made) {
       if (login.isPending) login.usedAtMs = Date.now();
       login.isPending = false;
     }
-    for (const held of notes.held) {
+    for (const held of state.held) {
       if (isMismatch(held, exchange)) continue;
       if (last.data === undefined) {
         if (options.unset === "destroy") held.end("unset");
@@ -232,12 +232,12 @@ export class Oracle implements Observer {
 
   /** Gives a response to the browser. */
   deliver(exchange: Exchange): void {
-    const notes = this.#notesOf(exchange);
+    const state = this.#stateOf(exchange);
     const cookies = exchange.reply?.cookies ?? [];
     const token = tokenIn(cookies);
     const before = this.#jar.token;
     this.#jar.store(cookies, exchange.step.context);
-    for (const offered of [token, notes.refetches]) {
+    for (const offered of [token, state.refetches]) {
       const login = this.ledger.tokens.get(offered ?? "");
       // A handler's rotation in a request that cannot set the cookie is like a lost response.
       const isDropped = exchange.did("rotate") && this.#jar.token !== offered;
@@ -246,21 +246,21 @@ export class Oracle implements Observer {
     }
     const after = this.#jar.token;
     const owner = this.ledger.tokens.get(after ?? "");
-    if (this.#isOriginal) this.#expect(notes.made);
+    if (this.#isOriginal) this.#expect(state.made);
     if (after === before) return;
-    if (owner !== undefined && owner === notes.made) this.#expect(owner);
+    if (owner !== undefined && owner === state.made) this.#expect(owner);
     else if (exchange.performed.some(isLogout)) this.#expect(undefined);
     else if (this.#expected !== undefined && after !== this.#expected.token) {
       const overwrite = {
         exchange,
         isOvertaken:
-          [...this.ledger.tokens.keys()].indexOf(before ?? "") >= (notes.tokensAtResponse ?? 0),
+          [...this.ledger.tokens.keys()].indexOf(before ?? "") >= (state.tokensAtResponse ?? 0),
         isAnonymous: after !== undefined && owner === undefined,
         renewsUnrelated:
           after !== undefined &&
           after === exchange.token &&
           this.#origins.get(after) !== this.#origins.get(before),
-        isSentBeforeLogin: notes.jarToken !== before,
+        isSentBeforeLogin: state.jarToken !== before,
         hasMovedCookie:
           exchange.token === undefined &&
           exchange.headers.cookie.includes("=s%3A") &&
@@ -283,16 +283,16 @@ export class Oracle implements Observer {
     return this.#program.adapter !== "express-session";
   }
 
-  #notesOf(exchange: Exchange): Notes {
-    const notes = this.#notes.get(exchange);
-    if (notes === undefined) throw new Error("The request was not sent");
-    return notes;
+  #stateOf(exchange: Exchange): RequestState {
+    const state = this.#requests.get(exchange);
+    if (state === undefined) throw new Error("The request was not sent");
+    return state;
   }
 
   /** A logout also applies to the session with which a concurrent request has replaced its own. */
   #logOutSuccessors(exchange: Exchange): void {
     if (this.#isPlain || !exchange.performed.some(isLogout)) return;
-    const { held, made } = this.#notesOf(exchange);
+    const { held, made } = this.#stateOf(exchange);
     for (const login of this.ledger.all) {
       if (login !== made && login.predecessors.some((earlier) => held.has(earlier)))
         login.attempts.push("a concurrent logout");
@@ -339,7 +339,7 @@ export class Oracle implements Observer {
   }
 
   #checkStillLoggedIn(exchange: Exchange, view: View): void {
-    const notes = this.#notesOf(exchange);
+    const state = this.#stateOf(exchange);
     const login = this.#expected;
     if (login === undefined || login.mayHaveEnded) return;
     if (isNewTokenMissing(login)) {
@@ -348,10 +348,10 @@ export class Oracle implements Observer {
         this.#exempt("the response with a new token is lost");
       return;
     }
-    const isCurrent = notes.expected === login && notes.jarToken === this.#jar.token;
+    const isCurrent = state.expected === login && state.jarToken === this.#jar.token;
     const isWithheld = exchange.token === undefined && exchange.step.context !== "same-origin";
     if (!isCurrent || isWithheld || isMismatch(login, exchange)) return;
-    if (exchange.options.rotates && login.undelivered) notes.refetches = login.token;
+    if (exchange.options.rotates && login.undelivered) state.refetches = login.token;
     if (view.user !== undefined) return;
     this.report(`3: a user is logged out (${outcomeOf(view)})${this.#overwrittenBy}`);
     this.#expect(undefined);
@@ -370,7 +370,7 @@ export class Oracle implements Observer {
       this.report(`3: a write to a live session is refused: ${error}`);
     }
     const sibling = login.replacedBy;
-    const { made } = this.#notesOf(exchange);
+    const { made } = this.#stateOf(exchange);
     const isOnlyLogins =
       login.attempts.every((attempt) => attempt === "login") && performed.length === 1;
     const isSameUser = sibling?.user.id === login.user.id && made?.user.id === login.user.id;

@@ -8,7 +8,7 @@ import { getRequestListener } from "@hono/node-server";
 import express from "express";
 import fastify from "fastify";
 
-import type { World } from "./context.js";
+import type { SharedContext } from "./context.js";
 import type { Exchange, Handle, User, View } from "./exchange.js";
 import type { Adapter, Operation } from "./program.js";
 
@@ -37,14 +37,14 @@ const served = new Map<string, readonly [Exchange, PlainInstance]>();
 const listeners = new WeakMap<SessionClient, Map<string, RequestListener>>();
 
 export async function servePlain(
-  { sdk }: World,
+  { sdk }: SharedContext,
   exchange: Exchange,
   instance: PlainInstance,
 ): Promise<RequestListener> {
-  const known = listeners.get(instance.sessions) ?? new Map<string, RequestListener>();
+  const byOptions = listeners.get(instance.sessions) ?? new Map<string, RequestListener>();
   const key = JSON.stringify([instance.adapter, { ...instance.options, clock: 0 }]);
-  const listener = known.get(key) ?? (await createListener(sdk, instance));
-  listeners.set(instance.sessions, known.set(key, listener));
+  const listener = byOptions.get(key) ?? (await createListener(sdk, instance));
+  listeners.set(instance.sessions, byOptions.set(key, listener));
   return (request, response) => {
     served.set(request.url ?? "", [exchange, instance]);
     response.once("close", () => served.delete(request.url ?? ""));
@@ -53,7 +53,7 @@ export async function servePlain(
 }
 
 async function createListener(
-  sdk: World["sdk"],
+  sdk: SharedContext["sdk"],
   { adapter, sessions, options }: PlainInstance,
 ): Promise<RequestListener> {
   if (adapter === "express") {

@@ -1,12 +1,12 @@
 // Executes the steps of a program, and shows each event to the oracle.
 
-import type { World } from "./context.js";
+import type { SharedContext } from "./context.js";
 import {
   deployCoatcheck,
-  type Deployed,
+  type AppInstance,
   deployOriginal,
   importSessions,
-  type Setting,
+  type RunContext,
 } from "./deployment.js";
 import { Exchange } from "./exchange.js";
 import { Jar } from "./jar.js";
@@ -38,20 +38,24 @@ export class Run {
   readonly log: Entry[] = [];
   readonly number: number;
   requests = 0;
-  readonly #setting: Setting;
+  readonly #context: RunContext;
   readonly #isOriginal: boolean;
   readonly #jar = new Jar();
   readonly #waiting: Exchange[] = [];
-  #instances: readonly Deployed[] = [];
+  #instances: readonly AppInstance[] = [];
   #options: Options;
 
   /** Two runs with the same `number` have the same users. */
-  constructor(world: World, program: Program, { isOriginal = false, number = ++runs } = {}) {
+  constructor(
+    shared: SharedContext,
+    program: Program,
+    { isOriginal = false, number = ++runs } = {},
+  ) {
     this.number = number;
     this.oracle = new Oracle(program, this.#jar, { ada: `ada-${number}`, numeric: number });
-    const oldStore = new OldStore(world.redis, program.oldStore);
-    this.#setting = {
-      world,
+    const oldStore = new OldStore(shared.redis, program.oldStore);
+    this.#context = {
+      shared,
       program,
       oldStore,
       termsOf: (user) => this.oracle.ledger.find(user)?.terms,
@@ -61,14 +65,14 @@ export class Run {
   }
 
   async execute(): Promise<this> {
-    const { program, oldStore } = this.#setting;
+    const { program, oldStore } = this.#context;
     const { firstUser: user, options } = program;
     const moves = program.oldStore !== "none";
     try {
       this.#deploy(options, moves || this.#isOriginal);
       if (user !== undefined)
         await this.#step(visit({ operations: [{ do: "login", user, keepsData: false }] }));
-      if (moves && program.adapter !== "express-session") await importSessions(this.#setting);
+      if (moves && program.adapter !== "express-session") await importSessions(this.#context);
       if (moves) this.#deploy(options);
       for (const step of program.steps) await this.#step(step);
       await this.#drain();
@@ -82,14 +86,14 @@ export class Run {
     return this;
   }
 
-  #deploy(given: Options, isOriginal = this.#isOriginal): void {
+  #deploy(requested: Options, isOriginal = this.#isOriginal): void {
     // An application adds `subject`, but never removes it.
-    const options = { ...given, hasSubject: given.hasSubject || this.#options.hasSubject };
+    const options = { ...requested, hasSubject: requested.hasSubject || this.#options.hasSubject };
     this.#options = options;
-    this.#instances = this.#setting.world.clients.map((sessions) =>
+    this.#instances = this.#context.shared.clients.map((sessions) =>
       isOriginal
-        ? deployOriginal(this.#setting, options)
-        : deployCoatcheck(this.#setting, options, sessions),
+        ? deployOriginal(this.#context, options)
+        : deployCoatcheck(this.#context, options, sessions),
     );
     this.oracle.deployed(options, isOriginal);
   }
@@ -103,12 +107,12 @@ export class Run {
   }
 
   async #control(step: Exclude<Step, RequestStep>): Promise<void> {
-    const { world, oldStore } = this.#setting;
+    const { shared, oldStore } = this.#context;
     switch (step.do) {
       case "wait":
         // A handler or a response may be slow, but a request does not spend long in the network.
         await this.#drain(({ gate }) => gate === "arrival");
-        await Promise.all([oldStore.age(step.ms), world.pass(step.ms)]);
+        await Promise.all([oldStore.age(step.ms), shared.advance(step.ms)]);
         return;
       case "browse":
         for (const value of [1, 2, 3]) {
@@ -147,18 +151,18 @@ export class Run {
         this.oracle.destroyedInStore(seen, status === "fulfilled");
       }
     }
-    await world.propagate();
+    await shared.propagate();
   }
 
   async #revokeSubject(id: string | number): Promise<void> {
-    const { world, program, oldStore } = this.#setting;
+    const { shared, program, oldStore } = this.#context;
     if (this.#isOriginal) {
       for (const [sessionID, record] of await oldStore.records()) {
         if (userIn(record, program.userKey)?.id === id) await oldStore.destroy(sessionID);
       }
       return;
     }
-    await world.clients[0].revokeSubject(id);
+    await shared.clients[0].revokeSubject(id);
     this.oracle.revokedSubject(id);
   }
 
@@ -167,7 +171,7 @@ export class Run {
     const listener = await this.#instances[step.instance]?.listener(exchange);
     this.requests += 1;
     this.oracle.sent(exchange, jar === this.#jar);
-    if (listener !== undefined) await exchange.start(this.#setting.world, listener);
+    if (listener !== undefined) await exchange.start(this.#context.shared, listener);
     await this.#stopped(exchange);
     return exchange;
   }
@@ -180,7 +184,7 @@ export class Run {
   }
 
   async #stopped(exchange: Exchange): Promise<void> {
-    if (!this.#isOriginal) await this.#setting.world.propagate();
+    if (!this.#isOriginal) await this.#context.shared.propagate();
     if (exchange.reply !== undefined) {
       this.oracle.responded(exchange);
       if (exchange.step.isLost) return;
@@ -198,8 +202,9 @@ export class Run {
   async #audit(): Promise<void> {
     for (const login of this.oracle.ledger.all) {
       if (login.terms?.privateAttributes && login.sessionId !== undefined && !login.mayHaveEnded) {
-        const kept = await this.#setting.world.clients[0].getPrivate(login.sessionId);
-        if (kept.size === 0) this.oracle.report("a login's private attributes are lost");
+        const privateAttributes = await this.#context.shared.clients[0].getPrivate(login.sessionId);
+        if (privateAttributes.size === 0)
+          this.oracle.report("a login's private attributes are lost");
       }
       if (login.endedBy === undefined) continue;
       for (const cookie of login.cookies) {

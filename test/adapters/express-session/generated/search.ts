@@ -6,18 +6,18 @@ import { print } from "../../../kit/process/print.js";
 import { SEED } from "../../../kit/random/seed.js";
 import { seededRandom } from "../../../kit/random/seeded-random.js";
 import { compare } from "./compare.js";
-import type { World } from "./context.js";
+import type { SharedContext } from "./context.js";
 import type { Program } from "./program.js";
 import { Run } from "./run.js";
 import { describeProgram, shrink } from "./shrink.js";
 
-async function check(world: World, program: Program, compares: boolean) {
-  const run = await new Run(world, program).execute();
+async function check(shared: SharedContext, program: Program, compares: boolean) {
+  const run = await new Run(shared, program).execute();
   const failures = new Map([...run.oracle.violations].map((kind) => [kind, ""]));
   const rules = [...run.oracle.exemptions];
   let compared = 0;
   if (compares && failures.size === 0) {
-    const original = await new Run(world, program, {
+    const original = await new Run(shared, program, {
       isOriginal: true,
       number: run.number,
     }).execute();
@@ -31,7 +31,7 @@ async function check(world: World, program: Program, compares: boolean) {
 
 /** Runs programs until they have taken `steps` steps. Returns the failures and some counts. */
 export async function search(
-  world: World,
+  shared: SharedContext,
   arbitrary: fc.Arbitrary<Program>,
   { steps, compares }: { steps: number; compares: boolean },
 ) {
@@ -44,7 +44,7 @@ export async function search(
   while ((counts["steps"] ?? 0) < steps) {
     const drawing = { seed: Math.floor(random() * 2 ** 31), numRuns: 1, unbiased: true };
     for (const program of fc.sample(arbitrary, drawing)) {
-      const result = await check(world, program, compares);
+      const result = await check(shared, program, compares);
       count("steps", Math.max(result.steps, 1));
       count("programs");
       count("requests", result.requests);
@@ -55,7 +55,7 @@ export async function search(
         failures.add(kind);
         let shown = detail;
         const smallest = await shrink(program, async (smaller) => {
-          const found = (await check(world, smaller, compares)).failures.get(kind);
+          const found = (await check(shared, smaller, compares)).failures.get(kind);
           shown = found ?? shown;
           return found !== undefined;
         });

@@ -107,10 +107,10 @@ function handleOf(request: Request, { userKey, inspect }: Instance, exchange: Ex
 }
 
 /** Calls a method that takes a callback. */
-async function call(target: object, method: string, ...given: unknown[]): Promise<unknown> {
+async function call(target: object, method: string, ...args: unknown[]): Promise<unknown> {
   const run = Reflect.get(target, method) as (...all: unknown[]) => void;
   return await new Promise((resolve, reject) => {
-    run.call(target, ...given, (error?: Error | null, result?: unknown) => {
+    run.call(target, ...args, (error?: Error | null, result?: unknown) => {
       if (error) reject(error);
       else resolve(result ?? undefined);
     });
@@ -178,7 +178,7 @@ async function apply(
 }
 
 async function respond(exchange: Exchange, response: Response): Promise<void> {
-  const ways: Record<Exchange["step"]["respond"], () => unknown> = {
+  const responders: Record<Exchange["step"]["respond"], () => unknown> = {
     json: () => response.json({ ok: true }),
     end: () => response.cookie("own", "1").end("ZW5k", "base64"),
     redirect: () => {
@@ -202,7 +202,7 @@ async function respond(exchange: Exchange, response: Response): Promise<void> {
     "no-content": () => response.sendStatus(204),
     error: () => Promise.reject(PLANNED),
   };
-  const pending = ways[exchange.step.respond]();
+  const pending = responders[exchange.step.respond]();
   if (pending instanceof Promise) await pending;
 }
 

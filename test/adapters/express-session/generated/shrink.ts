@@ -39,9 +39,9 @@ export async function shrink(
 export function describeProgram({ steps, options, ...rest }: Program): string {
   const lines = steps.map(
     ({ do: name, ...step }) =>
-      `  ${name} ${JSON.stringify("options" in step ? unusual(step.options, PLAIN_OPTIONS) : unusual(step, visit()))}`,
+      `  ${name} ${JSON.stringify("options" in step ? nonDefaults(step.options, PLAIN_OPTIONS) : nonDefaults(step, visit()))}`,
   );
-  const setup = { ...unusual(rest, PLAIN_PROGRAM), ...unusual(options, PLAIN_OPTIONS) };
+  const setup = { ...nonDefaults(rest, PLAIN_PROGRAM), ...nonDefaults(options, PLAIN_OPTIONS) };
   return [`  ${JSON.stringify(setup, (_key, value: unknown) => value ?? null)}`, ...lines].join(
     "\n",
   );
@@ -74,16 +74,16 @@ function smallerSteps(step: Step): Step[] {
 }
 
 /** Returns a copy of `value` for each field that can be reset to its usual value. */
-function resets<Value extends object>(value: Value, usual: Partial<Value>): Value[] {
-  return Object.keys(unusual(value, usual))
-    .filter((key) => key in usual)
-    .map((key) => ({ ...value, [key]: usual[key as keyof Value] }));
+function resets<Value extends object>(value: Value, defaults: Partial<Value>): Value[] {
+  return Object.keys(nonDefaults(value, defaults))
+    .filter((key) => key in defaults)
+    .map((key) => ({ ...value, [key]: defaults[key as keyof Value] }));
 }
 
-function unusual(value: object, usual: object): object {
+function nonDefaults(value: object, defaults: object): object {
   return Object.fromEntries(
     Object.entries(value).filter(
-      ([key, each]) => JSON.stringify(each) !== JSON.stringify(Reflect.get(usual, key)),
+      ([key, each]) => JSON.stringify(each) !== JSON.stringify(Reflect.get(defaults, key)),
     ),
   );
 }

@@ -70,7 +70,7 @@ export const CALLBACK_SERVERS: Readonly<Record<string, Start>> = {
   },
   Node(sessions, handle) {
     const auth = forNode.coatcheck(sessions);
-    async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    async function respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
       const fields = fieldsOf(await text(request));
       const coatcheck = request.method === "POST" ? await auth.open(request, response) : undefined;
       response.setHeader("content-type", "text/plain; charset=utf-8");
@@ -78,7 +78,7 @@ export const CALLBACK_SERVERS: Readonly<Record<string, Start>> = {
     }
     return createServer((request, response) => {
       forNode.relayFormPost(request, response, () => {
-        answer(request, response).catch(() => response.destroy());
+        respond(request, response).catch(() => response.destroy());
       });
     });
   },

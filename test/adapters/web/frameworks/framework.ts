@@ -11,7 +11,7 @@ export const RULES = {
   strong: { minAal: 2, maxAuthAgeMs: 60_000 },
 } satisfies Record<string, Rule>;
 
-/** The cookie that every handler sets in its framework's way, which replaces those before. */
+/** Every handler sets this cookie, in a way that overwrites earlier `Set-Cookie` headers. */
 export const OWN_COOKIE = "theme=dark";
 
 /** The headers with which every handler allows a CDN to store its response. */
@@ -33,34 +33,33 @@ interface Application {
   readonly handle: (coatcheck: RequestSession, name: unknown) => Promise<string>;
 }
 
-export interface Sent {
+export interface TestRequest {
   readonly method: string;
   readonly route: keyof typeof RULES | "open" | "feed";
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | undefined;
 }
 
-/** A response that has begun, in the terms of HTTP. */
-export interface Begun {
+/** A response whose headers have arrived. gRPC results are translated to HTTP. */
+export interface OpenResponse {
   readonly status: number;
   readonly cookies: readonly string[];
   readonly retryAfter: string | undefined;
   readonly cacheControl: string | undefined;
   readonly header: (name: string) => string | undefined;
   readonly body: Promise<string>;
-  readonly hangUp: () => void;
+  readonly disconnect: () => void;
 }
 
-/** An application on a port. */
-export interface Served {
-  readonly send: (sent: Sent) => Promise<Begun>;
+export interface RunningApp {
+  readonly send: (sent: TestRequest) => Promise<OpenResponse>;
   readonly close: () => void;
 }
 
-export type Framework = (application: Application) => Promise<Served>;
+export type Framework = (application: Application) => Promise<RunningApp>;
 
-/** Puts a server on a free port. */
-export async function serve(server: Server): Promise<Served & { port: number }> {
+/** Listens on a free port. */
+export async function serve(server: Server): Promise<RunningApp & { port: number }> {
   server.keepAliveTimeout = 0;
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
@@ -77,7 +76,7 @@ export async function serve(server: Server): Promise<Served & { port: number }> 
         cacheControl: response.headers["cache-control"],
         header: (name) => response.headers[name]?.toString(),
         body: response.toArray().then((parts) => parts.join(""), String),
-        hangUp: () => response.destroy(),
+        disconnect: () => response.destroy(),
       };
     },
     close() {

@@ -13,7 +13,13 @@ import {
   type StatusObject,
 } from "@grpc/grpc-js";
 
-import { type Begun, type Framework, OWN_HEADERS, RULES, type Sent } from "./framework.js";
+import {
+  type OpenResponse,
+  type Framework,
+  OWN_HEADERS,
+  RULES,
+  type TestRequest,
+} from "./framework.js";
 
 const HTTP_STATUS: Partial<Record<status, number>> = {
   [status.OK]: 200,
@@ -64,8 +70,8 @@ export const onGrpc: Framework = async ({ sessions, options, handle }) => {
   };
 };
 
-/** Makes a call. One that fails has no headers before its status. */
-async function send(client: Client, { route, headers }: Sent): Promise<Begun> {
+/** A failed call has only a status, and no headers. */
+async function send(client: Client, { route, headers }: TestRequest): Promise<OpenResponse> {
   const call = client.makeServerStreamRequest(
     `/test.App/${route}`,
     encode,
@@ -84,7 +90,7 @@ async function send(client: Client, { route, headers }: Sent): Promise<Begun> {
         cacheControl: metadata.get("cache-control")[0]?.toString(),
         header: (name) => metadata.get(name)[0]?.toString(),
         body,
-        hangUp: call.cancel.bind(call),
+        disconnect: call.cancel.bind(call),
       });
     }
     call.on("metadata", (metadata: Metadata) => {

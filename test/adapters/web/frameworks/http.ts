@@ -16,7 +16,7 @@ import express5, { type RequestHandler } from "express";
 import { fastify, type RouteHandlerMethod } from "fastify";
 import { type Handler, Hono } from "hono";
 
-import { type Framework, OWN_HEADERS, RULES, serve, type Served } from "./framework.js";
+import { type Framework, OWN_HEADERS, RULES, serve, type RunningApp } from "./framework.js";
 
 const EVENTS = { "content-type": "text/event-stream" };
 const RULE_OF_PATH: Record<string, Rule> = {
@@ -102,7 +102,7 @@ const onFetch: Framework = async ({ sessions, options, handle }) => {
 /** Plain Node, which parses no forms. */
 export const onNode: Framework = async ({ sessions, options, handle }) => {
   const auth = forNode(sessions, options);
-  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async function respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const coatcheck = await auth.open(request, response, RULE_OF_PATH[request.url ?? ""]);
     if (coatcheck === undefined) return;
     if (request.url === "/feed") {
@@ -114,7 +114,7 @@ export const onNode: Framework = async ({ sessions, options, handle }) => {
   }
   return await serve(
     createServer((request, response) => {
-      answer(request, response).catch((error: unknown) => {
+      respond(request, response).catch((error: unknown) => {
         if (error instanceof SessionRefusal) sendRefusal(error, response);
         else response.writeHead(500).end();
       });
@@ -131,8 +131,8 @@ export const WEB_FRAMEWORKS = {
   "the Fetch API": onFetch,
 };
 
-async function serveFetch(answer: (request: Request) => unknown): Promise<Served> {
-  const listener = getRequestListener(answer, { overrideGlobalObjects: false });
+async function serveFetch(respond: (request: Request) => unknown): Promise<RunningApp> {
+  const listener = getRequestListener(respond, { overrideGlobalObjects: false });
   return await serve(
     createServer((request, response) => {
       listener(request, response).catch(() => response.destroy());

@@ -1,7 +1,7 @@
 import { createSessionClient, InvalidArgumentError } from "@coatcheck/client";
 import { describe, expect, it } from "vitest";
 
-import { createBench, TOKEN } from "../support/client-harness.js";
+import { createHarness, TOKEN } from "../support/client-harness.js";
 
 function errorFor(options: object): unknown {
   try {
@@ -29,11 +29,11 @@ describe("the error for a number out of bounds", () => {
   });
 
   it("is a RangeError for an option of a validation", async () => {
-    await using bench = await createBench();
+    await using harness = await createHarness();
     const options = { maxStaleOnErrorMs: 30_001 };
 
-    await expect(bench.client.validate(TOKEN, options)).rejects.toBeInstanceOf(RangeError);
-    expect(() => bench.client.peek(TOKEN, options)).toThrow(RangeError);
+    await expect(harness.client.validate(TOKEN, options)).rejects.toBeInstanceOf(RangeError);
+    expect(() => harness.client.peek(TOKEN, options)).toThrow(RangeError);
   });
 
   it("does not affect other instanceof checks", () => {

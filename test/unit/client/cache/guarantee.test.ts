@@ -249,8 +249,8 @@ describe("the cache", () => {
   it("evicts the least recently used entry at its size limit", () => {
     const cache = warmedCache(0, { entriesMax: 1 });
     const other = "00bbbbbbbbbbbbbbbbbbbbbb";
-    const answer = reply({ session: session({ sessionId: other }) });
-    cache.fill(cache.beginValidation(other, at(0)), { digest: "d2", reply: answer }, at(0));
+    const response = reply({ session: session({ sessionId: other }) });
+    cache.fill(cache.beginValidation(other, at(0)), { digest: "d2", reply: response }, at(0));
 
     expect(cache.size).toBe(1);
     expect(hit(cache, at(0))).toBe("miss");

@@ -2,31 +2,31 @@ import { ExpiryTracker } from "#client/follow/expiry-tracker.js";
 import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { createBench, yes } from "../support/client-harness.js";
+import { createHarness, validReply } from "../support/client-harness.js";
 import { authorityError } from "../support/fake-transport.js";
 import { createCache, reply, session } from "../support/fixtures.js";
 
 describe("expiry tracking", () => {
   it("tracks no session before the first listener or after the last", async () => {
-    await using bench = await createBench();
-    const answer = bench.ask();
-    bench.transport.lastValidation.reply.resolve(yes({ validForMs: 1_000 }));
-    await answer;
-    expect(bench.client.status().awaitedEnds.sessions).toBe(0);
+    await using harness = await createHarness();
+    const validation = harness.validate();
+    harness.transport.lastValidation.reply.resolve(validReply({ validForMs: 1_000 }));
+    await validation;
+    expect(harness.client.status().awaitedEnds.sessions).toBe(0);
 
-    const stops = [1, 2].map(() => bench.client.onEnded(() => undefined));
+    const stops = [1, 2].map(() => harness.client.onEnded(() => undefined));
     for (const stop of stops) {
-      expect(bench.client.status().awaitedEnds.sessions).toBe(1);
+      expect(harness.client.status().awaitedEnds.sessions).toBe(1);
       stop();
     }
-    await bench.clock.advanceAsync(2_000);
+    await harness.clock.advanceAsync(2_000);
 
-    expect(bench.client.status().awaitedEnds.sessions).toBe(0);
-    expect(bench.transport.validations).toHaveLength(1);
+    expect(harness.client.status().awaitedEnds.sessions).toBe(0);
+    expect(harness.transport.validations).toHaveLength(1);
   });
 
   it("reports an expiry if the record disappears when its recovery window ends", async () => {
-    await using bench = await createBench();
+    await using harness = await createHarness();
     const events: unknown[] = [];
     const ended = {
       reason: "unspecified",
@@ -34,18 +34,18 @@ describe("expiry tracking", () => {
       initiatingEntity: "unspecified",
       reasonUser: "",
     } as const;
-    bench.client.onEnded((end) => events.push(end));
-    const answer = bench.ask();
+    harness.client.onEnded((end) => events.push(end));
+    const validation = harness.validate();
     for (const response of [
-      yes({ validForMs: 1_000 }),
-      yes({ outcome: "expired-idle", ended, recoverableForMs: 1_000 }),
-      yes({ outcome: "not-found" }),
+      validReply({ validForMs: 1_000 }),
+      validReply({ outcome: "expired-idle", ended, recoverableForMs: 1_000 }),
+      validReply({ outcome: "not-found" }),
     ]) {
       expect(events).toEqual([]);
-      bench.transport.lastValidation.reply.resolve(response);
-      await answer;
-      await bench.clock.advanceAsync(0);
-      await bench.clock.advanceAsync(1_100);
+      harness.transport.lastValidation.reply.resolve(response);
+      await validation;
+      await harness.clock.advanceAsync(0);
+      await harness.clock.advanceAsync(1_100);
     }
 
     expect(events).toMatchObject([{ cause: "expired-idle", ended }]);

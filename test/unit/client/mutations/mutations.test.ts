@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 
 import {
   batch,
-  createBench,
+  createHarness,
   ended,
   PARTITION,
   RECOVERY_TOKEN,
@@ -23,9 +23,9 @@ const REVOKED = {
 
 describe("a recovery", () => {
   it("returns a new session, and the old token is then reported as rotated locally", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.recoverReply = {
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.recoverReply = {
       outcome: "valid",
       session: session({ sessionId: RECOVERED_ID }),
       token: "cc1_new",
@@ -35,21 +35,21 @@ describe("a recovery", () => {
       ended: undefined,
     };
 
-    const recovery = await bench.client.recover(RECOVERY_TOKEN);
+    const recovery = await harness.client.recover(RECOVERY_TOKEN);
 
     if (recovery.kind !== "recovered") throw new Error(recovery.kind);
     expect(recovery.session.sessionId).toBe(RECOVERED_ID);
     expect(recovery.recoveryToken?.reveal()).toBe("ccr1_new");
     expect(JSON.stringify(recovery)).not.toContain("1_new");
-    expect(bench.transport.recoveries).toEqual([
+    expect(harness.transport.recoveries).toEqual([
       { tenantId: "acme", recoveryToken: RECOVERY_TOKEN, requestId: "request" },
     ]);
-    expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "rotated" });
+    expect(await harness.validate()).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });
 
   it("that is refused returns a result instead of throwing", async () => {
-    await using bench = await createBench();
-    const { client, transport } = bench;
+    await using harness = await createHarness();
+    const { client, transport } = harness;
     const refused = { token: "", recoveryToken: "", evicted: [], session: undefined };
     const end = { reason: "admin", atMs: 1, initiatingEntity: "admin", reasonUser: "" } as const;
     transport.recoverReply = { ...refused, outcome: "revoked", revision: undefined, ended: end };
@@ -70,41 +70,41 @@ describe("a recovery", () => {
   it.each(["", TOKEN, RECOVERY_TOKEN.slice(1), RECOVERY_TOKEN.replace("_0", "_1")])(
     "is not sent for a malformed recovery token: %j",
     async (text) => {
-      await using bench = await createBench();
+      await using harness = await createHarness();
 
-      expect(await bench.client.recover(text)).toEqual({ kind: "invalid", outcome: "malformed" });
-      expect(bench.transport.recoveries).toEqual([]);
+      expect(await harness.client.recover(text)).toEqual({ kind: "invalid", outcome: "malformed" });
+      expect(harness.transport.recoveries).toEqual([]);
     },
   );
 
   it("also ends the new session locally if the old id is then revoked", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.revokeReply = { ...REVOKED, recoveredAs: SESSION_ID };
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.revokeReply = { ...REVOKED, recoveredAs: SESSION_ID };
 
-    await bench.client.revoke({ sessionId: RECOVERED_ID }, { reason: "admin" });
+    await harness.client.revoke({ sessionId: RECOVERED_ID }, { reason: "admin" });
 
-    expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "revoked" });
+    expect(await harness.validate()).toMatchObject({ kind: "invalid", outcome: "revoked" });
   });
 });
 
 describe("the client's own mutations", () => {
   it("end a session locally before revoke resolves", async () => {
-    await using bench = await createBench();
-    await bench.warm();
+    await using harness = await createHarness();
+    await harness.warm();
     const events: string[] = [];
-    bench.client.onRevoked(({ target }) => events.push(target.kind));
-    bench.transport.revokeReply = REVOKED;
-    await bench.client.revoke({ token: TOKEN }, { reason: "user-logout" });
+    harness.client.onRevoked(({ target }) => events.push(target.kind));
+    harness.transport.revokeReply = REVOKED;
+    await harness.client.revoke({ token: TOKEN }, { reason: "user-logout" });
 
-    expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "revoked" });
-    bench.transport.emit(batch(0, 1, ended(1)));
+    expect(await harness.validate()).toMatchObject({ kind: "invalid", outcome: "revoked" });
+    harness.transport.emit(batch(0, 1, ended(1)));
     expect(events).toEqual(["session"]);
   });
 
   it("return no session of another owner, even if the authority does not check ownership", async () => {
-    await using bench = await createBench();
-    const { client, transport } = bench;
+    await using harness = await createHarness();
+    const { client, transport } = harness;
     transport.storedSession = session({ sessionId: SESSION_ID, subject: "alice" });
     expect(await client.get(SESSION_ID, { subject: "alice" })).toBe(transport.storedSession);
     const notFound = { reason: "session-not-found", applied: "no" };
@@ -116,20 +116,20 @@ describe("the client's own mutations", () => {
   });
 
   it("with an unknown outcome drop the cached entry", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.revokeReply = authorityError("timeout");
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.revokeReply = authorityError("timeout");
 
-    await expect(bench.client.revoke({ token: TOKEN })).rejects.toMatchObject({
+    await expect(harness.client.revoke({ token: TOKEN })).rejects.toMatchObject({
       reason: "timeout",
       applied: "unknown",
     });
-    expect(bench.client.peek(TOKEN)).toBeUndefined();
+    expect(harness.client.peek(TOKEN)).toBeUndefined();
   });
 
   it("extend the deadline of EVERYWHERE to the propagation time that the authority reports", async () => {
-    await using bench = await createBench();
-    const { client, transport } = bench;
+    await using harness = await createHarness();
+    const { client, transport } = harness;
     transport.revokeReply = { ...REVOKED, effectiveWithinMs: 40_000 };
 
     await client.revoke({ token: TOKEN }, { propagation: "everywhere" });
@@ -145,20 +145,20 @@ describe("the client's own mutations", () => {
   });
 
   it("do not send a malformed token", async () => {
-    await using bench = await createBench();
+    await using harness = await createHarness();
 
-    expect(await bench.client.revoke({ token: "x" })).toMatchObject({ found: false });
-    expect(await bench.client.rotate("x", { trigger: "login" })).toEqual({
+    expect(await harness.client.revoke({ token: "x" })).toMatchObject({ found: false });
+    expect(await harness.client.rotate("x", { trigger: "login" })).toEqual({
       kind: "invalid",
       outcome: "malformed",
     });
-    expect(bench.transport.revokes).toEqual([]);
+    expect(harness.transport.revokes).toEqual([]);
   });
 
   it("report the old token of a session that was bound to a subject as rotated", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.rotateReply = {
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.rotateReply = {
       outcome: "valid",
       session: session({ sessionId: "00aaaaaaaaaaaaaaaaaaaaaa" }),
       token: "cc1_new",
@@ -168,34 +168,34 @@ describe("the client's own mutations", () => {
       replacedRevision: rev(1, 1, PARTITION),
       ended: undefined,
     };
-    const rotation = await bench.client.rotate(TOKEN, { trigger: "login", bindSubject: "alice" });
+    const rotation = await harness.client.rotate(TOKEN, { trigger: "login", bindSubject: "alice" });
 
     expect(JSON.stringify(rotation)).not.toContain("cc1_new");
-    expect(await bench.ask()).toMatchObject({ kind: "invalid", outcome: "rotated" });
+    expect(await harness.validate()).toMatchObject({ kind: "invalid", outcome: "rotated" });
   });
 
   it("end the sessions that a creation evicted", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.createReply = {
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.createReply = {
       session: session({ sessionId: "07aaaaaaaaaaaaaaaaaaaaaa" }),
       token: "cc1_new",
       recoveryToken: "",
       evicted: [SESSION_ID],
       revision: rev(1, 1, PARTITION),
     };
-    const created = await bench.client.create({ subject: "alice" });
+    const created = await harness.client.create({ subject: "alice" });
 
     expect(created.token.reveal()).toBe("cc1_new");
-    expect(bench.transport.creates).toMatchObject([{ requestId: "request", tenantId: "acme" }]);
-    expect(await bench.ask()).toMatchObject({ ended: { reason: "limit-exceeded" } });
+    expect(harness.transport.creates).toMatchObject([{ requestId: "request", tenantId: "acme" }]);
+    expect(await harness.validate()).toMatchObject({ ended: { reason: "limit-exceeded" } });
   });
 
   it("apply a tenant revocation locally before its event arrives", async () => {
-    await using bench = await createBench();
-    await bench.warm();
+    await using harness = await createHarness();
+    await harness.warm();
     const events: string[] = [];
-    bench.client.onRevoked(({ target }) => events.push(target.kind));
+    harness.client.onRevoked(({ target }) => events.push(target.kind));
     const reply = {
       matchedEstimate: 1,
       sampled: false,
@@ -203,15 +203,15 @@ describe("the client's own mutations", () => {
       achieved: "committed",
       effectiveWithinMs: 3_000,
     } as const;
-    bench.transport.revokeTenantReply = reply;
+    harness.transport.revokeTenantReply = reply;
 
-    expect(await bench.client.revokeTenant({ dryRun: true })).toEqual(reply);
-    expect(bench.client.peek(TOKEN)?.kind).toBe("valid");
-    await bench.client.revokeTenant({ clientId: "another" });
-    expect(bench.client.peek(TOKEN)?.kind).toBe("valid");
-    await bench.client.revokeTenant();
+    expect(await harness.client.revokeTenant({ dryRun: true })).toEqual(reply);
+    expect(harness.client.peek(TOKEN)?.kind).toBe("valid");
+    await harness.client.revokeTenant({ clientId: "another" });
+    expect(harness.client.peek(TOKEN)?.kind).toBe("valid");
+    await harness.client.revokeTenant();
 
-    expect(bench.client.peek(TOKEN)).toBeUndefined();
+    expect(harness.client.peek(TOKEN)).toBeUndefined();
     expect(events).toEqual(["tenant", "tenant"]);
   });
 
@@ -219,43 +219,43 @@ describe("the client's own mutations", () => {
     ["by creation time, which the authority may have lowered", { createdBeforeMs: 1 }],
     ["with an unknown outcome", {}],
   ])("drop every cached session after a tenant revocation %s", async (_, options) => {
-    await using bench = await createBench();
-    await bench.warm();
+    await using harness = await createHarness();
+    await harness.warm();
     const isKnown = "createdBeforeMs" in options;
-    bench.transport.revokeTenantReply = isKnown
+    harness.transport.revokeTenantReply = isKnown
       ? {
           ...{ matchedEstimate: 0, sampled: false, achieved: "committed" as const },
           ...{ effectiveWithinMs: 3_000, revisions: [rev(1, 1, PARTITION)] },
         }
       : authorityError("timeout");
 
-    const call = bench.client.revokeTenant(options);
+    const call = harness.client.revokeTenant(options);
     if (isKnown) await call;
     else await expect(call).rejects.toMatchObject({ applied: "unknown" });
 
-    expect(bench.client.peek(TOKEN)).toBeUndefined();
+    expect(harness.client.peek(TOKEN)).toBeUndefined();
   });
 
   it("revoke a subject's sessions except the exempted one", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.revokeSubjectReply = {
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.revokeSubjectReply = {
       revokedCountEstimate: 1,
       revision: rev(1, 1, PARTITION),
       achieved: "committed",
       effectiveWithinMs: 3_000,
     };
-    await bench.client.revokeSubject("alice", { exceptSessionId: SESSION_ID });
-    expect(bench.client.peek(TOKEN)?.kind).toBe("valid");
+    await harness.client.revokeSubject("alice", { exceptSessionId: SESSION_ID });
+    expect(harness.client.peek(TOKEN)?.kind).toBe("valid");
 
-    bench.transport.revokeSubjectReply = {
-      ...bench.transport.revokeSubjectReply,
+    harness.transport.revokeSubjectReply = {
+      ...harness.transport.revokeSubjectReply,
       revision: rev(2, 1, PARTITION),
     };
-    await bench.client.revokeSubject("alice");
-    expect(bench.client.peek(TOKEN)).toBeUndefined();
+    await harness.client.revokeSubject("alice");
+    expect(harness.client.peek(TOKEN)).toBeUndefined();
     await expect(
-      bench.client.revokeSubject("alice", { exceptSessionId: SESSION_ID, deviceId: "d" }),
+      harness.client.revokeSubject("alice", { exceptSessionId: SESSION_ID, deviceId: "d" }),
     ).rejects.toThrow(TypeError);
   });
 });

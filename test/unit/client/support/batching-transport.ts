@@ -15,9 +15,9 @@ export class BatchingTransport extends FakeTransport {
   }[] = [];
 
   async validateBatch(calls: readonly ValidateCall[], options: CallOptions): Promise<BatchReply> {
-    const answer = deferred<BatchReply>();
-    this.batches.push({ calls, options, reply: answer });
-    return await answer.promise;
+    const pending = deferred<BatchReply>();
+    this.batches.push({ calls, options, reply: pending });
+    return await pending.promise;
   }
 
   get sizes(): number[] {
@@ -31,6 +31,9 @@ export function tokenInPartition(partition: number, index: number): string {
 }
 
 /** A VALID response for a token in partition 0, as of a log sequence. */
-export function yesTo({ token }: Pick<ValidateCall, "token">, sequence = 0): ValidationReply {
+export function validReplyTo(
+  { token }: Pick<ValidateCall, "token">,
+  sequence = 0,
+): ValidationReply {
   return reply({ session: session({ sessionId: sessionIdOf(token) ?? "" }), asOf: rev(sequence) });
 }

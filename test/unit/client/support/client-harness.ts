@@ -19,12 +19,12 @@ export const SESSION_ID = VECTOR?.session_id ?? "";
 export const RECOVERY_TOKEN = `ccr1_${SESSION_ID}${"0".repeat(49)}`;
 export const PARTITION = 7;
 
-interface Bench extends AsyncDisposable {
+interface ClientHarness extends AsyncDisposable {
   readonly client: SessionClient;
   readonly transport: FakeTransport;
   readonly clock: ManualClock;
   /** Starts a validation. Its request has been sent when this returns. */
-  ask(options?: ValidateOptions): Promise<Validation>;
+  validate(options?: ValidateOptions): Promise<Validation>;
   /** Caches the token by validating it with a VALID response. */
   warm(): Promise<void>;
   /** Resolves the latest validation, and lets the client process the response. */
@@ -32,10 +32,10 @@ interface Bench extends AsyncDisposable {
 }
 
 /** Creates a ready client on a fake transport and clock, with its stream open at sequence 0. */
-export async function createBench(
+export async function createHarness(
   options: Partial<SessionClientOptions> = {},
   transport = new FakeTransport(),
-): Promise<Bench> {
+): Promise<ClientHarness> {
   const clock = new ManualClock();
   const client = createSessionClient({
     target: "",
@@ -58,11 +58,11 @@ export async function createBench(
     client,
     transport,
     clock,
-    ask: (given) => client.validate(TOKEN, given),
+    validate: (validateOptions) => client.validate(TOKEN, validateOptions),
     warm: async () => {
-      const answer = client.validate(TOKEN);
-      transport.lastValidation.reply.resolve(yes());
-      await answer;
+      const result = client.validate(TOKEN);
+      transport.lastValidation.reply.resolve(validReply());
+      await result;
     },
     respond: async (response) => {
       transport.lastValidation.reply.resolve(response);
@@ -73,7 +73,7 @@ export async function createBench(
 }
 
 /** Creates a client that has not been used yet, whose Syncs stay pending. */
-export function createColdClient(): Pick<Bench, "client" | "transport" | "clock"> {
+export function createColdClient(): Pick<ClientHarness, "client" | "transport" | "clock"> {
   const transport = new FakeTransport();
   transport.syncAt = undefined;
   const clock = new ManualClock();
@@ -84,7 +84,7 @@ export function createColdClient(): Pick<Bench, "client" | "transport" | "clock"
 }
 
 /** A VALID response for `TOKEN`. */
-export function yes(overrides: Partial<ValidationReply> = {}): ValidationReply {
+export function validReply(overrides: Partial<ValidationReply> = {}): ValidationReply {
   return reply({
     session: session({ sessionId: SESSION_ID }),
     asOf: rev(0, 1, PARTITION),
@@ -95,7 +95,7 @@ export function yes(overrides: Partial<ValidationReply> = {}): ValidationReply {
 
 /** A ROTATED response for `TOKEN`, as of a log sequence. */
 export function rotated(sequence: number): ValidationReply {
-  return yes({ outcome: "rotated", session: undefined, asOf: rev(sequence, 1, PARTITION) });
+  return validReply({ outcome: "rotated", session: undefined, asOf: rev(sequence, 1, PARTITION) });
 }
 
 /** The event that revokes the session at a log sequence. */

@@ -150,11 +150,11 @@ export function push(
 /** Sends a validation and applies its response at the same instant, to fill the cache. */
 export function warm(
   cache: ValidationCache,
-  given: { readonly now?: Instant; readonly reply?: ValidationReply } = {},
+  options: { readonly now?: Instant; readonly reply?: ValidationReply } = {},
 ): PendingValidation {
-  const now = given.now ?? at(0);
+  const now = options.now ?? at(0);
   const request = cache.beginValidation(SESSION_ID, now);
-  cache.fill(request, { digest: DIGEST, reply: given.reply ?? reply() }, now);
+  cache.fill(request, { digest: DIGEST, reply: options.reply ?? reply() }, now);
   return request;
 }
 

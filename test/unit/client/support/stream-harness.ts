@@ -11,7 +11,7 @@ import {
   ValidationOutcome,
 } from "@coatcheck/proto";
 
-import { createBench } from "./client-harness.js";
+import { createHarness } from "./client-harness.js";
 import { FakeTransport } from "./fake-transport.js";
 import { FakeValidationChannel, type WrittenItem } from "./fake-validation-streams.js";
 import { L_MS, rev } from "./fixtures.js";
@@ -19,7 +19,7 @@ import { L_MS, rev } from "./fixtures.js";
 export type ItemResult = StreamValidationsResponse["items"][number];
 
 /** Creates a client whose cache misses use the real queue and streams, on a fake channel. */
-export async function createStreamBench(
+export async function createStreamHarness(
   options: Partial<SessionClientOptions> = {},
   fake = new FakeTransport(),
 ) {
@@ -27,14 +27,16 @@ export async function createStreamBench(
     streamValidation: (outgoing: OutgoingValidation): Promise<ValidationReply> =>
       queue.send(outgoing),
     close: () => {
-      parts.open.cancelAll();
+      context.open.cancelAll();
     },
   });
-  const bench = await createBench(options, transport);
+  const harness = await createHarness(options, transport);
   const channel = new FakeValidationChannel();
-  const parts = { ...channel.context(bench.clock), logger: options.logger };
-  const queue = new ValidationQueue(parts, (call, given) => transport.validate(call, given));
-  return { ...bench, channel, budget: parts.retries.budget };
+  const context = { ...channel.context(harness.clock), logger: options.logger };
+  const queue = new ValidationQueue(context, (call, callOptions) =>
+    transport.validate(call, callOptions),
+  );
+  return { ...harness, channel, budget: context.retries.budget };
 }
 
 /** The result for an item, as of a log sequence. */

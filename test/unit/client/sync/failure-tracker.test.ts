@@ -10,13 +10,13 @@ const FAILING =
   "cannot receive revocations from the authority; retrying. Cached sessions are " +
   "revalidated if no Sync succeeds within the staleness bound";
 
-function createReport() {
+function createTracker() {
   const clock = new ManualClock();
   const lines: string[] = [];
-  function note(message: string, { cause = "" }: { cause?: string } = {}): void {
+  function log(message: string, { cause = "" }: { cause?: string } = {}): void {
     lines.push(`${message} ${cause}`.trim());
   }
-  const report = new FailureTracker(clock, { info: note, warn: note });
+  const report = new FailureTracker(clock, { info: log, warn: log });
   return { clock, report, lines };
 }
 
@@ -32,7 +32,7 @@ function unconnected(connectionFailure: SessionAuthorityError["connectionFailure
 
 describe("the SDK's report of Sync and stream failures", () => {
   it("logs a cause once, however often Sync or the stream fails with it", () => {
-    const { report, lines } = createReport();
+    const { report, lines } = createTracker();
     for (let times = 0; times < 100; times += 1) {
       report.recordFailure("stream", unconnected("connection-refused"));
       report.recordFailure("sync", unconnected("connection-refused"));
@@ -46,7 +46,7 @@ describe("the SDK's report of Sync and stream failures", () => {
   });
 
   it("logs each new cause, and prefers the cause of Sync if the stream fails too", () => {
-    const { report, lines } = createReport();
+    const { report, lines } = createTracker();
     report.recordFailure("sync", authorityError("store-unavailable"));
     report.recordFailure("stream", authorityError("too-many-watchers"));
     report.recordFailure("sync", authorityError("overloaded"));
@@ -60,7 +60,7 @@ describe("the SDK's report of Sync and stream failures", () => {
   });
 
   it("logs at most five changes a minute, and the current state afterwards", () => {
-    const { clock, report, lines } = createReport();
+    const { clock, report, lines } = createTracker();
     for (let seconds = 0; seconds < 59; seconds += 1) {
       report.recordFailure("sync", authorityError(seconds % 2 === 0 ? "timeout" : "overloaded"));
       clock.advance(1_000);
@@ -73,8 +73,8 @@ describe("the SDK's report of Sync and stream failures", () => {
     expect(lines.slice(5)).toEqual(["receiving revocations from the authority again"]);
   });
 
-  it("treats a failure as lasting after three consecutive Syncs have failed with it", () => {
-    const { report } = createReport();
+  it("treats a failure as persistent after three consecutive Syncs have failed with it", () => {
+    const { report } = createTracker();
     const unknown = authorityError("caller-unknown");
     report.recordFailure("stream", unknown);
     report.recordFailure("sync", unknown);

@@ -1,26 +1,26 @@
 import { describe, expect, it } from "vitest";
 
-import { batch, createBench, ended, PARTITION } from "../support/client-harness.js";
+import { batch, createHarness, ended, PARTITION } from "../support/client-harness.js";
 import { authorityError } from "../support/fake-transport.js";
 import { rev } from "../support/fixtures.js";
 
 describe("the stream", () => {
   it("reopens from the last position, whatever error ended it", async () => {
-    await using bench = await createBench();
-    bench.transport.emit(batch(0, 3));
+    await using harness = await createHarness();
+    harness.transport.emit(batch(0, 3));
     for (const reason of ["unreachable", "watcher-too-slow", "cancelled", "internal"] as const) {
-      const streams = bench.transport.streams.length;
-      bench.transport.lastStream.listener.onEnd(authorityError(reason));
-      await bench.clock.advanceAsync(2_000);
+      const streams = harness.transport.streams.length;
+      harness.transport.lastStream.listener.onEnd(authorityError(reason));
+      await harness.clock.advanceAsync(2_000);
 
-      expect(bench.transport.streams.length).toBe(streams + 1);
-      expect(bench.transport.lastStream.call.position).toContainEqual(rev(3, 1, PARTITION));
+      expect(harness.transport.streams.length).toBe(streams + 1);
+      expect(harness.transport.lastStream.call.position).toContainEqual(rev(3, 1, PARTITION));
     }
   });
 
   it("backs off up to two seconds while it cannot be opened", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     for (let attempt = 0; attempt < 10; attempt += 1) {
       transport.lastStream.listener.onEnd(authorityError("unreachable"));
       await clock.advanceAsync(2_000);
@@ -34,8 +34,8 @@ describe("the stream", () => {
   });
 
   it("waits for the authority's retry-after plus jitter", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     transport.lastStream.listener.onEnd(authorityError("too-many-watchers", 1_000));
     // Half of the first 50 ms of backoff.
     await clock.advanceAsync(1_024);
@@ -45,23 +45,23 @@ describe("the stream", () => {
   });
 
   it("is replaced within the GoAway window before the old stream is cancelled", async () => {
-    await using bench = await createBench();
-    const old = bench.transport.lastStream;
-    bench.transport.emit({ kind: "goaway", reconnectWithinMs: 1_000 });
-    await bench.clock.advanceAsync(499);
-    expect(bench.transport.streams.length).toBe(1);
-    await bench.clock.advanceAsync(1);
-    expect(bench.transport.streams.length).toBe(2);
+    await using harness = await createHarness();
+    const old = harness.transport.lastStream;
+    harness.transport.emit({ kind: "goaway", reconnectWithinMs: 1_000 });
+    await harness.clock.advanceAsync(499);
+    expect(harness.transport.streams.length).toBe(1);
+    await harness.clock.advanceAsync(1);
+    expect(harness.transport.streams.length).toBe(2);
     expect(old.isCancelled).toBe(false);
-    bench.transport.emitOpened();
+    harness.transport.emitOpened();
 
     expect(old.isCancelled).toBe(true);
-    expect(bench.client.status().isStreaming).toBe(true);
+    expect(harness.client.status().isStreaming).toBe(true);
   });
 
   it("stays open after GoAway until its replacement opens, however many attempts fail", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     const old = transport.lastStream;
     transport.emit({ kind: "goaway", reconnectWithinMs: 1_000 });
     await clock.advanceAsync(500);
@@ -74,18 +74,18 @@ describe("the stream", () => {
       expect(old.isCancelled).toBe(false);
     }
     old.listener.onMessage(batch(0, 1, ended(1)));
-    expect(bench.client.status().tombstones).toBe(1);
+    expect(harness.client.status().tombstones).toBe(1);
 
     transport.emitOpened(1);
     expect(old.isCancelled).toBe(true);
   });
 
   it("is ignored after it has ended", async () => {
-    await using bench = await createBench();
-    const old = bench.transport.lastStream;
+    await using harness = await createHarness();
+    const old = harness.transport.lastStream;
     old.listener.onEnd(authorityError("unreachable"));
     old.listener.onMessage(batch(0, 1, ended(1)));
 
-    expect(bench.client.status().tombstones).toBe(0);
+    expect(harness.client.status().tombstones).toBe(0);
   });
 });

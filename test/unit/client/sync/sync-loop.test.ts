@@ -4,19 +4,19 @@ import { describe, expect, it } from "vitest";
 
 import {
   batch,
-  createBench,
+  createHarness,
   createColdClient,
   PARTITION,
   TOKEN,
-  yes,
+  validReply,
 } from "../support/client-harness.js";
 import { allPartitionsAt, authorityError, emptySync } from "../support/fake-transport.js";
 import { L_MS } from "../support/fixtures.js";
 
 describe("the Sync loop", () => {
   it("sends one Sync at a time, every third of the staleness bound, with its own deadline", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     await clock.advanceAsync(999);
     expect(transport.syncs.length).toBe(1);
     await clock.advanceAsync(1);
@@ -37,8 +37,8 @@ describe("the Sync loop", () => {
   });
 
   it("sends at most 33 Syncs a second and waits for responses, however short the lease", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     const granted = { ...emptySync(allPartitionsAt(0)), maxStalenessMs: 0.000_001 };
     transport.syncAt = undefined;
     await clock.advanceAsync(1_000);
@@ -50,16 +50,16 @@ describe("the Sync loop", () => {
 
     expect(transport.syncs.length - before).toBeLessThanOrEqual(33);
     expect(transport.lastSync.options.deadlineMs).toBe(50);
-    expect(bench.client.status()).toMatchObject({ state: "jeopardy", maxStalenessMs: 100 });
+    expect(harness.client.status()).toMatchObject({ state: "jeopardy", maxStalenessMs: 100 });
     transport.syncAt = allPartitionsAt(0);
     transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0)));
     await clock.advanceAsync(100);
-    expect(bench.client.status()).toMatchObject({ state: "fresh", maxStalenessMs: L_MS });
+    expect(harness.client.status()).toMatchObject({ state: "fresh", maxStalenessMs: L_MS });
   });
 
   it("honours the authority's retry-after, up to a maximum", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     transport.syncAt = undefined;
     await clock.advanceAsync(1_000);
     for (const [retryAfterMs, waitedMs] of [
@@ -76,8 +76,8 @@ describe("the Sync loop", () => {
   });
 
   it("does not back off after timeouts, so that a frozen authority finds a Sync waiting", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     transport.syncAt = undefined;
     await clock.advanceAsync(1_000);
     for (let timeouts = 0; timeouts < 8; timeouts += 1) {
@@ -90,30 +90,30 @@ describe("the Sync loop", () => {
   });
 
   it("keeps the cache fresh without a stream (F-06)", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.lastStream.listener.onEnd(authorityError("unreachable"));
-    await bench.clock.advanceAsync(10 * L_MS);
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.lastStream.listener.onEnd(authorityError("unreachable"));
+    await harness.clock.advanceAsync(10 * L_MS);
 
-    expect(bench.client.status().state).toBe("fresh");
-    expect(bench.client.peek(TOKEN)).toMatchObject({ source: "cache" });
+    expect(harness.client.status().state).toBe("fresh");
+    expect(harness.client.peek(TOKEN)).toMatchObject({ source: "cache" });
   });
 
   it("lets the lease expire without Sync, even if the stream is healthy (F-07)", async () => {
-    await using bench = await createBench();
-    bench.transport.syncAt = undefined;
-    await bench.clock.advanceAsync(L_MS / 2);
-    expect(bench.client.status().state).toBe("fresh");
+    await using harness = await createHarness();
+    harness.transport.syncAt = undefined;
+    await harness.clock.advanceAsync(L_MS / 2);
+    expect(harness.client.status().state).toBe("fresh");
     for (let ms = 0; ms < L_MS; ms += 100) {
-      bench.transport.emit({ kind: "progress", ranges: [] });
-      await bench.clock.advanceAsync(100);
+      harness.transport.emit({ kind: "progress", ranges: [] });
+      await harness.clock.advanceAsync(100);
     }
 
-    expect(bench.client.status().state).toBe("jeopardy");
-    bench.transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0)));
-    bench.transport.syncAt = allPartitionsAt(0);
-    await bench.clock.advanceAsync(L_MS / 3);
-    expect(bench.client.status().state).toBe("fresh");
+    expect(harness.client.status().state).toBe("jeopardy");
+    harness.transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0)));
+    harness.transport.syncAt = allPartitionsAt(0);
+    await harness.clock.advanceAsync(L_MS / 3);
+    expect(harness.client.status().state).toBe("fresh");
   });
 
   it("is optional: without it, each response is cached under its own lease (F-28)", async () => {
@@ -122,7 +122,7 @@ describe("the Sync loop", () => {
     await clock.advanceAsync(0);
     transport.lastSync.reply.reject(authorityError("not-implemented"));
     transport.emitOpened();
-    transport.lastValidation.reply.resolve(yes());
+    transport.lastValidation.reply.resolve(validReply());
     await first;
     const sentAt = clock.monotonicMs();
     // The client keeps trying Sync, because the authority may be upgraded.
@@ -141,48 +141,48 @@ describe("the Sync loop", () => {
   });
 
   it("sends the next Sync immediately while more events remain", async () => {
-    await using bench = await createBench();
-    bench.transport.syncAt = undefined;
-    await bench.clock.advanceAsync(1_000);
-    const asked = bench.transport.syncs.length;
-    bench.transport.lastSync.reply.resolve({
+    await using harness = await createHarness();
+    harness.transport.syncAt = undefined;
+    await harness.clock.advanceAsync(1_000);
+    const syncCount = harness.transport.syncs.length;
+    harness.transport.lastSync.reply.resolve({
       ...emptySync(
         allPartitionsAt(0).map((at) => (at.partition === PARTITION ? { ...at, sequence: 9 } : at)),
       ),
       ranges: [batch(0, 4).ranges[0]].flatMap((range) => range ?? []),
     });
-    await bench.clock.advanceAsync(0);
+    await harness.clock.advanceAsync(0);
 
-    expect(bench.transport.syncs.length).toBe(asked + 1);
+    expect(harness.transport.syncs.length).toBe(syncCount + 1);
   });
 
   it("clears the client's state if another deployment responds", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.transport.syncAt = undefined;
-    await bench.clock.advanceAsync(1_000);
-    bench.transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0), "another"));
-    await bench.clock.advanceAsync(0);
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.transport.syncAt = undefined;
+    await harness.clock.advanceAsync(1_000);
+    harness.transport.lastSync.reply.resolve(emptySync(allPartitionsAt(0), "another"));
+    await harness.clock.advanceAsync(0);
 
-    expect(bench.client.status().state).toBe("cold");
-    expect(bench.client.peek(TOKEN)).toBeUndefined();
-    bench.transport.syncAt = allPartitionsAt(0);
-    await bench.clock.advanceAsync(2_000);
-    expect(bench.transport.lastStream.call).toMatchObject({ deploymentId: "d" });
-    expect(bench.client.status().state).toBe("fresh");
+    expect(harness.client.status().state).toBe("cold");
+    expect(harness.client.peek(TOKEN)).toBeUndefined();
+    harness.transport.syncAt = allPartitionsAt(0);
+    await harness.clock.advanceAsync(2_000);
+    expect(harness.transport.lastStream.call).toMatchObject({ deploymentId: "d" });
+    expect(harness.client.status().state).toBe("fresh");
   });
 
   it("clears the client's state if its position is refused, unless it had none (S-24)", async () => {
-    await using bench = await createBench();
-    bench.transport.syncAt = undefined;
-    await bench.clock.advanceAsync(1_000);
-    bench.transport.lastSync.reply.reject(authorityError("wrong-deployment"));
-    await bench.clock.advanceAsync(2_000);
+    await using harness = await createHarness();
+    harness.transport.syncAt = undefined;
+    await harness.clock.advanceAsync(1_000);
+    harness.transport.lastSync.reply.reject(authorityError("wrong-deployment"));
+    await harness.clock.advanceAsync(2_000);
 
-    expect(bench.transport.lastSync.call).toMatchObject({ position: [], deploymentId: "" });
-    bench.transport.lastSync.reply.reject(authorityError("invalid-field"));
-    const streams = bench.transport.streams.length;
-    await bench.clock.advanceAsync(100);
-    expect(bench.transport.streams.length).toBe(streams);
+    expect(harness.transport.lastSync.call).toMatchObject({ position: [], deploymentId: "" });
+    harness.transport.lastSync.reply.reject(authorityError("invalid-field"));
+    const streams = harness.transport.streams.length;
+    await harness.clock.advanceAsync(100);
+    expect(harness.transport.streams.length).toBe(streams);
   });
 });

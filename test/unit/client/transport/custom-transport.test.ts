@@ -2,7 +2,7 @@ import { createSessionClient, type SessionClient, type Transport } from "@coatch
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { RECOVERY_TOKEN, SESSION_ID, TOKEN, yes } from "../support/client-harness.js";
+import { RECOVERY_TOKEN, SESSION_ID, TOKEN, validReply } from "../support/client-harness.js";
 import { authorityError, FakeTransport } from "../support/fake-transport.js";
 import { session } from "../support/fixtures.js";
 
@@ -29,7 +29,7 @@ function olderTransport(): Transport {
   const issued = { session: STORED, token: TOKEN, recoveryToken: "", revision: undefined };
   const rotated = { previousValidForMs: 0, replacedRevision: undefined, ended: undefined };
   return {
-    validate: () => note("validate", yes()),
+    validate: () => note("validate", validReply()),
     touch: (uses) => inner.touch(uses),
     create: () => note("create", { ...issued, evicted: [] }),
     get: (sessionId: string) => {

@@ -15,54 +15,54 @@ function refused(reason: FailureReason, field = ""): SessionAuthorityError {
   return new SessionAuthorityError({ reason, applied: "no", message: reason, metadata });
 }
 
-/** Changes a session of ada's at an authority that answers an `owned` one with `refusal`. */
+/** Changes ada's session at an authority that rejects the `owned` request with `refusal`. */
 async function change(
   stored: Partial<Session> | SessionAuthorityError,
   refusal: SessionAuthorityError | "none" = refused("invalid-field", "target"),
 ) {
   const clock = new ManualClock();
   const steps: [step: SessionIdField | "read", deadlineMs: number][] = [];
-  function take(step: SessionIdField | "read", { deadlineMs }: CallOptions): void {
+  function recordStep(step: SessionIdField | "read", { deadlineMs }: CallOptions): void {
     steps.push([step, deadlineMs]);
     clock.advance(STEP_MS);
   }
-  const answer = changeIfOwner(
+  const pending = changeIfOwner(
     clock,
     { deadlineMs: DEADLINE_MS },
     {
       session: { sessionId: "id", tenantId: "acme", subject: "ada" },
-      change: async (naming, options) => {
-        take(naming, options);
-        if (naming === "owned" && refusal !== "none") throw refusal;
+      change: async (idField, options) => {
+        recordStep(idField, options);
+        if (idField === "owned" && refusal !== "none") throw refusal;
         return await Promise.resolve("changed");
       },
       read: async (options) => {
-        take("read", options);
+        recordStep("read", options);
         if (stored instanceof SessionAuthorityError) throw stored;
         return await Promise.resolve(session(stored));
       },
       notFound: () => "not found",
     },
   );
-  const told = await answer.catch((thrown: unknown) => thrown);
-  return { told, steps };
+  const result = await pending.catch((thrown: unknown) => thrown);
+  return { result, steps };
 }
 
-const OWN = { tenantId: "acme", subject: "ada" };
+const OWNER = { tenantId: "acme", subject: "ada" };
 
 describe("a change of a session that is named by its id", () => {
-  it("is one call where the authority compares the owner", async () => {
-    expect(await change(OWN, "none")).toEqual({
-      told: "changed",
+  it("takes one call if the authority checks the owner", async () => {
+    expect(await change(OWNER, "none")).toEqual({
+      result: "changed",
       steps: [["owned", DEADLINE_MS]],
     });
   });
 
   it.each(["target", "session_id"])(
-    "is made after a look at the owner where none is compared (%s), within one deadline",
+    "reads the owner first if the authority cannot check it (%s), within one deadline",
     async (field) => {
-      expect(await change(OWN, refused("invalid-field", field))).toEqual({
-        told: "changed",
+      expect(await change(OWNER, refused("invalid-field", field))).toEqual({
+        result: "changed",
         steps: [
           ["owned", DEADLINE_MS],
           ["read", DEADLINE_MS - STEP_MS],
@@ -73,41 +73,41 @@ describe("a change of a session that is named by its id", () => {
   );
 
   it.each([
-    ["another subject's", { ...OWN, subject: "bob" }],
-    ["another tenant's", { ...OWN, tenantId: "globex" }],
-    ["not there", refused("session-not-found")],
-  ])("is not made where it is %s", async (_name, stored) => {
-    const { told, steps } = await change(stored);
+    ["another subject's", { ...OWNER, subject: "bob" }],
+    ["another tenant's", { ...OWNER, tenantId: "globex" }],
+    ["missing", refused("session-not-found")],
+  ])("is not sent if the session is %s", async (_name, stored) => {
+    const { result, steps } = await change(stored);
 
-    expect(told).toBe("not found");
+    expect(result).toBe("not found");
     expect(steps.map(([step]) => step)).toEqual(["owned", "read"]);
   });
 
-  it("is not made where the owner cannot be read", async () => {
+  it("is not sent if the owner cannot be read", async () => {
     const failure = refused("unreachable");
-    const { told, steps } = await change(failure);
+    const { result, steps } = await change(failure);
 
-    expect(told).toBe(failure);
+    expect(result).toBe(failure);
     expect(steps.map(([step]) => step)).toEqual(["owned", "read"]);
   });
 
-  it("may have been made where an attempt before the refusal had no answer (P-87)", async () => {
+  it("has an unknown outcome if an attempt before the refusal got no response (P-87)", async () => {
     const { reason, message, metadata } = refused("invalid-field", "target");
     const afterUnknown = new SessionAuthorityError({
       ...{ reason, message, metadata },
       applied: "unknown",
     });
-    const { told } = await change(refused("unreachable"), afterUnknown);
+    const { result } = await change(refused("unreachable"), afterUnknown);
 
-    expect(told).toMatchObject({ reason: "unreachable", applied: "unknown" });
+    expect(result).toMatchObject({ reason: "unreachable", applied: "unknown" });
   });
 
   it.each([refused("invalid-field", "tenant_id"), refused("overloaded"), refused("timeout")])(
-    "is given up after any other refusal (%s)",
+    "fails after any other refusal (%s)",
     async (refusal) => {
-      const { told, steps } = await change(OWN, refusal);
+      const { result, steps } = await change(OWNER, refusal);
 
-      expect(told).toBe(refusal);
+      expect(result).toBe(refusal);
       expect(steps.map(([step]) => step)).toEqual(["owned"]);
     },
   );

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
 
-/** A client of grpc-js whose handshakes succeed when the test says so. */
+/** A grpc-js client whose handshakes the test controls. */
 class FakeClient {
   isClosed = false;
   #state = connectivityState.IDLE;
@@ -18,7 +18,7 @@ class FakeClient {
   getChannel() {
     return {
       getConnectivityState: () => {
-        // The real one connects again when it is asked after its end.
+        // A real channel reconnects if it is queried after it was closed.
         expect(this.isClosed).toBe(false);
         return this.#state;
       },
@@ -32,7 +32,7 @@ class FakeClient {
     this.#moveTo(connectivityState.TRANSIENT_FAILURE);
   }
 
-  shakeHands(): void {
+  completeHandshake(): void {
     this.#moveTo(connectivityState.CONNECTING);
     this.#moveTo(connectivityState.READY);
   }
@@ -51,7 +51,7 @@ function createChannel() {
   const clock = new ManualClock();
   const opened: FakeClient[] = [];
   const replacedSinceMs: number[] = [];
-  const answered: string[] = [];
+  const respondingPeers: string[] = [];
   const channel = new RedialingChannel({
     clock,
     open: () => {
@@ -63,60 +63,60 @@ function createChannel() {
       replacedSinceMs.push(sinceMs);
     },
     onResponse: (peer) => {
-      answered.push(peer);
+      respondingPeers.push(peer);
     },
   });
-  function letRunOut(peer = "a"): void {
+  function timeOut(peer = "a"): void {
     const call = channel.call();
     clock.advance(DEADLINE_MS);
     call.recordTimeout(peer);
   }
-  function answer(error: ServiceError | null = null, peer = "a"): void {
+  function respond(error: ServiceError | null = null, peer = "a"): void {
     channel.call().recordEnd(peer, error);
   }
-  return { clock, channel, opened, letRunOut, answer, replacedSinceMs, answered };
+  return { clock, channel, opened, timeOut, respond, replacedSinceMs, respondingPeers };
 }
 
 function failure(code: Code): ServiceError {
   return Object.assign(new Error(), { code, details: "", metadata: new Metadata() });
 }
 
-function closedOnes(opened: readonly FakeClient[]): boolean[] {
+function closedFlags(opened: readonly FakeClient[]): boolean[] {
   return opened.map(({ isClosed }) => isClosed);
 }
 
 describe("a redialing channel", () => {
-  it("carries no outage from before its first call into that call", () => {
-    const { channel, opened, answer } = createChannel();
+  it("replaces a connection that failed before the first call", () => {
+    const { channel, opened, respond } = createChannel();
     channel.connect();
     channel.recordResponseElsewhere("a", 0);
-    expect(closedOnes(opened)).toEqual([false]);
+    expect(closedFlags(opened)).toEqual([false]);
     channel.client.fail();
     channel.recordResponseElsewhere("a", 0);
     channel.redialIfSilentSince(0);
-    expect(closedOnes(opened)).toEqual([true, true, false]);
-    answer();
+    expect(closedFlags(opened)).toEqual([true, true, false]);
+    respond();
     channel.client.fail();
     channel.recordResponseElsewhere("a", 0);
     expect(opened).toHaveLength(3);
   });
 
-  it("is dialled again after two calls in a row that one peer let run out", () => {
-    const { clock, channel, opened, letRunOut, replacedSinceMs } = createChannel();
-    letRunOut();
+  it("redials after two consecutive timeouts of one peer", () => {
+    const { clock, channel, opened, timeOut, replacedSinceMs } = createChannel();
+    timeOut();
     const silentSinceMs = clock.monotonicMs();
     expect(opened.length).toBe(1);
-    letRunOut();
+    timeOut();
 
-    expect(closedOnes(opened)).toEqual([false, false]);
+    expect(closedFlags(opened)).toEqual([false, false]);
     expect(channel.client).toBe(opened[0]);
-    opened[1]?.shakeHands();
-    expect(closedOnes(opened)).toEqual([true, false]);
+    opened[1]?.completeHandshake();
+    expect(closedFlags(opened)).toEqual([true, false]);
     expect(channel.client).toBe(opened[1]);
     expect(replacedSinceMs).toEqual([silentSinceMs]);
   });
 
-  it("is not for one slow moment, however many calls it holds up", () => {
+  it("does not redial after one stall, however many calls time out", () => {
     const { clock, channel, opened } = createChannel();
     const calls = Array.from({ length: 100 }, () => channel.call());
     clock.advance(DEADLINE_MS);
@@ -126,12 +126,12 @@ describe("a redialing channel", () => {
   });
 
   it.each([null, failure(Code.INVALID_ARGUMENT), failure(Code.RESOURCE_EXHAUSTED)])(
-    "is not where the peer said anything in between (%o)",
+    "does not redial if the peer responded between the timeouts (%o)",
     (error) => {
-      const { opened, letRunOut, answer } = createChannel();
-      letRunOut();
-      answer(error);
-      letRunOut();
+      const { opened, timeOut, respond } = createChannel();
+      timeOut();
+      respond(error);
+      timeOut();
 
       expect(opened.length).toBe(1);
     },
@@ -141,11 +141,11 @@ describe("a redialing channel", () => {
     [failure(Code.UNAVAILABLE), "a"],
     [failure(Code.CANCELLED), "a"],
     [null, "b"],
-  ] as const)("is where what came in between said nothing of that peer (%#)", (error, peer) => {
-    const { opened, letRunOut, answer } = createChannel();
-    letRunOut();
-    answer(error, peer);
-    letRunOut();
+  ] as const)("redials despite a result that proves nothing about the peer (%#)", (error, peer) => {
+    const { opened, timeOut, respond } = createChannel();
+    timeOut();
+    respond(error, peer);
+    timeOut();
 
     expect(opened.length).toBe(2);
   });
@@ -161,85 +161,85 @@ describe("a redialing channel", () => {
     expect(opened.length).toBe(2);
   });
 
-  it("ignores what an earlier channel's calls came to", () => {
-    const { clock, channel, opened, letRunOut } = createChannel();
+  it("ignores timeouts on a replaced channel", () => {
+    const { clock, channel, opened, timeOut } = createChannel();
     const early = [channel.call(), channel.call()];
-    letRunOut();
-    letRunOut();
-    opened[1]?.shakeHands();
+    timeOut();
+    timeOut();
+    opened[1]?.completeHandshake();
     clock.advance(60_000);
     for (const call of early) call.recordTimeout("a");
-    letRunOut();
+    timeOut();
 
     expect(opened.length).toBe(2);
   });
 
-  it("is not dialled again once it is closed", () => {
-    const { clock, channel, opened, letRunOut } = createChannel();
-    letRunOut();
-    letRunOut();
+  it("does not redial once it is closed", () => {
+    const { clock, channel, opened, timeOut } = createChannel();
+    timeOut();
+    timeOut();
     channel.close();
-    letRunOut();
+    timeOut();
 
-    expect(closedOnes(opened)).toEqual([true, true]);
+    expect(closedFlags(opened)).toEqual([true, true]);
     expect(clock.timerCount).toBe(0);
   });
 });
 
-describe("the dials of a channel on which nobody answers", () => {
-  it("go on every second while none shakes hands, and a slow one has four", () => {
-    const { clock, channel, opened, letRunOut } = createChannel();
-    letRunOut();
-    letRunOut();
+describe("the dials of an unresponsive channel", () => {
+  it("start every second until one connects, and each get four seconds", () => {
+    const { clock, channel, opened, timeOut } = createChannel();
+    timeOut();
+    timeOut();
     clock.advance(3_000);
-    expect(closedOnes(opened)).toEqual([false, false, false, false, false]);
+    expect(closedFlags(opened)).toEqual([false, false, false, false, false]);
     clock.advance(1_000);
-    expect(closedOnes(opened)).toEqual([false, true, false, false, false, false]);
+    expect(closedFlags(opened)).toEqual([false, true, false, false, false, false]);
 
-    opened[2]?.shakeHands();
+    opened[2]?.completeHandshake();
     expect(channel.client).toBe(opened[2]);
-    expect(closedOnes(opened)).toEqual([true, true, false, true, true, true]);
+    expect(closedFlags(opened)).toEqual([true, true, false, true, true, true]);
     expect(clock.timerCount).toBe(0);
   });
 
-  it("end where the present connection is answered on after all", () => {
-    const { clock, channel, opened, letRunOut, answer } = createChannel();
-    letRunOut();
-    letRunOut();
-    answer();
+  it("stop if the current connection gets a response", () => {
+    const { clock, channel, opened, timeOut, respond } = createChannel();
+    timeOut();
+    timeOut();
+    respond();
 
-    expect(closedOnes(opened)).toEqual([false, true]);
+    expect(closedFlags(opened)).toEqual([false, true]);
     expect(channel.client).toBe(opened[0]);
     expect(clock.timerCount).toBe(0);
   });
 
-  it("are fewer and fewer where a peer shakes hands and says nothing, until it answers", () => {
-    const { clock, opened, letRunOut, answer } = createChannel();
+  it("back off while a peer completes handshakes but does not respond", () => {
+    const { clock, opened, timeOut, respond } = createChannel();
     const atMs: number[] = [];
     const startMs = clock.monotonicMs();
     for (let calls = 0; calls < 60; calls += 1) {
       const before = opened.length;
-      letRunOut();
+      timeOut();
       if (opened.length === before) continue;
       atMs.push(clock.monotonicMs() - startMs);
-      opened.at(-1)?.shakeHands();
+      opened.at(-1)?.completeHandshake();
     }
     const gaps = atMs.slice(1).map((ms, index) => ms - (atMs[index] ?? 0));
 
     expect(gaps.slice(0, 4)).toEqual([2_250, 4_500, 8_250, 8_250]);
-    answer();
+    respond();
     clock.advance(1_250);
-    letRunOut();
+    timeOut();
     const { length } = opened;
-    letRunOut();
+    timeOut();
     expect(opened.length).toBe(length + 1);
   });
 });
 
-describe("an answer on another channel", () => {
-  it("has a channel dialled on which that peer is silent, and says nothing of other peers", () => {
-    const { clock, channel, opened, letRunOut } = createChannel();
-    letRunOut("a");
+describe("a response on another channel", () => {
+  it("causes a redial only if the same peer is unresponsive on this channel", () => {
+    const { clock, channel, opened, timeOut } = createChannel();
+    timeOut("a");
     channel.recordResponseElsewhere("b", clock.monotonicMs());
     expect(opened.length).toBe(1);
 
@@ -247,54 +247,54 @@ describe("an answer on another channel", () => {
     expect(opened.length).toBe(2);
   });
 
-  it("counts only where it was asked for after the silence began", () => {
-    const { clock, channel, opened, letRunOut } = createChannel();
-    letRunOut();
+  it("counts only if its request was sent after the first timeout", () => {
+    const { clock, channel, opened, timeOut } = createChannel();
+    timeOut();
     channel.recordResponseElsewhere("a", clock.monotonicMs() - 1);
 
     expect(opened.length).toBe(1);
   });
 
-  it("has a channel dialled every two seconds at most", () => {
-    const { clock, channel, opened, letRunOut } = createChannel();
+  it("causes at most one redial every two seconds", () => {
+    const { clock, channel, opened, timeOut } = createChannel();
     const atMs: number[] = [];
     for (let rounds = 0; rounds < 40; rounds += 1) {
       const before = opened.length;
-      letRunOut();
+      timeOut();
       channel.recordResponseElsewhere("a", clock.monotonicMs());
       if (opened.length === before) continue;
       atMs.push(clock.monotonicMs());
-      opened.at(-1)?.shakeHands();
+      opened.at(-1)?.completeHandshake();
     }
     const gaps = atMs.slice(1).map((ms, index) => ms - (atMs[index] ?? 0));
 
     expect(gaps.slice(0, 2)).toEqual([2_250, 4_500]);
   });
 
-  it("is told to whoever listens, with the peer that gave it", () => {
-    const { answer, letRunOut, answered } = createChannel();
-    answer(null, "a");
-    answer(failure(Code.UNAVAILABLE), "b");
-    letRunOut("c");
+  it("is reported to onResponse with its peer", () => {
+    const { respond, timeOut, respondingPeers } = createChannel();
+    respond(null, "a");
+    respond(failure(Code.UNAVAILABLE), "b");
+    timeOut("c");
 
-    expect(answered).toEqual(["a"]);
+    expect(respondingPeers).toEqual(["a"]);
   });
 });
 
-describe("a channel beside one that was found dead", () => {
-  it("is dialled again where it was in use and has heard nothing since", () => {
-    const { clock, channel, opened, answer } = createChannel();
-    answer();
+describe("after another channel was found dead, a channel", () => {
+  it("redials if it is in use and has had no response since", () => {
+    const { clock, channel, opened, respond } = createChannel();
+    respond();
     clock.advance(1);
     channel.redialIfSilentSince(clock.monotonicMs());
 
     expect(opened.length).toBe(2);
   });
 
-  it("is left alone where it was answered on since, or never used", () => {
-    const { clock, channel, opened, answer } = createChannel();
+  it("does not redial if it has had a response since, or was never used", () => {
+    const { clock, channel, opened, respond } = createChannel();
     channel.redialIfSilentSince(clock.monotonicMs());
-    answer();
+    respond();
     channel.redialIfSilentSince(clock.monotonicMs());
 
     expect(opened.length).toBe(1);

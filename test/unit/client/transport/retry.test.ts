@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { ManualClock } from "../../../kit/time/manual-clock.js";
 
-function surroundings(clock = new ManualClock()) {
+function createContext(clock = new ManualClock()) {
   const randomness = { fraction: () => 1, requestId: () => "", secret: () => Buffer.alloc(32) };
   const ejector: Ejection = { hasJustMoved: false, isMixed: false, suspect: () => undefined };
   return { clock, randomness, budget: new RetryBudget(), ejector };
@@ -19,7 +19,7 @@ function unavailable(): SessionAuthorityError {
   });
 }
 
-function pausing(retryAfterMs: number): SessionAuthorityError {
+function retryAfter(retryAfterMs: number): SessionAuthorityError {
   const reason = "store-unavailable";
   return new SessionAuthorityError({
     reason,
@@ -32,17 +32,17 @@ function pausing(retryAfterMs: number): SessionAuthorityError {
 
 describe("a call", () => {
   it("names its whole deadline if a retry times out", async () => {
-    const given = surroundings();
+    const context = createContext();
     const message = "no response within 2 ms";
     const errors = [
       unavailable(),
       new SessionAuthorityError({ reason: "timeout", applied: "unknown", message }),
     ];
-    const failure = withRetries(given, 1_000, () => Promise.reject(errors.shift() as Error)).catch(
-      (error: unknown) => error,
-    );
-    await given.clock.advanceAsync(20);
-    await given.clock.advanceAsync(20);
+    const failure = withRetries(context, 1_000, () =>
+      Promise.reject(errors.shift() as Error),
+    ).catch((error: unknown) => error);
+    await context.clock.advanceAsync(20);
+    await context.clock.advanceAsync(20);
 
     expect(await failure).toMatchObject({
       reason: "timeout",
@@ -59,17 +59,17 @@ describe("a call", () => {
         await new Promise<void>((resolve) => (search.end = resolve));
       },
     };
-    const given = { ...surroundings(), ejector };
-    while (given.budget.spend());
-    const call = withRetries(given, 1_000, async () =>
-      ejector.hasJustMoved ? "served" : await Promise.reject(pausing(5_000)),
+    const context = { ...createContext(), ejector };
+    while (context.budget.spend());
+    const call = withRetries(context, 1_000, async () =>
+      ejector.hasJustMoved ? "served" : await Promise.reject(retryAfter(5_000)),
     );
     await new Promise(setImmediate);
-    given.clock.advance(400);
+    context.clock.advance(400);
     ejector.hasJustMoved = true;
     search.end();
     await new Promise(setImmediate);
-    given.clock.advance(20);
+    context.clock.advance(20);
 
     expect(await call).toBe("served");
   });
@@ -80,34 +80,34 @@ describe("a call", () => {
       isMixed: false,
       suspect: () => new Promise<void>(() => undefined),
     };
-    const given = { ...surroundings(), ejector };
-    while (given.budget.spend());
-    const call = withRetries(given, 1_000, async () => await Promise.reject(pausing(100)));
+    const context = { ...createContext(), ejector };
+    while (context.budget.spend());
+    const call = withRetries(context, 1_000, async () => await Promise.reject(retryAfter(100)));
     await new Promise(setImmediate);
-    given.clock.advance(500);
+    context.clock.advance(500);
 
     await expect(call).rejects.toMatchObject({ reason: "store-unavailable", applied: "no" });
   });
 
-  it("keeps the pause that the authority asks for between its attempts (P-86)", async () => {
-    const given = surroundings();
-    const left: number[] = [];
-    const call = withRetries(given, 1_000, async (leftMs) => {
-      left.push(leftMs);
-      return await Promise.reject(pausing(400));
+  it("waits for the authority's retry-after between attempts (P-86)", async () => {
+    const context = createContext();
+    const deadlines: number[] = [];
+    const call = withRetries(context, 1_000, async (leftMs) => {
+      deadlines.push(leftMs);
+      return await Promise.reject(retryAfter(400));
     });
     const outcome = expect(call).rejects.toMatchObject({ retryAfterMs: 400 });
-    await given.clock.advanceAsync(1_000);
+    await context.clock.advanceAsync(1_000);
     await outcome;
 
-    expect(left).toEqual([1_000, 600, 200]);
+    expect(deadlines).toEqual([1_000, 600, 200]);
   });
 
-  it("is not tried again where the deadline does not leave that pause", async () => {
+  it("is not retried if the retry-after does not fit in the deadline", async () => {
     let attempts = 0;
-    const call = withRetries(surroundings(), 1_000, async () => {
+    const call = withRetries(createContext(), 1_000, async () => {
       attempts += 1;
-      return await Promise.reject(pausing(1_000));
+      return await Promise.reject(retryAfter(1_000));
     });
 
     await expect(call).rejects.toMatchObject({ retryAfterMs: 1_000 });
@@ -115,27 +115,27 @@ describe("a call", () => {
   });
 
   it("is tried three times at most, within one deadline", async () => {
-    const given = surroundings();
-    const left: number[] = [];
-    const call = withRetries(given, 1_000, async (leftMs) => {
-      left.push(leftMs);
+    const context = createContext();
+    const deadlines: number[] = [];
+    const call = withRetries(context, 1_000, async (leftMs) => {
+      deadlines.push(leftMs);
       return await Promise.reject(unavailable());
     });
     const outcome = expect(call).rejects.toMatchObject({ reason: "unreachable" });
-    await given.clock.advanceAsync(1_000);
+    await context.clock.advanceAsync(1_000);
     await outcome;
 
-    expect(left).toEqual([1_000, 980, 940]);
+    expect(deadlines).toEqual([1_000, 980, 940]);
   });
 
-  it("is not tried again for anything but UNAVAILABLE", async () => {
+  it("is not retried for anything but UNAVAILABLE", async () => {
     let attempts = 0;
     const refused = new SessionAuthorityError({
       reason: "timeout",
       applied: "unknown",
       message: "",
     });
-    const call = withRetries(surroundings(), 1_000, async () => {
+    const call = withRetries(createContext(), 1_000, async () => {
       attempts += 1;
       return await Promise.reject(refused);
     });
@@ -144,34 +144,34 @@ describe("a call", () => {
     expect(attempts).toBe(1);
   });
 
-  it("may have changed something where an earlier attempt may have (R5)", async () => {
-    const given = surroundings();
+  it("has an unknown outcome if an earlier attempt had one (R5)", async () => {
+    const context = createContext();
     const failures = [
       unavailable(),
       new SessionAuthorityError({
         reason: "store-unavailable",
         applied: "no",
-        message: "the store is away",
+        message: "the store is unreachable",
         retryAfterMs: 7,
       }),
     ];
-    const call = withRetries(given, 1_000, async () => {
+    const call = withRetries(context, 1_000, async () => {
       return await Promise.reject(failures.shift() ?? unavailable());
     });
     const outcome = expect(call).rejects.toMatchObject({
       reason: "store-unavailable",
       applied: "unknown",
-      message: "the store is away",
+      message: "the store is unreachable",
       retryAfterMs: 7,
     });
-    await given.clock.advanceAsync(1_000);
+    await context.clock.advanceAsync(1_000);
     await outcome;
   });
 
-  it("is not tried again after its deadline", async () => {
-    const given = surroundings();
+  it("is not retried after its deadline", async () => {
+    const context = createContext();
     let attempts = 0;
-    const call = withRetries(given, 10, async () => {
+    const call = withRetries(context, 10, async () => {
       attempts += 1;
       return await Promise.reject(unavailable());
     });
@@ -180,7 +180,7 @@ describe("a call", () => {
     expect(attempts).toBe(1);
   });
 
-  it("is not tried again once the budget is spent, until calls succeed", () => {
+  it("is not retried once the budget is spent, until calls succeed", () => {
     const budget = new RetryBudget();
     const spent = Array.from({ length: 8 }, () => budget.spend());
 

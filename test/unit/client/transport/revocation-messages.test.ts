@@ -19,14 +19,14 @@ const ACTIVE = Session.create({
 describe("an event", () => {
   const revision = { partition: 0, generation: 1n, sequence: 1n };
 
-  it("of an unknown target or kind still drops what it may concern", () => {
-    const untargeted = RevocationEvent.create({ revision, kind: RevocationEventKind.REVOKED });
-    const unkind = RevocationEvent.create({
+  it("of an unknown target or kind is decoded as a change, which invalidates the cache", () => {
+    const unknownTarget = RevocationEvent.create({ revision, kind: RevocationEventKind.REVOKED });
+    const unknownKind = RevocationEvent.create({
       revision,
       target: { $case: "session", value: { sessionId: ACTIVE.sessionId } },
     });
     const { events } = fromSyncResponse(
-      SyncRevocationsResponse.create({ events: [untargeted, unkind] }),
+      SyncRevocationsResponse.create({ events: [unknownTarget, unknownKind] }),
     );
 
     expect(events).toMatchObject([
@@ -35,13 +35,13 @@ describe("an event", () => {
     ]);
   });
 
-  it("of a kind of message that is unknown is passed over, and ends no stream (F-28)", () => {
+  it("in an unknown kind of message is skipped without ending the stream (F-28)", () => {
     expect(fromWatchResponse(WatchRevocationsResponse.create({}))).toBeUndefined();
   });
 });
 
 describe("a reset", () => {
-  it("tells its reason, on the stream and in a sync, and an unknown one as unspecified", () => {
+  it("keeps its reason on the stream and in a Sync, and an unknown reason becomes unspecified", () => {
     const resets = [
       ResetReason.UNSPECIFIED,
       ResetReason.TOO_OLD,

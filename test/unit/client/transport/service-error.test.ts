@@ -123,7 +123,7 @@ describe("a failed call", () => {
  * Connection error messages of grpc-js 1.14.7 on Node 20.20, 22.23 and 24.21, including the
  * variants between those versions, each with the expected cause.
  */
-const SENTENCES: readonly (readonly [string, string])[] = [
+const GRPC_MESSAGES: readonly (readonly [string, string])[] = [
   ["Error: connect ECONNREFUSED 127.0.0.1:1", "connection-refused"],
   ["Error: connect ENOENT /run/authority.sock", "connection-refused"],
   ["Error: connect ENETUNREACH 255.255.255.255:1 - Local (0.0.0.0:0)", "no-route"],
@@ -175,7 +175,7 @@ describe("a call that was never sent", () => {
     return fromUnsentCall("CreateSession", error);
   }
 
-  it.each(SENTENCES)("maps the gRPC error %s to the cause %s", (last, connectionFailure) => {
+  it.each(GRPC_MESSAGES)("maps the gRPC error %s to the cause %s", (last, connectionFailure) => {
     const details = `round_robin: No connection established. Last error: No connection established. Last error: ${last}. Resolution note: `;
 
     expect(unsent(details)).toMatchObject({ connectionFailure, applied: "no", retryable: true });

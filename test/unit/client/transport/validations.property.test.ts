@@ -12,13 +12,13 @@ import { describe, expect, it } from "vitest";
 import { SEED } from "../../../kit/random/seed.js";
 import { pick, seededRandom } from "../../../kit/random/seeded-random.js";
 import { ManualClock } from "../../../kit/time/manual-clock.js";
-import { tokenInPartition, yesTo } from "../support/batching-transport.js";
-import { createBench } from "../support/client-harness.js";
+import { tokenInPartition, validReplyTo } from "../support/batching-transport.js";
+import { createHarness } from "../support/client-harness.js";
 import { authorityError, FakeTransport } from "../support/fake-transport.js";
 import type { FakeValidationCall, WrittenItem } from "../support/fake-validation-streams.js";
 import { L_MS, range, reply, rev, revoked } from "../support/fixtures.js";
 import {
-  createStreamBench,
+  createStreamHarness,
   failureOf,
   resultOf,
   type ItemResult,
@@ -36,9 +36,9 @@ const FAILURES = [
   authorityError("rate-limited", 20),
 ];
 
-/** An authority behind a network that keeps no deadline. */
+/** An authority behind a network that can deliver after any deadline. */
 class SlowAuthority extends FakeTransport {
-  readonly ends = new Map<string, { atMs: number; isTold: boolean }>();
+  readonly ends = new Map<string, { atMs: number; isDelivered: boolean }>();
   clock = new ManualClock();
   /** The number of validations that arrived in a batch or on a stream. */
   items = 0;
@@ -51,12 +51,12 @@ class SlowAuthority extends FakeTransport {
   }
 
   override async validate(call: ValidateCall): Promise<ValidationReply> {
-    return await this.#exchange(() => this.#answer(call));
+    return await this.#exchange(() => this.#replyTo(call));
   }
 
   async validateBatch(calls: readonly ValidateCall[]): Promise<BatchReply> {
     this.items += calls.length;
-    return await this.#exchange(() => calls.map((call) => this.#failure() ?? this.#answer(call)));
+    return await this.#exchange(() => calls.map((call) => this.#failure() ?? this.#replyTo(call)));
   }
 
   /** Serves a stream: each item takes its own time, and any response may change the credit. */
@@ -86,15 +86,15 @@ class SlowAuthority extends FakeTransport {
   /** Revokes a token. The stream loses half of the events. */
   end(token: string): void {
     if (this.ends.has(token)) return;
-    const isTold = this.#random() < 0.5;
-    const { size } = this.ends.set(token, { atMs: this.clock.monotonicMs(), isTold });
+    const isDelivered = this.#random() < 0.5;
+    const { size } = this.ends.set(token, { atMs: this.clock.monotonicMs(), isDelivered });
     const target = { kind: "session", sessionId: sessionIdOf(token) ?? "" } as const;
     const events = [revoked(rev(size), { target })];
-    if (isTold) this.emit({ kind: "batch", ranges: [range(size - 1, size)], events });
+    if (isDelivered) this.emit({ kind: "batch", ranges: [range(size - 1, size)], events });
   }
 
-  #answer(call: ValidateCall): ValidationReply {
-    if (!this.ends.has(call.token)) return yesTo(call, this.ends.size);
+  #replyTo(call: ValidateCall): ValidationReply {
+    if (!this.ends.has(call.token)) return validReplyTo(call, this.ends.size);
     return reply({ outcome: "revoked", session: undefined, asOf: rev(this.ends.size) });
   }
 
@@ -113,11 +113,11 @@ class SlowAuthority extends FakeTransport {
 
   async #exchange<T>(serve: () => T): Promise<T> {
     await this.#travel();
-    const answer = serve();
+    const result = serve();
     await this.#travel();
     const failure = this.#failure();
     if (failure !== undefined) throw failure;
-    return answer;
+    return result;
   }
 
   async #travel(): Promise<void> {
@@ -127,48 +127,48 @@ class SlowAuthority extends FakeTransport {
   }
 }
 
-/** Names what is wrong with an answer that is given now; undefined if nothing is. */
-function faultOf({ ends, clock }: SlowAuthority, token: string, answer: Validation) {
+/** Describes how a result that is returned now violates the guarantee, if it does. */
+function faultOf({ ends, clock }: SlowAuthority, token: string, result: Validation) {
   const end = ends.get(token);
-  if (answer.kind === "invalid" && end === undefined) return "a live session was refused";
-  if (answer.kind !== "valid") return undefined;
-  if (answer.session.sessionId !== sessionIdOf(token)) return "the answer is another's";
-  if (answer.ageMs > L_MS) return "the proof is older than the bound";
+  if (result.kind === "invalid" && end === undefined) return "a live session was refused";
+  if (result.kind !== "valid") return undefined;
+  if (result.session.sessionId !== sessionIdOf(token)) return "the result is for another session";
+  if (result.ageMs > L_MS) return "the proof is older than the bound";
   if (end === undefined) return undefined;
-  if (end.isTold) return "the end was known";
-  return clock.monotonicMs() - answer.ageMs > end.atMs
+  if (end.isDelivered) return "the end was known";
+  return clock.monotonicMs() - result.ageMs > end.atMs
     ? "the proof is older than it says"
     : undefined;
 }
 
 async function onStreams(authority: SlowAuthority) {
-  const bench = await createStreamBench({}, authority);
-  bench.channel.onCall = (call) => {
+  const harness = await createStreamHarness({}, authority);
+  harness.channel.onCall = (call) => {
     authority.serve(call);
   };
-  return bench;
+  return harness;
 }
 
 describe.each([
   ["streams", onStreams],
-  ["a custom transport's batches", (authority: SlowAuthority) => createBench({}, authority)],
+  ["a custom transport's batches", (authority: SlowAuthority) => createHarness({}, authority)],
 ])("the staleness bound with %s", (_, start) => {
   it("holds under every schedule, and every caller is answered (R1, P-112)", async () => {
     const random = seededRandom(SEED);
     const seen = { items: 0, valid: 0, invalid: 0, unavailable: 0, stale: 0 };
     for (let schedule = 0; schedule < SCHEDULES; schedule += 1) {
       const authority = new SlowAuthority(random);
-      await using bench = await start(authority);
-      const { client, clock } = bench;
+      await using harness = await start(authority);
+      const { client, clock } = harness;
       authority.clock = clock;
       authority.syncAt = undefined;
       const faults: Promise<string | undefined>[] = [];
       for (let step = 0; step < STEPS; step += 1) {
         if (random() < 0.3) authority.end(pick(random, TOKENS));
         for (const token of TOKENS.filter(() => random() < 0.15)) {
-          const fault = client.validate(token).then((answer) => {
-            seen[answer.kind] += 1;
-            return faultOf(authority, token, answer);
+          const fault = client.validate(token).then((result) => {
+            seen[result.kind] += 1;
+            return faultOf(authority, token, result);
           });
           faults.push(fault);
         }

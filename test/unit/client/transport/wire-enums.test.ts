@@ -24,7 +24,7 @@ import { describe, expect, it } from "vitest";
 
 import { enumMembers, internalName } from "../../../kit/clients/wire-enums.js";
 
-// The SDK's own tables, held against the names in the contract as the authority's are.
+// Compares the SDK's enum tables with the protobuf enums.
 
 const SENT = { RevocationReason, InitiatingEntity, RotationTrigger, Propagation };
 const TABLES = {
@@ -33,11 +33,11 @@ const TABLES = {
   RotationTrigger: TRIGGERS,
   Propagation: PROPAGATIONS,
 };
-/** Members that cannot be sent: UNSPECIFIED, but of what may be left unsaid. */
+/** The number of leading members to skip, for enums whose UNSPECIFIED is never sent. */
 const UNSENT: Readonly<Record<string, number>> = { RotationTrigger: 1, Propagation: 1 };
 
-describe("the numbers that the SDK sends", () => {
-  it.each(Object.keys(SENT) as (keyof typeof SENT)[])("are those of %s", (name) => {
+describe("the enum values that the SDK sends", () => {
+  it.each(Object.keys(SENT) as (keyof typeof SENT)[])("match %s", (name) => {
     const members = enumMembers(SENT[name]).slice(UNSENT[name] ?? 0);
 
     expect(TABLES[name]).toEqual(
@@ -46,7 +46,7 @@ describe("the numbers that the SDK sends", () => {
   });
 });
 
-describe("the numbers that the SDK reads", () => {
+describe("the enum values that the SDK reads", () => {
   it.each([
     ["ValidationOutcome", ValidationOutcome, fromOutcome],
     ["RevocationReason", RevocationReason, fromReason],

@@ -8,7 +8,7 @@ const ACTIVE = Session.create({
 });
 
 describe("a session", () => {
-  it("cannot be changed by one of those who share it", () => {
+  it("is immutable, because callers share it", () => {
     const shared = fromSession({ ...ACTIVE, attributes: new Map([["plan", "pro"]]) });
     const attributes = shared.attributes as Map<string, string>;
 
@@ -21,7 +21,7 @@ describe("a session", () => {
     expect(Object.isFrozen(shared) && Object.isFrozen(shared.device)).toBe(true);
   });
 
-  it("keeps an attribute named __proto__ an attribute (S-13)", () => {
+  it("treats __proto__ as an ordinary attribute name (S-13)", () => {
     const { attributes } = fromSession({ ...ACTIVE, attributes: new Map([["__proto__", "x"]]) });
 
     expect(attributes.get("__proto__")).toBe("x");

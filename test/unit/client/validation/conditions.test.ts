@@ -26,8 +26,8 @@ function snapshot(overrides: Partial<SessionSnapshot> = {}): SessionSnapshot {
   };
 }
 
-function verdict(asked: Partial<ResolvedConditions>, given = snapshot(), ageMs = 0): string {
-  const result = checkConditions(given, { ...NOTHING, ...asked }, ageMs);
+function verdict(conditions: Partial<ResolvedConditions>, cached = snapshot(), ageMs = 0): string {
+  const result = checkConditions(cached, { ...NOTHING, ...conditions }, ageMs);
   return result.kind === "met" ? "met" : result.outcome;
 }
 
@@ -44,7 +44,7 @@ describe("conditions", () => {
         part,
         digit: Math.floor(bits / 3 ** index) % 3,
       }));
-      const asked = Object.assign(
+      const conditions = Object.assign(
         {},
         ...chosen.map(({ part, digit }) =>
           digit === 0 ? {} : digit === 1 ? part.met : part.unmet,
@@ -52,7 +52,7 @@ describe("conditions", () => {
       ) as Partial<ResolvedConditions>;
       const isMet = chosen.every(({ digit }) => digit !== 2);
 
-      expect(verdict(asked) === "met").toBe(isMet);
+      expect(verdict(conditions) === "met").toBe(isMet);
     }
   });
 

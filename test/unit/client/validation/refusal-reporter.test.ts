@@ -134,17 +134,17 @@ describe("local refusals", () => {
 
   it("in flight on close are awaited, and resent if that call fails", async () => {
     const { clock, transport, counters, reporter } = createReporter();
-    const answers: ((error: Error) => void)[] = [];
+    const rejecters: ((error: Error) => void)[] = [];
     const reportRefusals = transport.reportRefusals.bind(transport);
     transport.reportRefusals = async () => {
       transport.reportRefusals = reportRefusals;
-      await new Promise((_resolve, reject) => answers.push(reject));
+      await new Promise((_resolve, reject) => rejecters.push(reject));
     };
     reporter.recordMismatch("a", ["ip_address"]);
     await clock.advanceAsync(FLUSH_MS);
 
     const closing = reporter.close();
-    answers[0]?.(authorityError("unreachable"));
+    rejecters[0]?.(authorityError("unreachable"));
     await closing;
 
     expect(transport.reports).toMatchObject([{ refusals: [{ sessionId: "a", count: 1 }] }]);

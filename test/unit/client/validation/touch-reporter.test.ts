@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { createBench, SESSION_ID, TOKEN, yes } from "../support/client-harness.js";
+import { createHarness, SESSION_ID, TOKEN, validReply } from "../support/client-harness.js";
 import { fakeToken } from "../support/fake-token.js";
 import { authorityError } from "../support/fake-transport.js";
 import { rev, session } from "../support/fixtures.js";
@@ -11,50 +11,54 @@ const PEEKED = { requirements: { minAal: 1 } };
 
 describe("touches", () => {
   it("coalesce cache hits into one report per interval", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    for (let hits = 0; hits < 10; hits += 1) bench.client.peek(TOKEN);
-    bench.client.peek(TOKEN, { touch: false });
-    await bench.clock.advanceAsync(5_000);
+    await using harness = await createHarness();
+    await harness.warm();
+    for (let hits = 0; hits < 10; hits += 1) harness.client.peek(TOKEN);
+    harness.client.peek(TOKEN, { touch: false });
+    await harness.clock.advanceAsync(5_000);
 
-    expect(bench.transport.touches).toMatchObject([[{ sessionId: SESSION_ID, tenantId: "acme" }]]);
-    await bench.clock.advanceAsync(5_000);
-    expect(bench.transport.touches.length).toBe(1);
+    expect(harness.transport.touches).toMatchObject([
+      [{ sessionId: SESSION_ID, tenantId: "acme" }],
+    ]);
+    await harness.clock.advanceAsync(5_000);
+    expect(harness.transport.touches.length).toBe(1);
   });
 
   it("are first reported after a random part of the interval", async () => {
     const randomness = { fraction: () => 0, requestId: () => "r", secret: () => Buffer.alloc(32) };
-    await using bench = await createBench({ randomness });
-    await bench.warm();
+    await using harness = await createHarness({ randomness });
+    await harness.warm();
     for (const waitMs of [500, 5_000]) {
-      bench.client.peek(TOKEN);
-      await bench.clock.advanceAsync(waitMs);
+      harness.client.peek(TOKEN);
+      await harness.clock.advanceAsync(waitMs);
     }
 
-    const idleForMs = bench.transport.touches.map((uses) => Math.round(uses[0]?.idleForMs ?? NaN));
+    const idleForMs = harness.transport.touches.map((uses) =>
+      Math.round(uses[0]?.idleForMs ?? NaN),
+    );
     expect(idleForMs).toEqual([500, 5_000]);
   });
 
   it("are retried in the next report after a failure", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.client.peek(TOKEN);
-    bench.transport.touchOutcome = authorityError("unreachable");
-    await bench.clock.advanceAsync(5_000);
-    bench.transport.touchOutcome = "valid";
-    await bench.clock.advanceAsync(5_000);
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.client.peek(TOKEN);
+    harness.transport.touchOutcome = authorityError("unreachable");
+    await harness.clock.advanceAsync(5_000);
+    harness.transport.touchOutcome = "valid";
+    await harness.clock.advanceAsync(5_000);
 
-    expect(bench.transport.touches.map((uses) => uses[0]?.idleForMs)).toEqual([5_000, 10_000]);
+    expect(harness.transport.touches.map((uses) => uses[0]?.idleForMs)).toEqual([5_000, 10_000]);
   });
 
   it("honour the authority's retry-after, even near an idle deadline", async () => {
-    await using bench = await createBench();
-    const { transport, clock } = bench;
+    await using harness = await createHarness();
+    const { transport, clock } = harness;
     transport.touchOutcome = authorityError("overloaded", 700);
     for (let uses = 0; uses < 20; uses += 1) {
-      const answer = bench.ask({ requirements: { minAal: 1 } });
-      transport.lastValidation.reply.resolve(yes({ validForMs: 5_000 }));
-      await answer;
+      const validation = harness.validate({ requirements: { minAal: 1 } });
+      transport.lastValidation.reply.resolve(validReply({ validForMs: 5_000 }));
+      await validation;
       await clock.advanceAsync(0);
     }
     expect(transport.touches.length).toBe(1);
@@ -67,20 +71,20 @@ describe("touches", () => {
   });
 
   it("are dropped at the first failure on close, however many are queued", async () => {
-    const { client, transport } = await createBench();
+    const { client, transport } = await createHarness();
     const { touches } = transport;
     transport.touchOutcome = authorityError("timeout");
     for (const { token, session_id: sessionId } of MANY) {
-      const answer = client.validate(token, PEEKED);
+      const validation = client.validate(token, PEEKED);
       const partition = Number.parseInt(sessionId.slice(0, 2), 16);
       transport.lastValidation.reply.resolve(
-        yes({
+        validReply({
           session: session({ sessionId }),
           asOf: rev(0, 1, partition),
           issued: rev(0, 1, partition),
         }),
       );
-      await answer;
+      await validation;
     }
     await client.close();
 
@@ -89,13 +93,13 @@ describe("touches", () => {
   });
 
   it("in flight are awaited when the client closes", async () => {
-    const bench = await createBench();
-    const { client, clock, transport } = bench;
-    await bench.warm();
+    const harness = await createHarness();
+    const { client, clock, transport } = harness;
+    await harness.warm();
     const touch = transport.touch.bind(transport);
-    const answers: (() => void)[] = [];
+    const resolvers: (() => void)[] = [];
     transport.touch = async (uses) => {
-      await new Promise<void>((resolve) => answers.push(resolve));
+      await new Promise<void>((resolve) => resolvers.push(resolve));
       return await touch(uses);
     };
     client.peek(TOKEN);
@@ -104,19 +108,19 @@ describe("touches", () => {
     const closing = client.close();
     await clock.advanceAsync(0);
     expect(transport.isClosed).toBe(false);
-    answers[0]?.();
+    resolvers[0]?.();
     await closing;
 
     expect(client.status().counters).toMatchObject({ touchesReported: 1, touchesDropped: 0 });
   });
 
   it("drop the entry of a session that the authority says has ended", async () => {
-    await using bench = await createBench();
-    await bench.warm();
-    bench.client.peek(TOKEN);
-    bench.transport.touchOutcome = "expired-idle";
-    await bench.clock.advanceAsync(5_000);
+    await using harness = await createHarness();
+    await harness.warm();
+    harness.client.peek(TOKEN);
+    harness.transport.touchOutcome = "expired-idle";
+    await harness.clock.advanceAsync(5_000);
 
-    expect(bench.client.status().entries).toBe(0);
+    expect(harness.client.status().entries).toBe(0);
   });
 });

@@ -6,34 +6,34 @@ import { checkpointRevision } from "#client/watch/checkpoint.js";
 import type { WatchEvent } from "#client/watch/watch-event.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { batch, createBench, ended, PARTITION, SESSION_ID } from "../support/client-harness.js";
+import { batch, createHarness, ended, PARTITION, SESSION_ID } from "../support/client-harness.js";
 import { allPartitionsAt, authorityError } from "../support/fake-transport.js";
 import { rev } from "../support/fixtures.js";
 
-let bench: Awaited<ReturnType<typeof createBench>>;
+let harness: Awaited<ReturnType<typeof createHarness>>;
 const warn = vi.fn();
 
 beforeEach(async () => {
   warn.mockClear();
-  bench = await createBench({ logger: { info: () => undefined, warn } });
+  harness = await createHarness({ logger: { info: () => undefined, warn } });
 });
 
 afterEach(async () => {
-  await bench.client.close();
+  await harness.client.close();
 });
 
 /** Consumes a watch, whose stream is then the transport's latest. */
 function consume(checkpoint?: string): WatchEvent[] {
   const events: WatchEvent[] = [];
   (async () => {
-    for await (const event of bench.client.watch({ checkpoint })) events.push(event);
+    for await (const event of harness.client.watch({ checkpoint })) events.push(event);
   })().catch(warn);
   return events;
 }
 
 async function deliver(...messages: readonly WatchMessage[]): Promise<void> {
-  for (const message of messages) bench.transport.lastStream.listener.onMessage(message);
-  await bench.clock.advanceAsync(0);
+  for (const message of messages) harness.transport.lastStream.listener.onMessage(message);
+  await harness.clock.advanceAsync(0);
 }
 
 function opened(position = allPartitionsAt(0)): WatchMessage {
@@ -59,7 +59,7 @@ describe("a checkpoint", () => {
   it("that was stored by this format's first release still resumes", () => {
     consume(STORED);
 
-    expect(bench.transport.lastStream.call).toMatchObject({
+    expect(harness.transport.lastStream.call).toMatchObject({
       deploymentId: "d",
       position: allPartitionsAt(40),
     });
@@ -72,9 +72,11 @@ describe("a checkpoint", () => {
     ]);
 
     for (const checkpoint of damaged) {
-      expect(() => bench.client.watch({ checkpoint })).toThrow(InvalidArgumentError);
+      expect(() => harness.client.watch({ checkpoint })).toThrow(InvalidArgumentError);
     }
-    expect(() => bench.client.watch({ checkpoint: "{}" })).toThrow(/^Invalid checkpoint.*damaged/);
+    expect(() => harness.client.watch({ checkpoint: "{}" })).toThrow(
+      /^Invalid checkpoint.*damaged/,
+    );
   });
 });
 
@@ -134,10 +136,10 @@ describe("a gap", () => {
   it("for a refused position is not lost in the checkpoint of a failed reconnection", async () => {
     const events = consume(STORED);
     for (const reason of ["invalid-field", "unreachable"] as const) {
-      bench.transport.lastStream.listener.onEnd(authorityError(reason));
-      await bench.clock.advanceAsync(100);
+      harness.transport.lastStream.listener.onEnd(authorityError(reason));
+      await harness.clock.advanceAsync(100);
     }
-    expect(bench.transport.lastStream.call.position).toEqual([]);
+    expect(harness.transport.lastStream.call.position).toEqual([]);
     await deliver(opened(allPartitionsAt(2)));
 
     expect(kinds(events)).toEqual(["disconnected", "gap position-refused", "connected"]);
@@ -149,42 +151,42 @@ describe("the stream of a watch", () => {
   it("is replaced if it falls silent, and the outage is reported once", async () => {
     const events = consume();
     await deliver(opened());
-    const silent = bench.transport.lastStream;
-    await bench.clock.advanceAsync(25_000);
+    const silent = harness.transport.lastStream;
+    await harness.clock.advanceAsync(25_000);
 
     expect(silent.isCancelled).toBe(true);
-    expect(bench.transport.lastStream.call.position).toEqual(allPartitionsAt(0));
+    expect(harness.transport.lastStream.call.position).toEqual(allPartitionsAt(0));
     expect(kinds(events)).toEqual(["connected", "disconnected"]);
   });
 
   it("moves on Goaway without an event", async () => {
     const events = consume();
     await deliver(opened(), { kind: "goaway", reconnectWithinMs: 1_000 });
-    const old = bench.transport.lastStream;
-    await bench.clock.advanceAsync(500);
+    const old = harness.transport.lastStream;
+    await harness.clock.advanceAsync(500);
     await deliver(opened());
 
-    expect([old.isCancelled, bench.transport.lastStream.isCancelled]).toEqual([true, false]);
+    expect([old.isCancelled, harness.transport.lastStream.isCancelled]).toEqual([true, false]);
     expect(kinds(events)).toEqual(["connected"]);
   });
 
   it("is closed while the consumer is behind, and reopened when it has caught up", async () => {
-    const watch = bench.client.watch();
+    const watch = harness.client.watch();
     const connected = watch.next();
     await deliver(opened());
     await connected;
     for (let at = 0; at < 5_000; at += 1) {
-      bench.transport.lastStream.listener.onMessage(batch(at, at + 1, ended(at + 1)));
+      harness.transport.lastStream.listener.onMessage(batch(at, at + 1, ended(at + 1)));
     }
-    expect(bench.transport.lastStream.isCancelled).toBe(true);
+    expect(harness.transport.lastStream.isCancelled).toBe(true);
 
     for (let taken = 0; taken < 1_024; taken += 1) await watch.next();
     const waiting = watch.next();
 
-    expect(bench.transport.lastStream.call.position[PARTITION]?.sequence).toBe(1_024);
+    expect(harness.transport.lastStream.call.position[PARTITION]?.sequence).toBe(1_024);
     await watch.return?.();
     expect(await waiting).toEqual({ done: true, value: undefined });
-    expect(bench.transport.lastStream.isCancelled).toBe(true);
+    expect(harness.transport.lastStream.isCancelled).toBe(true);
   });
 });
 
@@ -196,7 +198,7 @@ describe("onRevoked", () => {
 
   it("reports a gap to onGap and the logger", async () => {
     const gaps: RevocationGap[] = [];
-    const stop = bench.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
+    const stop = harness.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
     await deliver(reset);
     stop();
     await deliver(batch(20, 21));
@@ -207,16 +209,16 @@ describe("onRevoked", () => {
 
   it("reports the gap of a resynchronization once the client has a position again", async () => {
     const gaps: RevocationGap[] = [];
-    bench.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
-    bench.transport.emitOpened(0, "another deployment");
+    harness.client.onRevoked(() => undefined, { onGap: (gap) => gaps.push(gap) });
+    harness.transport.emitOpened(0, "another deployment");
     expect(gaps).toEqual([]);
-    await bench.clock.advanceAsync(2_000);
+    await harness.clock.advanceAsync(2_000);
 
     expect(gaps).toEqual([{ reason: "unspecified", revisions: allPartitionsAt(0) }]);
   });
 
   it("emits a process warning if there is neither onGap nor a logger", async () => {
-    await using unlogged = await createBench();
+    await using unlogged = await createHarness();
     using emit = vi.spyOn(process, "emitWarning").mockReturnValue();
     unlogged.client.onRevoked(() => undefined);
     unlogged.transport.emit(reset);
