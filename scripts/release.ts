@@ -12,7 +12,7 @@ import { attempt, run } from "./release/command.js";
 import { inspectDependencies } from "./release/dependencies.js";
 import { tarballName, WORKSPACES } from "./release/manifests.js";
 import { pack } from "./release/pack.js";
-import { obstaclesOf, readRecord, writeRecord } from "./release/record.js";
+import { publishBlockers, readRecord, writeRecord } from "./release/record.js";
 import { isInChangelog, readVersion, setVersion } from "./release/version.js";
 import { ROOT } from "./run-tool.js";
 
@@ -67,7 +67,8 @@ async function build(repository: string | undefined): Promise<void> {
   writeRecord(FOLDER, record);
   for (const name of readdirSync(FOLDER)) console.log(`  release/${name}`);
   console.log(`The tarballs can be installed. Nothing was published. Audit: ${audit}.`);
-  for (const blocker of obstaclesOf(record, false)) console.log(`Not for publishing: ${blocker}`);
+  for (const blocker of publishBlockers(record, false))
+    console.log(`Not for publishing: ${blocker}`);
   if (audit === "failed") process.exitCode = 1;
 }
 
@@ -79,7 +80,7 @@ async function publish(
   requireUrl("--publish", registry);
   if (!existsSync(FOLDER)) throw new Error("Cannot publish: npm run release has to pack first");
   const record = readRecord(FOLDER);
-  const blockers = obstaclesOf(record, skip.audit);
+  const blockers = publishBlockers(record, skip.audit);
   if (blockers.length > 0) throw new Error(`Cannot publish: ${blockers.join("; ")}`);
   const flags = [
     `--registry=${registry}`,

@@ -27,7 +27,7 @@ export interface App {
 const START_TIMEOUT_MS = 300_000;
 
 /** Installs the locked libraries if necessary. They are not dependencies of Coatcheck. */
-export function needRivals(): void {
+export function installLibraries(): void {
   if (existsSync(INSTALLED_LOCK) && readFileSync(INSTALLED_LOCK).equals(readFileSync(LOCK))) return;
   console.log("Installing the locked libraries of bench/compare (npm ci)");
   const args = ["ci", "--ignore-scripts", "--no-audit", "--no-fund"];
@@ -54,7 +54,7 @@ function readManifest(path: string): Manifest {
 
 /** Starts an application until the scenario ends. `args` are its store's URL and its variant. */
 export async function startApp(bench: Bench, name: string, args: readonly string[]): Promise<App> {
-  needRivals();
+  installLibraries();
   const env = { NODE_ENV: "production" };
   const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env });
   const [, port = ""] = await child.waitForLine(/^listens on (\d+)$/, START_TIMEOUT_MS);

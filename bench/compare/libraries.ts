@@ -1,6 +1,6 @@
 import type { Bench } from "../runner/scenario.js";
 import { startAuthority, startRedis } from "../runner/servers.js";
-import { needRivals } from "./apps.js";
+import { installLibraries } from "./apps.js";
 
 /** A session library in one configuration. */
 export interface Library {
@@ -22,7 +22,7 @@ export const SESSION_LIBRARIES: readonly Library[] = [
 
 /** Starts Redis and an authority with default limits. Returns a lookup of each library's store URL. */
 export async function startStores(bench: Bench): Promise<(library: Library) => string> {
-  needRivals();
+  installLibraries();
   const redis = await startRedis(bench, { appendonly: "yes" });
   const limits = { store_wait_max: undefined, event_loop_delay_max: undefined };
   const { address } = await startAuthority(bench, redis, { limits });

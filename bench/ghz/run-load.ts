@@ -18,7 +18,7 @@ import {
   sumCounts,
 } from "./outcomes.js";
 import { type GhzReport, runGhz } from "./program.js";
-import { filesOf, type Site } from "./seed-load.js";
+import { filesOf, type LoadTarget } from "./seed-load.js";
 import { partsOf } from "./workloads.js";
 
 /** Enough tokens to notice data that has expired, is used up or belongs to another authority. */
@@ -36,7 +36,7 @@ interface RunOptions {
 
 /** Runs a seeded load and returns each part's report. Throws if the counters do not match. */
 export async function runLoad(
-  target: Site,
+  target: LoadTarget,
   load: string,
   { flags = [], instances = [target.connection], isShared = false }: RunOptions = {},
 ): Promise<(GhzReport & { readonly name: string })[]> {
@@ -86,7 +86,7 @@ function readTokens(dataPath: string): string[] {
 /**
  * Validates a few tokens first, because other clients' calls could hide bad tokens in the counters.
  */
-async function checkSample({ connection, tenantId }: Site, dataPath: string): Promise<void> {
+async function checkSample({ connection, tenantId }: LoadTarget, dataPath: string): Promise<void> {
   const tokens = readTokens(dataPath);
   const validate = connection.sessions.validateSession.bind(connection.sessions);
   const stride = Math.ceil(tokens.length / SAMPLE_TOKENS);

@@ -5,11 +5,11 @@ import { type Connection } from "#server/cli/common/connection.js";
 import { type ConnectionOptions, readTransportSecurity } from "#server/cli/common/credentials.js";
 
 import { ROOT } from "../../test/kit/process/child.js";
-import { createSessions, newSubjects, type Seeded } from "../runner/seed.js";
+import { createSessions, newSubjects, type SeededSession } from "../runner/seed.js";
 import { partsOf, type WorkloadPart } from "./workloads.js";
 
 /** The authority under test, and the directory for its ghz files. Paths are absolute. */
-export interface Site {
+export interface LoadTarget {
   readonly options: ConnectionOptions;
   readonly connection: Connection;
   readonly tenantId: string;
@@ -17,7 +17,7 @@ export interface Site {
 }
 
 export function filesOf(
-  target: Site,
+  target: LoadTarget,
   load: string,
   part: string,
 ): Record<"config" | "data" | "metadata", string> {
@@ -29,12 +29,12 @@ interface SeedOptions {
   /** Overrides each part's number of subjects. */
   readonly subjects?: number | undefined;
   /** Existing sessions to use instead of new ones. */
-  readonly sessions?: readonly Seeded[];
+  readonly sessions?: readonly SeededSession[];
 }
 
 /** Creates the sessions of a load and writes its files. Returns the paths for `ghz --config`. */
 export async function seedLoad(
-  target: Site,
+  target: LoadTarget,
   load: string,
   seeding: SeedOptions = {},
 ): Promise<string[]> {

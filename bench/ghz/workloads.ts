@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 
 import { DEFAULT_POLICY } from "#server/session/policy.js";
 
-import { type Seeded, SESSION_FACTS } from "../runner/seed.js";
+import { type SeededSession, SESSION_DATA } from "../runner/seed.js";
 import type { Counts } from "./outcomes.js";
 
 export const BATCH_ITEMS = 64;
@@ -15,7 +15,7 @@ interface Workload {
   /** @default 1 */
   readonly sessionsEach?: number;
   /** The requests, as protobuf's JSON. ghz sends them in turn. */
-  readonly requests: (tenantId: string, sessions: readonly Seeded[]) => object[];
+  readonly requests: (tenantId: string, sessions: readonly SeededSession[]) => object[];
   /** The rise of the authority's counters for each call. */
   readonly effect: Counts;
   /** @default "OK" */
@@ -25,7 +25,7 @@ interface Workload {
   readonly isOverload?: boolean;
 }
 
-function validations(tenantId: string, sessions: readonly Seeded[]): object[] {
+function validations(tenantId: string, sessions: readonly SeededSession[]): object[] {
   return sessions.map(({ token }) => ({ tenantId, token }));
 }
 
@@ -67,7 +67,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
     sessionsEach: DEFAULT_POLICY.maxSessionsPerSubject,
     requests: (tenantId, sessions) =>
       sessions.map(({ subject }) => ({
-        ...SESSION_FACTS,
+        ...SESSION_DATA,
         tenantId,
         subject,
         requestId: "{{.UUID}}",

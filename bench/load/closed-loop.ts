@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { checkOutcomes, readCounts } from "../ghz/outcomes.js";
 import { measure, type Throughput } from "../runner/rounds.js";
-import type { Stage } from "./instance.js";
+import type { BenchInstance } from "./instance.js";
 import { LeanConnection } from "./lean-connection.js";
 import type { Requests } from "./requests.js";
 
@@ -54,7 +54,7 @@ export async function closedLoop(
 
 /** Measures a closed loop on instances that share a Redis. Throws unless every token was VALID. */
 export async function leanRound(
-  instances: readonly [Stage, ...Stage[]],
+  instances: readonly [BenchInstance, ...BenchInstance[]],
   load: ClosedLoopOptions,
 ): Promise<Throughput & { count: number }> {
   const connections = instances.map(({ connection }) => connection);

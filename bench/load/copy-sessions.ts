@@ -3,8 +3,8 @@ import { formatToken, mintSessionId, randomSecret, tokenDigest } from "#server/s
 import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 
 import type { Bench } from "../runner/scenario.js";
-import type { Seeded } from "../runner/seed.js";
-import { seedHotSet, type Stage } from "./instance.js";
+import type { SeededSession } from "../runner/seed.js";
+import { seedHotSet, type BenchInstance } from "./instance.js";
 
 /** KEYS: the original, then the key prefixes of records and indexes. ARGV: id, digest, … */
 const COPY = `
@@ -25,9 +25,9 @@ export const COPIES_NOTE =
 /** Seeds `count` sessions, a multiple of the hot set, far faster than creating them would. */
 export async function seedByCopying(
   bench: Bench,
-  instance: Stage,
+  instance: BenchInstance,
   count: number,
-): Promise<Seeded[]> {
+): Promise<SeededSession[]> {
   const originals = await seedHotSet(bench, instance);
   const keys = createKeySpace("cc:");
   const all = [...originals];

@@ -14,7 +14,7 @@ import { startProcess } from "../../test/kit/process/child.js";
 import type { RedisServer } from "../../test/kit/redis/start-redis.js";
 import { eventually } from "../../test/kit/time/eventually.js";
 import type { Bench } from "../runner/scenario.js";
-import { creationOf, makeSession, revocationOf } from "./store-commands.js";
+import { createCommand, makeSession, revokeCommand } from "./store-commands.js";
 
 /** `everysec` first flushes after a second, so each kill is slow, and servers run in parallel. */
 const SERVERS = 20;
@@ -111,8 +111,8 @@ async function revokeUntilKilled(redis: RedisServer, namespace: string): Promise
 
 async function revokeOne(store: Store, index: number, revokedIds: string[]): Promise<void> {
   const session = makeSession(index);
-  await store.sessions.create(creationOf(session));
-  const { kind } = await store.sessions.revoke(revocationOf(session));
+  await store.sessions.create(createCommand(session));
+  const { kind } = await store.sessions.revoke(revokeCommand(session));
   if (kind === "revoked") revokedIds.push(session.sessionId);
 }
 

@@ -7,7 +7,7 @@ import { interleave, measure, type Throughput, throughputFigures } from "../runn
 import type { Bench, Figure } from "../runner/scenario.js";
 import type { BenchRedis } from "../runner/servers.js";
 import { cost } from "../runner/statistics.js";
-import { roundSeconds, seedHotSet, type Stage, startStage } from "./instance.js";
+import { roundSeconds, seedHotSet, type BenchInstance, startInstance } from "./instance.js";
 
 interface GhzRound extends Throughput {
   readonly p50: number;
@@ -44,7 +44,7 @@ export async function measureGhz(
 
 /** Measures one checked run of a seeded load that has one part. */
 export async function ghzRound(
-  instance: Stage,
+  instance: BenchInstance,
   load: string,
   flags: readonly string[] = [],
 ): Promise<GhzRound> {
@@ -73,15 +73,15 @@ export function ghzFigures(sides: Readonly<Record<string, readonly GhzRound[]>>)
 export async function compareInstances<Name extends string>(
   bench: Bench,
   redis: BenchRedis,
-  instances: Readonly<Record<Name, Stage>>,
+  instances: Readonly<Record<Name, BenchInstance>>,
 ): Promise<Record<Name, GhzRound[]>> {
   // Seed through a separate instance: creating sessions changes how V8 optimizes an instance,
   // which would make the comparison unfair.
-  const seeder = await startStage(bench, { name: "seeder", redis });
+  const seeder = await startInstance(bench, { name: "seeder", redis });
   const sessions = await seedHotSet(bench, seeder);
   await seeder.child.kill();
   const sides = {} as Record<Name, (round: { isWarmUp: boolean }) => Promise<GhzRound>>;
-  for (const [name, instance] of Object.entries(instances) as [Name, Stage][]) {
+  for (const [name, instance] of Object.entries(instances) as [Name, BenchInstance][]) {
     await seedLoad(instance, "validate-hot", { sessions });
     sides[name] = async (round) =>
       await ghzRound(instance, "validate-hot", durationFlags(bench, round));

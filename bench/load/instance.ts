@@ -3,9 +3,9 @@ import { join } from "node:path";
 
 import { connect } from "#server/cli/common/connection.js";
 
-import type { Site } from "../ghz/seed-load.js";
+import type { LoadTarget } from "../ghz/seed-load.js";
 import type { Bench } from "../runner/scenario.js";
-import { type Seeded, seedSessions, TENANT } from "../runner/seed.js";
+import { type SeededSession, seedSessions, TENANT } from "../runner/seed.js";
 import {
   type AuthorityOptions,
   type BenchRedis,
@@ -14,12 +14,12 @@ import {
 } from "../runner/servers.js";
 
 /** An authority instance and its Redis, ready for either load generator. */
-export interface Stage extends Site, Awaited<ReturnType<typeof startAuthority>> {
+export interface BenchInstance extends LoadTarget, Awaited<ReturnType<typeof startAuthority>> {
   readonly redis: BenchRedis;
   readonly processes: { readonly server: number; readonly Redis: number };
 }
 
-interface StageOptions extends AuthorityOptions {
+interface InstanceOptions extends AuthorityOptions {
   /** @default a Redis of its own */
   readonly redis?: BenchRedis;
   /** The path of the certificate to trust, if it speaks TLS. */
@@ -27,7 +27,10 @@ interface StageOptions extends AuthorityOptions {
 }
 
 /** Starts an authority instance and connects to it. */
-export async function startStage(bench: Bench, settings: StageOptions = {}): Promise<Stage> {
+export async function startInstance(
+  bench: Bench,
+  settings: InstanceOptions = {},
+): Promise<BenchInstance> {
   const redis = settings.redis ?? (await startRedis(bench));
   const authority = await startAuthority(bench, redis, { name: "server", ...settings });
   const options =
@@ -50,7 +53,10 @@ export async function startStage(bench: Bench, settings: StageOptions = {}): Pro
 }
 
 /** Creates the hot set: 1,000 sessions. */
-export async function seedHotSet(bench: Bench, { address }: Stage): Promise<Seeded[]> {
+export async function seedHotSet(
+  bench: Bench,
+  { address }: BenchInstance,
+): Promise<SeededSession[]> {
   bench.progress("seeding");
   return await seedSessions(address, bench.quick ? 100 : 1_000);
 }

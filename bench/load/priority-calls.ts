@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { eventually } from "../../test/kit/time/eventually.js";
 import { seedSessions } from "../runner/seed.js";
 import { percentile } from "../runner/statistics.js";
-import type { Stage } from "./instance.js";
+import type { BenchInstance } from "./instance.js";
 import { LeanConnection } from "./lean-connection.js";
 import { type CallRecord, openLoop } from "./open-loop.js";
 import { type Requests, revokeRequests, syncRequests } from "./requests.js";
@@ -31,7 +31,7 @@ interface PriorityOutcome {
  * connection. Returns the function that sends them.
  */
 export async function preparePriorityCalls(
-  { address }: Stage,
+  { address }: BenchInstance,
   seconds: number,
 ): Promise<() => Promise<PriorityOutcome>> {
   const count = Math.ceil(PRIORITY_CALLS_PER_SECOND * seconds);

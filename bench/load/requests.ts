@@ -10,7 +10,7 @@ import {
 
 import { grpcMessage } from "../../test/kit/clients/http2-frames.js";
 import { BATCH_ITEMS, inBatches } from "../ghz/workloads.js";
-import { type Seeded, TENANT } from "../runner/seed.js";
+import { type SeededSession, TENANT } from "../runner/seed.js";
 
 /** Encoded requests of one method, for the lean generator. */
 export interface Requests {
@@ -22,21 +22,21 @@ export interface Requests {
 
 const { validateSession, batchValidateSessions, revokeSession } = SessionServiceService;
 
-export function validationOf({ token }: Seeded): ValidateSessionRequest {
+export function validateRequestFor({ token }: SeededSession): ValidateSessionRequest {
   return ValidateSessionRequest.create({ tenantId: TENANT, token });
 }
 
 /** Validations of the sessions, drawn at random. */
-export function validateRequests(sessions: readonly Seeded[]): Requests {
+export function validateRequests(sessions: readonly SeededSession[]): Requests {
   const bodies = sessions.map((each) =>
-    grpcMessage(validateSession.requestSerialize(validationOf(each))),
+    grpcMessage(validateSession.requestSerialize(validateRequestFor(each))),
   );
   return { path: validateSession.path, items: 1, next: atRandom(bodies) };
 }
 
 /** Batches of the sessions, drawn at random. */
-export function batchRequests(sessions: readonly Seeded[]): Requests {
-  const bodies = inBatches(sessions.map(validationOf)).map((items) =>
+export function batchRequests(sessions: readonly SeededSession[]): Requests {
+  const bodies = inBatches(sessions.map(validateRequestFor)).map((items) =>
     grpcMessage(
       batchValidateSessions.requestSerialize(BatchValidateSessionsRequest.create({ items })),
     ),
@@ -45,7 +45,7 @@ export function batchRequests(sessions: readonly Seeded[]): Requests {
 }
 
 /** Revocations of the sessions, each once. */
-export function revokeRequests(sessions: readonly Seeded[]): Requests {
+export function revokeRequests(sessions: readonly SeededSession[]): Requests {
   const remaining = [...sessions];
   function next(): Buffer {
     const session = remaining.pop();

@@ -4,11 +4,11 @@ import { call } from "#server/cli/common/connection.js";
 import { loadScript, SCRIPT_NAMES } from "#server/store/redis/scripts/script-loader.js";
 import { BatchValidateSessionsRequest } from "@coatcheck/proto";
 
-import type { Seeded } from "../runner/seed.js";
+import type { SeededSession } from "../runner/seed.js";
 import type { BenchRedis } from "../runner/servers.js";
-import type { Stage } from "./instance.js";
+import type { BenchInstance } from "./instance.js";
 import { commandsDuring, type RedisCommand } from "./monitor.js";
-import { validationOf } from "./requests.js";
+import { validateRequestFor } from "./requests.js";
 
 /*
  * Nothing here knows a script's name, arguments or reply: the calls are taken from a running
@@ -17,16 +17,16 @@ import { validationOf } from "./requests.js";
 
 /** A call of a script, and the sessions that it validates. */
 export interface ScriptCall extends RedisCommand {
-  readonly sessions: readonly Seeded[];
+  readonly sessions: readonly SeededSession[];
 }
 
 /** Validates one session alone, or several in a batch, and returns the first script call for it. */
 export async function captureValidation(
-  { connection, redis }: Stage,
-  requested: readonly Seeded[],
+  { connection, redis }: BenchInstance,
+  requested: readonly SeededSession[],
 ): Promise<ScriptCall> {
   const client = connection.sessions;
-  const items = requested.map(validationOf);
+  const items = requested.map(validateRequestFor);
   async function validate(): Promise<unknown> {
     return items.length === 1 && items[0]
       ? await call(connection, client.validateSession.bind(client), items[0])

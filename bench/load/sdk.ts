@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import type { SessionClient, SessionClientOptions, Validation } from "@coatcheck/client";
 
 import { createTestClient } from "../../test/kit/clients/sdk.js";
-import { inLanes } from "../runner/concurrency.js";
-import { type Seeded, TENANT } from "../runner/seed.js";
+import { runConcurrently } from "../runner/concurrency.js";
+import { type SeededSession, TENANT } from "../runner/seed.js";
 
 /**
  * The largest allowed L, so that a stall cannot end a lease in scenarios that do not measure Syncs.
  */
-export const LONGEST_BOUND = { COATCHECK_MAX_STALENESS: "60000" };
+export const MAX_STALENESS_ENV = { COATCHECK_MAX_STALENESS: "60000" };
 
 /** Opens a client with long timeouts for a busy machine, and waits until it can use its cache. */
 export async function openSdk(
@@ -22,13 +22,18 @@ export async function openSdk(
 }
 
 /** True if the result is "valid" and belongs to the given session. */
-export function accepts(result: Validation | undefined, { subject }: Seeded): boolean {
+export function accepts(result: Validation | undefined, { subject }: SeededSession): boolean {
   return result?.kind === "valid" && result.session.subject === subject;
 }
 
 /** Loads sessions into a client's cache. Throws unless all of them are then cached. */
-export async function fillCache(sdk: SessionClient, sessions: readonly Seeded[]): Promise<void> {
-  await inLanes({ count: sessions.length, width: 256 }, (i) => sdk.validate(sessions[i]?.token));
+export async function fillCache(
+  sdk: SessionClient,
+  sessions: readonly SeededSession[],
+): Promise<void> {
+  await runConcurrently({ count: sessions.length, width: 256 }, (i) =>
+    sdk.validate(sessions[i]?.token),
+  );
   const missing = sessions.filter((session) => !accepts(sdk.peek(session.token), session));
   assert(missing.length === 0, `${missing.length} of ${sessions.length} sessions were not cached`);
 }

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import type { CreateOptions } from "@coatcheck/client";
 import type { Redis } from "ioredis";
 
-import { inLanes } from "../runner/concurrency.js";
+import { runConcurrently } from "../runner/concurrency.js";
 import type { Bench } from "../runner/scenario.js";
 import { startAuthority, startRedis } from "../runner/servers.js";
-import { LONGEST_BOUND, openSdk } from "./sdk.js";
+import { MAX_STALENESS_ENV, openSdk } from "./sdk.js";
 
 /** The Redis memory per session, in bytes. */
 export interface SessionBytes {
@@ -28,13 +28,13 @@ export async function storeSessions(
   // The slow log would keep the arguments of scripts on a busy machine.
   const redis = await startRedis(bench, { "slowlog-max-len": "0", "latency-tracking": "no" });
   const { admin } = redis;
-  const { address } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+  const { address } = await startAuthority(bench, redis, { env: MAX_STALENESS_ENV });
   const sdk = await openSdk(address);
   bench.defer(() => sdk.close());
   // The first creation loads the script into Redis, so measure after it.
   await sdk.create({ subject: "first" });
   const empty = await usedBytes(admin);
-  await inLanes({ count, width: 32 }, (index) =>
+  await runConcurrently({ count, width: 32 }, (index) =>
     sdk.create({ subject: `user-${index}`, clientId: "web", ...sessionData }),
   );
   return async () => {

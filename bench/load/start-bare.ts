@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { AuthorityProcess } from "../../test/kit/deployment/deployment.js";
 import { eventually } from "../../test/kit/time/eventually.js";
 import type { Bench } from "../runner/scenario.js";
-import { type Seeded, seedSessions } from "../runner/seed.js";
+import { type SeededSession, seedSessions } from "../runner/seed.js";
 import { deploymentOf } from "../runner/servers.js";
 import type { BareServer } from "./processes/bare-server.js";
 import { startRemote } from "./remote.js";
@@ -11,7 +11,7 @@ import { openStream, revoke } from "./streams.js";
 
 /** A baseline server, and the recorded revocation event that it sends for every call. */
 interface RunningBareServer extends Omit<AuthorityProcess, "port"> {
-  readonly session: Seeded;
+  readonly session: SeededSession;
   readonly message: Buffer;
 }
 

@@ -5,9 +5,9 @@ import { SessionServiceService } from "@coatcheck/proto";
 
 import { startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
-import { type Seeded, seedSessions } from "../runner/seed.js";
-import type { Stage } from "./instance.js";
-import { validationOf } from "./requests.js";
+import { type SeededSession, seedSessions } from "../runner/seed.js";
+import type { BenchInstance } from "./instance.js";
+import { validateRequestFor } from "./requests.js";
 
 interface EchoServer {
   readonly address: string;
@@ -16,7 +16,7 @@ interface EchoServer {
 }
 
 /** Records a ValidateSession response of `instance`, and starts `echo-server.ts` with it. */
-export async function startEcho(bench: Bench, instance: Stage): Promise<EchoServer> {
+export async function startEcho(bench: Bench, instance: BenchInstance): Promise<EchoServer> {
   const [session] = await seedSessions(instance.address, 1);
   const reply = await replyBytes(instance, session);
   const replyFile = join(bench.folder, "reply.bin");
@@ -26,7 +26,10 @@ export async function startEcho(bench: Bench, instance: Stage): Promise<EchoServ
   return { address, pid: child.pid, responseBytes: reply.length };
 }
 
-async function replyBytes({ connection }: Stage, session: Seeded | undefined): Promise<Buffer> {
+async function replyBytes(
+  { connection }: BenchInstance,
+  session: SeededSession | undefined,
+): Promise<Buffer> {
   if (session === undefined) throw new Error("No session was seeded");
   const { path, requestSerialize } = SessionServiceService.validateSession;
   return await new Promise((resolve, reject) => {
@@ -34,7 +37,7 @@ async function replyBytes({ connection }: Stage, session: Seeded | undefined): P
       path,
       requestSerialize,
       (bytes) => bytes,
-      validationOf(session),
+      validateRequestFor(session),
       (error, reply) => {
         if (reply) resolve(reply);
         else reject(error ?? new Error("No reply"));

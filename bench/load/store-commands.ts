@@ -7,14 +7,14 @@ import type { SessionStore } from "#server/store/session-store.js";
 
 const TENANT = "bench";
 
-export interface Made {
+export interface SessionRef {
   readonly sessionId: string;
   readonly tokenDigest: string;
   readonly subject: string;
 }
 
 /** Makes a session of a subject that has no other. */
-export function makeSession(index: number): Made {
+export function makeSession(index: number): SessionRef {
   const subject = `subject-${index}`;
   return {
     subject,
@@ -28,9 +28,9 @@ export function createTokenDigest(): string {
 }
 
 /** The command that creates the session, with 200 bytes of session data. */
-export function creationOf(made: Made): Parameters<SessionStore["create"]>[0] {
+export function createCommand(session: SessionRef): Parameters<SessionStore["create"]>[0] {
   return {
-    ...made,
+    ...session,
     tenantId: TENANT,
     clientId: "web",
     device: { id: "laptop", ipAddress: "192.0.2.7", userAgent: "Firefox" },
@@ -39,15 +39,15 @@ export function creationOf(made: Made): Parameters<SessionStore["create"]>[0] {
     nonce: "",
     recoveryDigest: undefined,
     request: undefined,
-    eventId: made.sessionId,
+    eventId: session.sessionId,
     policy: DEFAULT_POLICY,
   };
 }
 
 /** The command that validates the session without recording activity. */
-export function validationOf(made: Made): Parameters<SessionStore["validate"]>[0] {
+export function validateCommand(session: SessionRef): Parameters<SessionStore["validate"]>[0] {
   return {
-    ...made,
+    ...session,
     tenantId: TENANT,
     touch: false,
     audienceClientIds: [],
@@ -58,7 +58,7 @@ export function validationOf(made: Made): Parameters<SessionStore["validate"]>[0
 }
 
 /** The command that revokes the session, as an operator does. */
-export function revocationOf({ sessionId }: Made): Parameters<SessionStore["revoke"]>[0] {
+export function revokeCommand({ sessionId }: SessionRef): Parameters<SessionStore["revoke"]>[0] {
   return {
     sessionId,
     presentedDigest: undefined,

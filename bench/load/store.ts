@@ -14,7 +14,7 @@ import { keyedConfiguration } from "../../test/kit/deployment/encryption-keys.js
 import type { Bench } from "../runner/scenario.js";
 import { TENANT } from "../runner/seed.js";
 import { type BenchRedis, startRedis } from "../runner/servers.js";
-import { createTokenDigest, creationOf, type Made } from "./store-commands.js";
+import { createTokenDigest, createCommand, type SessionRef } from "./store-commands.js";
 
 /** The reaper is off, so that its scripts are not measured. */
 const STORE_OPTIONS = { namespace: "cc:", reapIntervalMs: 0, commandTimeoutMs: 10_000 };
@@ -47,11 +47,11 @@ export async function createInStore(
   store: Store,
   subject: string,
   dataBytes = 200,
-): Promise<Made & { readonly cursor: ListCursor }> {
+): Promise<SessionRef & { readonly cursor: ListCursor }> {
   const sessionId = mintSessionId(subjectPartition(TENANT, subject));
   const session = { subject, sessionId, tokenDigest: createTokenDigest() };
   const result = await store.sessions.create({
-    ...creationOf(session),
+    ...createCommand(session),
     data: randomBytes(dataBytes),
     audit: AUDIT,
     policy: { ...DEFAULT_POLICY, maxSessionsPerSubject: 0 },

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { WatchRevocationsRequest } from "@coatcheck/proto";
 
 import type { SessionApi } from "../../test/kit/clients/session-api.js";
-import { type Seeded, TENANT } from "../runner/seed.js";
+import { type SeededSession, TENANT } from "../runner/seed.js";
 import { connect, passThrough, PATHS } from "./bare-service.js";
 
 /** The first byte of a WatchRevocationsResponse with events: field 2, length-delimited. */
@@ -34,7 +34,7 @@ export async function openStream(
 }
 
 /** Revokes a session. Throws unless it was found. */
-export async function revoke(api: SessionApi, { sessionId }: Seeded): Promise<void> {
+export async function revoke(api: SessionApi, { sessionId }: SeededSession): Promise<void> {
   const target = { $case: "sessionId", value: sessionId } as const;
   const { found } = await api.revoke({ tenantId: TENANT, target });
   assert(found, "A session to revoke was not found");

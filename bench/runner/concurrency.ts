@@ -8,7 +8,7 @@ interface Pace {
 }
 
 /** Runs `count` steps, `width` of them at a time. */
-export async function inLanes(
+export async function runConcurrently(
   { count, width }: { readonly count: number; readonly width: number },
   step: (index: number) => Promise<unknown>,
 ): Promise<void> {

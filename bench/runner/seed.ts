@@ -8,14 +8,14 @@ import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/pro
 /** The tenant of seeded sessions. */
 export const TENANT = "bench";
 
-export interface Seeded {
+export interface SeededSession {
   readonly token: string;
   readonly sessionId: string;
   readonly subject: string;
 }
 
 /** The data of each seeded session, in protobuf's JSON format. */
-export const SESSION_FACTS = {
+export const SESSION_DATA = {
   clientId: "web",
   device: { id: "phone" },
   attributes: { locale: "en" },
@@ -36,7 +36,7 @@ export function newSubjects(count: number): string[] {
 }
 
 /** Creates sessions through an authority on loopback, each of a new subject. */
-export async function seedSessions(address: string, count: number): Promise<Seeded[]> {
+export async function seedSessions(address: string, count: number): Promise<SeededSession[]> {
   const connection = connect({ target: address });
   try {
     return await createSessions(connection, { tenantId: TENANT, subjects: newSubjects(count) });
@@ -49,15 +49,15 @@ export async function seedSessions(address: string, count: number): Promise<Seed
 export async function createSessions(
   connection: Connection,
   { tenantId, subjects }: { readonly tenantId: string; readonly subjects: readonly string[] },
-): Promise<Seeded[]> {
+): Promise<SeededSession[]> {
   const create = connection.sessions.createSession.bind(connection.sessions);
-  const attributes = new Map(Object.entries(SESSION_FACTS.attributes));
+  const attributes = new Map(Object.entries(SESSION_DATA.attributes));
   const queue = subjects.values();
-  const seeded: Seeded[] = [];
+  const seeded: SeededSession[] = [];
   async function work(): Promise<void> {
     for (const subject of queue) {
       const request = CreateSessionRequest.create({
-        ...SESSION_FACTS,
+        ...SESSION_DATA,
         attributes,
         tenantId,
         subject,

@@ -33,7 +33,7 @@ export function readRecord(folder: string): ReleaseRecord {
 }
 
 /** Lists the reasons against publishing. `skipAudit` excuses a missing audit, never a failed one. */
-export function obstaclesOf(record: ReleaseRecord, skipAudit: boolean): string[] {
+export function publishBlockers(record: ReleaseRecord, skipAudit: boolean): string[] {
   return [
     record.commit === undefined && "the tree has changes that are not committed",
     record.repository === undefined && "no --repository was given",

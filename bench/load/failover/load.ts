@@ -3,11 +3,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../test/kit/time/eventually.js";
 import {
   createTokenDigest,
-  creationOf,
-  type Made,
+  createCommand,
+  type SessionRef,
   makeSession,
-  revocationOf,
-  validationOf,
+  revokeCommand,
+  validateCommand,
 } from "../store-commands.js";
 import type { ObservedStore } from "./observed-store.js";
 
@@ -21,7 +21,7 @@ const RECENT_TOKENS = 100;
 
 /** A token whose revocation or rotation was acknowledged. */
 export interface EndedToken {
-  readonly session: Made;
+  readonly session: SessionRef;
   /** `replicated`: the Redis replicas confirmed the revocation. */
   writeKind: "committed" | "replicated" | "login";
   readonly acknowledgedAtMs: number;
@@ -37,12 +37,12 @@ interface StaleAcceptance {
 
 /** Creates, ends and validates sessions on several stores, and records the results. */
 export class Load {
-  readonly sessions: Made[] = [];
+  readonly sessions: SessionRef[] = [];
   readonly endedTokens: EndedToken[] = [];
   readonly staleAcceptances: StaleAcceptance[] = [];
   readonly validatedAtMs: number[] = [];
   readonly #stores: readonly ObservedStore[];
-  readonly #liveSessions: Made[] = [];
+  readonly #liveSessions: SessionRef[] = [];
   #isWriting = true;
   #isReading = true;
   #workers: readonly Promise<void>[] = [];
@@ -104,7 +104,7 @@ export class Load {
   async #create({ store }: ObservedStore): Promise<void> {
     const session = makeSession(this.sessions.length);
     this.sessions.push(session);
-    const { kind } = await store.sessions.create(creationOf(session));
+    const { kind } = await store.sessions.create(createCommand(session));
     if (kind === "created") this.#liveSessions.push(session);
   }
 
@@ -118,7 +118,7 @@ export class Load {
     else await this.#revoke(instance, session, chance < 0.6);
   }
 
-  async #logIn(instance: ObservedStore, session: Made): Promise<void> {
+  async #logIn(instance: ObservedStore, session: SessionRef): Promise<void> {
     const { kind } = await instance.store.sessions.rotate({
       sessionId: session.sessionId,
       presentedDigest: session.tokenDigest,
@@ -133,9 +133,13 @@ export class Load {
     if (kind === "rotated") this.#recordEnd(instance, session, "login");
   }
 
-  async #revoke(instance: ObservedStore, session: Made, awaitsReplicas: boolean): Promise<void> {
+  async #revoke(
+    instance: ObservedStore,
+    session: SessionRef,
+    awaitsReplicas: boolean,
+  ): Promise<void> {
     const { store } = instance;
-    const result = await store.sessions.revoke(revocationOf(session));
+    const result = await store.sessions.revoke(revokeCommand(session));
     if (result.kind !== "revoked") return;
     const ended = this.#recordEnd(instance, session, "committed");
     if (!awaitsReplicas) return;
@@ -148,7 +152,7 @@ export class Load {
 
   #recordEnd(
     instance: ObservedStore,
-    session: Made,
+    session: SessionRef,
     writeKind: EndedToken["writeKind"],
   ): EndedToken {
     const ended = { session, writeKind, acknowledgedAtMs: performance.now() };
@@ -167,7 +171,7 @@ export class Load {
     }
     const sentAtMs = performance.now();
     const hadSeenEnd = endedSessionIds.has(session.sessionId);
-    const { outcome } = await store.sessions.validate(validationOf(session));
+    const { outcome } = await store.sessions.validate(validateCommand(session));
     const atMs = performance.now();
     this.validatedAtMs.push(atMs);
     if (outcome === "valid" && session === ended?.session)

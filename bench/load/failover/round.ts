@@ -6,7 +6,7 @@ import { createKeySpace } from "#server/store/redis/scripts/keys.js";
 
 import type { ReplicatedRedis } from "../../../test/kit/redis/replicated.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { type Made, validationOf } from "../store-commands.js";
+import { type SessionRef, validateCommand } from "../store-commands.js";
 import { type EndedToken, Load } from "./load.js";
 import { ObservedStore } from "./observed-store.js";
 
@@ -115,10 +115,10 @@ async function startStores(
 async function findActive(
   { admin }: ReplicatedRedis,
   namespace: string,
-  sessions: readonly Made[],
-): Promise<ReadonlySet<Made>> {
+  sessions: readonly SessionRef[],
+): Promise<ReadonlySet<SessionRef>> {
   const keys = createKeySpace(namespace);
-  const active = new Set<Made>();
+  const active = new Set<SessionRef>();
   await Promise.all(
     sessions.map(async (session) => {
       const key = keys.session(partitionOf(session.sessionId), session.sessionId);
@@ -133,12 +133,14 @@ async function findActive(
 async function findValid(
   stores: readonly ObservedStore[],
   ended: readonly EndedToken[],
-): Promise<ReadonlySet<Made>> {
-  const valid = new Set<Made>();
+): Promise<ReadonlySet<SessionRef>> {
+  const valid = new Set<SessionRef>();
   for (const { store } of stores) {
     await Promise.all(
       ended.map(async ({ session }) => {
-        const { outcome } = await eventually(() => store.sessions.validate(validationOf(session)));
+        const { outcome } = await eventually(() =>
+          store.sessions.validate(validateCommand(session)),
+        );
         if (outcome === "valid") valid.add(session);
       }),
     );

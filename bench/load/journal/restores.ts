@@ -11,7 +11,7 @@ import { seededRandom } from "../../../test/kit/random/seeded-random.js";
 import { backUp } from "../../../test/kit/redis/snapshots.js";
 import type { RedisServer } from "../../../test/kit/redis/start-redis.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { inLanes } from "../../runner/concurrency.js";
+import { runConcurrently } from "../../runner/concurrency.js";
 import type { Bench, Findings } from "../../runner/scenario.js";
 import { count } from "../../runner/statistics.js";
 
@@ -111,7 +111,7 @@ async function createSessions(
   total: number,
 ): Promise<Session[]> {
   const sessions: Session[] = [];
-  await inLanes({ count: total, width: CONCURRENCY }, async (index) => {
+  await runConcurrently({ count: total, width: CONCURRENCY }, async (index) => {
     const subject = `user-${round}-${index}`;
     sessions.push({ subject, token: (await randomClient(instances).create({ subject })).token });
   });
@@ -124,7 +124,7 @@ async function endUntilKilled(
   sessions: readonly Session[],
 ): Promise<readonly Token[]> {
   const endedTokens: Token[] = [];
-  const load = inLanes({ count: sessions.length, width: CONCURRENCY }, async (index) => {
+  const load = runConcurrently({ count: sessions.length, width: CONCURRENCY }, async (index) => {
     const session = sessions[index] ?? assert.fail();
     const hasEnded = await endToken(randomClient(instances), session).catch(() => false);
     if (hasEnded) endedTokens.push(session.token);
@@ -148,7 +148,7 @@ async function countValid(
   tokens: readonly Token[],
 ): Promise<number> {
   let valid = 0;
-  await inLanes({ count: tokens.length, width: CONCURRENCY }, async (index) => {
+  await runConcurrently({ count: tokens.length, width: CONCURRENCY }, async (index) => {
     const token = tokens[index] ?? assert.fail();
     const outcome = await validationOutcome(randomClient(instances), token.reveal());
     if (outcome === "unavailable") throw new Error("A validation failed");

@@ -6,7 +6,7 @@ import type { Token } from "@coatcheck/client";
 
 import { Deployment } from "../../../test/kit/deployment/deployment.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { inLanes, timeEach } from "../../runner/concurrency.js";
+import { runConcurrently, timeEach } from "../../runner/concurrency.js";
 import { interleave, measure, rateOf } from "../../runner/rounds.js";
 import type { Bench, Findings } from "../../runner/scenario.js";
 import { cost, median, ratio } from "../../runner/statistics.js";
@@ -60,16 +60,16 @@ async function runRound(calls: typeof FULL_ROUND, { hasJournal }: { hasJournal: 
 
   const total = calls.warmUp + calls.serial + calls.concurrent;
   const tokens: Token[] = [];
-  await inLanes({ count: total, width: CONCURRENCY }, async (index) => {
+  await runConcurrently({ count: total, width: CONCURRENCY }, async (index) => {
     tokens.push((await client.create({ subject: `user-${index}` })).token);
   });
   async function revokeNext(): Promise<void> {
     await client.revoke({ token: tokens.shift() ?? assert.fail("No session is left") });
   }
-  await inLanes({ count: calls.warmUp, width: CONCURRENCY }, revokeNext);
+  await runConcurrently({ count: calls.warmUp, width: CONCURRENCY }, revokeNext);
   const latencyMs = median(await timeEach(calls.serial, revokeNext));
   const throughput = await measure({}, async () => {
-    await inLanes({ count: calls.concurrent, width: CONCURRENCY }, revokeNext);
+    await runConcurrently({ count: calls.concurrent, width: CONCURRENCY }, revokeNext);
     return { count: calls.concurrent };
   });
   const bytes = readdirSync(folder).reduce(

@@ -6,12 +6,12 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import { createTestClient } from "../../../test/kit/clients/sdk.js";
 import { pick } from "../../../test/kit/random/seeded-random.js";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
-import { type Seeded, TENANT } from "../../runner/seed.js";
+import { type SeededSession, TENANT } from "../../runner/seed.js";
 import { accepts } from "../sdk.js";
 import { serveCalls } from "./serve-calls.js";
 
 interface Load {
-  readonly sessions: readonly Seeded[];
+  readonly sessions: readonly SeededSession[];
   readonly perSecond: number;
   readonly durationMs: number;
   /** Counts from the time at which a validation is due, not from when it is issued. */

@@ -7,10 +7,10 @@ import type { SessionClient } from "@coatcheck/client";
 import { SessionServiceService } from "@coatcheck/proto";
 
 import { heapBytes } from "../../../test/kit/process/heap-bytes.js";
-import { inLanes, timeEach } from "../../runner/concurrency.js";
+import { runConcurrently, timeEach } from "../../runner/concurrency.js";
 import { seedSessions } from "../../runner/seed.js";
 import { connect, passThrough } from "../bare-service.js";
-import { validationOf } from "../requests.js";
+import { validateRequestFor } from "../requests.js";
 import { accepts, fillCache, openSdk } from "../sdk.js";
 import { serveCalls } from "./serve-calls.js";
 
@@ -43,19 +43,22 @@ const calls = {
   },
   /** One client after the other validates every session, `width` at a time. */
   async validateInTurn(width: number) {
-    for (const sdk of sdks) await inLanes({ count: sessions.length, width }, (i) => miss(sdk, i));
+    for (const sdk of sdks)
+      await runConcurrently({ count: sessions.length, width }, (i) => miss(sdk, i));
     return { count: sdks.length * sessions.length };
   },
   /** All clients validate the same range of sessions, each with one request in flight. */
   async validateTogether({ from, count }: { from: number; count: number }) {
-    await Promise.all(sdks.map((sdk) => inLanes({ count, width: 1 }, (i) => miss(sdk, from + i))));
+    await Promise.all(
+      sdks.map((sdk) => runConcurrently({ count, width: 1 }, (i) => miss(sdk, from + i))),
+    );
     return { count: sdks.length * count };
   },
   /** Sends one prepared request to the echo server for every session, `width` at a time. */
   async echo(width: number) {
     const { path, requestSerialize } = SessionServiceService.validateSession;
-    const request = requestSerialize(validationOf(sessions[0] ?? assert.fail()));
-    await inLanes(
+    const request = requestSerialize(validateRequestFor(sessions[0] ?? assert.fail()));
+    await runConcurrently(
       { count: sessions.length, width },
       () =>
         new Promise<void>((resolve, reject) => {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createHash, hash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import { inLanes } from "../../runner/concurrency.js";
+import { runConcurrently } from "../../runner/concurrency.js";
 import { seedSessions, TENANT } from "../../runner/seed.js";
 import { accepts, fillCache, openSdk } from "../sdk.js";
 import { serveCalls } from "./serve-calls.js";
@@ -57,7 +57,7 @@ const PASSES = {
 };
 
 async function lookUpConcurrently(lookUp: Lookup): Promise<void> {
-  await inLanes({ count: sessions.length, width: 300 }, async (index) => {
+  await runConcurrently({ count: sessions.length, width: 300 }, async (index) => {
     assert((await lookUp(index)) === sessions[index]?.subject);
   });
 }

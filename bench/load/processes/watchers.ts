@@ -7,8 +7,8 @@ import type { SessionClient } from "@coatcheck/client";
 
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
-import { inLanes } from "../../runner/concurrency.js";
-import type { Seeded } from "../../runner/seed.js";
+import { runConcurrently } from "../../runner/concurrency.js";
+import type { SeededSession } from "../../runner/seed.js";
 import { accepts, fillCache, openSdk } from "../sdk.js";
 import { openStream } from "../streams.js";
 import { serveCalls } from "./serve-calls.js";
@@ -19,7 +19,7 @@ const POLLING = { intervalMs: 100, timeoutMs: 240_000 };
 
 /** The arrival times of one revocation, on the clock that all processes share. */
 interface Arrivals {
-  readonly session: Seeded;
+  readonly session: SeededSession;
   readonly receivers: Set<number>;
   firstMs: number;
   lastMs: number;
@@ -70,18 +70,21 @@ async function addStream(): Promise<void> {
 const calls = {
   /** Adds watchers up to the given total, a few at a time to avoid a connection storm. */
   async growTo(count: number) {
-    await inLanes({ count: count - watcherCount, width: 20 }, kind === "sdk" ? addSdk : addStream);
+    await runConcurrently(
+      { count: count - watcherCount, width: 20 },
+      kind === "sdk" ? addSdk : addStream,
+    );
     cachingClients = new Set(
       sdks.filter((_sdk, index) => index % Math.ceil(watcherCount / CACHING_CLIENTS) === 0),
     );
     await calls.untilStreaming();
   },
   /** Caches the sessions in some of the clients. */
-  async cacheSessions(sessions: readonly Seeded[]) {
+  async cacheSessions(sessions: readonly SeededSession[]) {
     for (const sdk of cachingClients) await fillCache(sdk, sessions);
   },
   /** Registers the expected revocations. An unexpected revocation ends the process. */
-  expect(sessions: readonly Seeded[]) {
+  expect(sessions: readonly SeededSession[]) {
     expected.clear();
     for (const session of sessions) {
       expected.set(session.sessionId, { session, receivers: new Set(), firstMs: NaN, lastMs: NaN });

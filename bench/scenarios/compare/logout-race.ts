@@ -9,8 +9,8 @@ import {
   SESSION_LIBRARIES,
   startStores,
 } from "../../compare/libraries.js";
-import { failureCount, trialCount } from "../../compare/trials.js";
-import { inLanes } from "../../runner/concurrency.js";
+import { failureCount, trialCount } from "../../runner/trials.js";
+import { runConcurrently } from "../../runner/concurrency.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import { count } from "../../runner/statistics.js";
 
@@ -57,7 +57,7 @@ export const scenario: Scenario = {
         AppClient.start(bench, library, storeUrlOf(library)),
       ]);
       let [validSessions, overlaps] = [0, 0];
-      await inLanes({ count: races, width: CONCURRENCY }, async () => {
+      await runConcurrently({ count: races, width: CONCURRENCY }, async () => {
         const { isValid, hasOverlap } = await race(...apps);
         validSessions += Number(isValid);
         overlaps += Number(hasOverlap);

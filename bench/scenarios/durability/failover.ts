@@ -1,5 +1,5 @@
 import { startRedis } from "../../../test/kit/redis/start-redis.js";
-import { trialCount } from "../../compare/trials.js";
+import { trialCount } from "../../runner/trials.js";
 import { type Round, type RoundOptions, runRound } from "../../load/failover/round.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import { cost, count } from "../../runner/statistics.js";

@@ -1,8 +1,13 @@
 import { Deployment } from "../../../test/kit/deployment/deployment.js";
-import { failureCount, trialCount } from "../../compare/trials.js";
+import { failureCount, trialCount } from "../../runner/trials.js";
 import { createStore, KILL_METHOD, killRepeatedly, startDiskLoad } from "../../load/fsync-kills.js";
-import { creationOf, makeSession, revocationOf, validationOf } from "../../load/store-commands.js";
-import { inLanes } from "../../runner/concurrency.js";
+import {
+  createCommand,
+  makeSession,
+  revokeCommand,
+  validateCommand,
+} from "../../load/store-commands.js";
+import { runConcurrently } from "../../runner/concurrency.js";
 import { interleave, measure, rateOf } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { count, ratio } from "../../runner/statistics.js";
@@ -79,15 +84,15 @@ async function measureThroughput(appendfsync: string, calls: number) {
   const sessions = Array.from({ length: calls }, (_, index) => makeSession(index));
   async function throughputOf(call: (session: (typeof sessions)[number]) => Promise<unknown>) {
     return await measure({}, async () => {
-      await inLanes({ count: calls, width: CONCURRENCY }, (n) =>
+      await runConcurrently({ count: calls, width: CONCURRENCY }, (n) =>
         call(sessions[n] ?? makeSession(n)),
       );
       return { count: calls };
     });
   }
   return {
-    create: await throughputOf((session) => store.sessions.create(creationOf(session))),
-    validate: await throughputOf((session) => store.sessions.validate(validationOf(session))),
-    revoke: await throughputOf((session) => store.sessions.revoke(revocationOf(session))),
+    create: await throughputOf((session) => store.sessions.create(createCommand(session))),
+    validate: await throughputOf((session) => store.sessions.validate(validateCommand(session))),
+    revoke: await throughputOf((session) => store.sessions.revoke(revokeCommand(session))),
   };
 }

@@ -5,13 +5,13 @@ import type { AuthorityProcess } from "../../../test/kit/deployment/deployment.j
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { startBareServer } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, interleave, measure, type Throughput } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { type Seeded, seedSessions } from "../../runner/seed.js";
+import { type SeededSession, seedSessions } from "../../runner/seed.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
 import { latency, median, ratio } from "../../runner/statistics.js";
 
@@ -64,7 +64,7 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     // Each SDK has two connections of its own here.
-    const options = { env: LONGEST_BOUND, limits: { connections_max: 20_000 } };
+    const options = { env: MAX_STALENESS_ENV, limits: { connections_max: 20_000 } };
     const streamAuthority = await startAuthority(bench, await startRedis(bench), options);
     const sdkAuthority = await startAuthority(bench, await startRedis(bench), options);
     const bare = await startWatchers(
@@ -130,7 +130,7 @@ async function startWatchers(
     api,
     child,
     session: recorded,
-  }: Omit<AuthorityProcess, "port"> & { readonly session?: Seeded },
+  }: Omit<AuthorityProcess, "port"> & { readonly session?: SeededSession },
   kind: "stream" | "sdk",
 ): Promise<(size: Size, isWarmUp: boolean) => Promise<Round>> {
   const remote = await startRemote<Watchers>(bench, "watchers", { args: [address, kind] });
@@ -155,7 +155,7 @@ async function startWatchers(
     });
   };
 
-  async function call(session: Seeded): Promise<number> {
+  async function call(session: SeededSession): Promise<number> {
     await sleep(PAUSE_MS);
     const calledMs = sharedMs();
     await revoke(api, session);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { revoke } from "../../load/streams.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { cpuOf, measure } from "../../runner/rounds.js";
@@ -31,8 +31,8 @@ export const scenario: Scenario = {
     const redis = await startRedis(bench);
     // Keep one instance running. Without an instance that has followed the log, the replacement
     // would start a new generation and reset every client.
-    await startAuthority(bench, redis, { env: LONGEST_BOUND });
-    let instance = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+    await startAuthority(bench, redis, { env: MAX_STALENESS_ENV });
+    let instance = await startAuthority(bench, redis, { env: MAX_STALENESS_ENV });
     const { address, port } = instance;
     const sdks = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });
     await sdks.call("growTo", count);
@@ -44,7 +44,7 @@ export const scenario: Scenario = {
       const before = await sdks.call("counters");
       sdks.child.pause();
       await instance.child.kill();
-      instance = await startAuthority(bench, redis, { env: LONGEST_BOUND, port });
+      instance = await startAuthority(bench, redis, { env: MAX_STALENESS_ENV, port });
       await revoke(instance.api, session);
       const processes = { server: instance.child.pid, Redis: redis.pid, SDKs: sdks.child.pid };
       rounds.push(

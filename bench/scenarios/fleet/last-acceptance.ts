@@ -5,7 +5,7 @@ import { sharedMs } from "../../../test/kit/services/service-fleet.js";
 import { connect, passThrough, PATHS } from "../../load/bare-service.js";
 import type { Watchers } from "../../load/processes/watchers.js";
 import { startRemote } from "../../load/remote.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { startBareServer } from "../../load/start-bare.js";
 import { revoke } from "../../load/streams.js";
 import { paced } from "../../runner/concurrency.js";
@@ -37,7 +37,7 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const redis = await startRedis(bench);
-    const authority = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+    const authority = await startAuthority(bench, redis, { env: MAX_STALENESS_ENV });
     const { address, api, child } = authority;
     const roundTrips = await openEcho(bench, authority);
     const service = await startRemote<Watchers>(bench, "watchers", { args: [address, "sdk"] });

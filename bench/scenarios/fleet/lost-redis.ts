@@ -8,7 +8,7 @@ import type { TcpProxy } from "../../../test/kit/network/tcp-proxy.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { accepts, openSdk } from "../../load/sdk.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { newSubjects, type Seeded, seedSessions } from "../../runner/seed.js";
+import { newSubjects, type SeededSession, seedSessions } from "../../runner/seed.js";
 import { type BenchRedis, deploymentOf, startAuthority, startRedis } from "../../runner/servers.js";
 import { cost } from "../../runner/statistics.js";
 
@@ -31,7 +31,7 @@ interface Instance {
 interface FaultContext {
   readonly failing: Instance;
   readonly healthy: Instance;
-  readonly sessions: readonly Seeded[];
+  readonly sessions: readonly SeededSession[];
   /** The time for which the fault is observed, in ms. */
   readonly durationMs: number;
 }
@@ -150,7 +150,7 @@ async function observe(context: FaultContext, target: string, inject: () => void
   }
 }
 
-function makeCalls(sdk: SessionClient, sessions: readonly Seeded[]): Promise<unknown>[] {
+function makeCalls(sdk: SessionClient, sessions: readonly SeededSession[]): Promise<unknown>[] {
   const session = sessions[randomInt(sessions.length)];
   assert(session);
   const [subject = "", absent = ""] = newSubjects(2);

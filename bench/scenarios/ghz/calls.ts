@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
 import { durationFlags, ghzFigures, ghzRound } from "../../load/ghz-rounds.js";
-import { seedHotSet, startStage } from "../../load/instance.js";
+import { seedHotSet, startInstance } from "../../load/instance.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
@@ -34,9 +34,9 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const instance = await startStage(bench);
+    const instance = await startInstance(bench);
     const config = { policies: { default: { touch_interval: "0s" } } };
-    const uniformInstance = await startStage(bench, { name: "uniform", config });
+    const uniformInstance = await startInstance(bench, { name: "uniform", config });
     const copies = await seedByCopying(bench, uniformInstance, bench.quick ? 1_000 : 100_000);
     const sessions = await seedHotSet(bench, instance);
     await seedLoad(instance, "validate-hot", { sessions });

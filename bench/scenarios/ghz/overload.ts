@@ -1,7 +1,7 @@
 import { findGhz, runGhz } from "../../ghz/program.js";
 import { filesOf, seedLoad } from "../../ghz/seed-load.js";
 import { ghzRound } from "../../load/ghz-rounds.js";
-import { seedHotSet, type Stage, startStage } from "../../load/instance.js";
+import { seedHotSet, type BenchInstance, startInstance } from "../../load/instance.js";
 import {
   DEADLINE_MS,
   DEFAULT_LIMITS,
@@ -57,7 +57,7 @@ export const scenario: Scenario = {
   async run(bench) {
     findGhz();
     const limits = bench.quick ? {} : DEFAULT_LIMITS;
-    const instance = await startStage(bench, { limits, nodeArgs: ["--jitless"] });
+    const instance = await startInstance(bench, { limits, nodeArgs: ["--jitless"] });
     const { server, Redis } = instance.processes;
     const cores = pinToCores({ "the authority": server }, { ghz: process.pid, Redis });
     await seedLoad(instance, LOAD, { sessions: await seedHotSet(bench, instance) });
@@ -93,7 +93,7 @@ function atRate(perSecond: number): string[] {
 }
 
 async function overload(
-  instance: Stage,
+  instance: BenchInstance,
   flags: readonly string[],
   { capacity, seconds }: { readonly capacity: number; readonly seconds: number },
 ): Promise<Record<Quantity, number>> {

@@ -4,7 +4,7 @@ import { readCounts } from "../../ghz/outcomes.js";
 import { runLoad } from "../../ghz/run-load.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { durationFlags } from "../../load/ghz-rounds.js";
-import { startStage } from "../../load/instance.js";
+import { startInstance } from "../../load/instance.js";
 import { startCpuCount } from "../../runner/cpu.js";
 import { formatNumber } from "../../runner/report/format.js";
 import type { Scenario } from "../../runner/scenario.js";
@@ -42,7 +42,7 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     // A stream must open within L/6, which a busy machine may miss with the default L.
-    const instance = await startStage(bench, {
+    const instance = await startInstance(bench, {
       env: bench.quick ? { COATCHECK_MAX_STALENESS: "30000" } : {},
     });
     async function run(load: string, flags: readonly string[]) {

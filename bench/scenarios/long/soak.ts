@@ -75,7 +75,7 @@ export const scenario: Scenario = {
   },
 };
 
-async function soak(bench: Bench): Promise<Required<Findings>> {
+async function soak(bench: Bench): Promise<Required<Omit<Findings, "violations">>> {
   const [sampleCount, intervalMs] = bench.quick ? [16, 200] : [60, 10_000];
   const { address, child } = await startAuthority(bench, await startRedis(bench), {
     env: { COATCHECK_MAX_STALENESS: "10s" },

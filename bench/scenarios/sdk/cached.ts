@@ -1,7 +1,7 @@
-import { needRivals } from "../../compare/apps.js";
+import { installLibraries } from "../../compare/apps.js";
 import type { Lookups } from "../../load/processes/lookups.js";
 import { startRemote } from "../../load/remote.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { type BuildOptions, NO_SLOWER, RELEASE } from "../../runner/builds.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, measure, rates, throughputFigures } from "../../runner/rounds.js";
@@ -34,10 +34,10 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    needRivals();
+    installLibraries();
     const [sessions, ms] = bench.quick ? [100, 50] : [1_000, 400];
     const redis = await startRedis(bench);
-    const { address } = await startAuthority(bench, redis, { env: LONGEST_BOUND });
+    const { address } = await startAuthority(bench, redis, { env: MAX_STALENESS_ENV });
     const args = [address, redis.url, String(sessions)];
     const service = await startRemote<Lookups>(bench, "lookups", { args });
     function side(method: LookupMethod, others = {}) {

@@ -1,7 +1,7 @@
-import { startStage } from "../../load/instance.js";
+import { startInstance } from "../../load/instance.js";
 import type { ColdSdk } from "../../load/processes/cold-sdk.js";
 import { startRemote } from "../../load/remote.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { startEcho } from "../../load/start-echo.js";
 import { type BuildOptions, RELEASE } from "../../runner/builds.js";
 import { timeEach } from "../../runner/concurrency.js";
@@ -63,7 +63,7 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const count = bench.quick ? 256 : 5_120;
-    const instance = await startStage(bench, { env: LONGEST_BOUND });
+    const instance = await startInstance(bench, { env: MAX_STALENESS_ENV });
     const echo = await startEcho(bench, instance);
     const args = [instance.address, String(count), echo.address];
     const service = await startRemote<ColdSdk>(bench, "cold-sdk", { args });
@@ -150,9 +150,9 @@ async function compareBuilds(bench: Bench): Promise<Figure[]> {
 /** Starts the authority and the clients of a build. Each round validates other sessions. */
 async function startClients(bench: Bench, build: BuildOptions) {
   const [clients, perRound, warmUp] = bench.quick ? [3, 10, 0] : [CLIENTS, 100, 300];
-  const instance = await startStage(bench, {
+  const instance = await startInstance(bench, {
     name: build.build ?? "current",
-    env: LONGEST_BOUND,
+    env: MAX_STALENESS_ENV,
     ...build,
   });
   const args = [instance.address, String(warmUp + ROUNDS * perRound)];

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { PROXIES, startProxy } from "../../../test/kit/reverse-proxies/start-proxy.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { logIn, startApp } from "../../compare/apps.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { runWrk, type WrkResult } from "../../load/wrk.js";
 import { startBuilt } from "../../runner/builds.js";
-import { inLanes } from "../../runner/concurrency.js";
+import { runConcurrently } from "../../runner/concurrency.js";
 import type { Processes } from "../../runner/cpu.js";
 import { formatNumber } from "../../runner/report/format.js";
 import {
@@ -158,7 +158,9 @@ async function startSides(bench: Bench, users: number): Promise<Side[]> {
  */
 async function startEdge(bench: Bench, users: number) {
   const redis = await startRedis(bench);
-  const authority = await startAuthority(bench, redis, { env: bench.quick ? LONGEST_BOUND : {} });
+  const authority = await startAuthority(bench, redis, {
+    env: bench.quick ? MAX_STALENESS_ENV : {},
+  });
   const { privateKey } = generateKeyPairSync("ed25519");
   writeFileSync(join(bench.folder, "key.pem"), privateKey.export({ type: "pkcs8", format: "pem" }));
   const file = join(bench.folder, "edge.yaml");
@@ -174,7 +176,7 @@ async function startEdge(bench: Bench, users: number) {
   const cookies = (await seedSessions(authority.address, users)).map(
     ({ token }) => `__Host-session=${token}`,
   );
-  await inLanes({ count: users, width: 16 }, (at) =>
+  await runConcurrently({ count: users, width: 16 }, (at) =>
     eventually(async () => {
       const headers = { cookie: cookies[at] ?? "", "x-forwarded-method": "GET" };
       const response = await fetch(`http://127.0.0.1:${http}/v1/auth/payment`, { headers });
@@ -190,7 +192,7 @@ async function startExpressSession(bench: Bench, users: number, service: number)
   const redis = await startRedis(bench);
   const app = await startApp(bench, "express-session", [redis.url]);
   const cookies: string[] = [];
-  await inLanes({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
+  await runConcurrently({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
   const { port, child } = await startProxy(bench, "nginx", {
     ...{ http: Number(new URL(app.origin).port), grpc: 1, service },
     // nginx sends HEAD, as it does to the edge, so that it reuses its connections here too.

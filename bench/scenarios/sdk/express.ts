@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 
 import { type App, logIn, startApp, visit } from "../../compare/apps.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { runWrk } from "../../load/wrk.js";
-import { inLanes } from "../../runner/concurrency.js";
+import { runConcurrently } from "../../runner/concurrency.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
 import {
@@ -100,14 +100,14 @@ function pagesOf(bench: Bench, { child, origin }: App, cookies: readonly string[
 /** Starts an application with its store, logs users in, and returns the rounds that it can run. */
 async function startAppWithStore(bench: Bench, name: string, users: number) {
   const redis = await startRedis(bench);
-  const env = bench.quick ? LONGEST_BOUND : {};
+  const env = bench.quick ? MAX_STALENESS_ENV : {};
   const authority =
     name === "express-adapter" ? await startAuthority(bench, redis, { env }) : undefined;
   const app = await startApp(bench, name, [authority ? `grpc://${authority.address}` : redis.url]);
   const store = { ...(authority && { server: authority.child.pid }), Redis: redis.pid };
   const processes = { app: app.child.pid, ...store };
   const cookies: string[] = [];
-  await inLanes({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
+  await runConcurrently({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
   assert.equal(await visit(app, ""), 401);
   async function countSessions(): Promise<number> {
     const pattern = authority ? "*}:s:*" : "sess*";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 
 import { logIn, startApp, visit } from "../../compare/apps.js";
-import { LONGEST_BOUND } from "../../load/sdk.js";
+import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { startAuthority, startRedis } from "../../runner/servers.js";
@@ -26,7 +26,7 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const redis = await startRedis(bench);
-    const authority = `grpc://${(await startAuthority(bench, redis, { env: LONGEST_BOUND })).address}`;
+    const authority = `grpc://${(await startAuthority(bench, redis, { env: MAX_STALENESS_ENV })).address}`;
     const cookies = new Map<string, string>();
     async function firstRequestMs(name: string, ...args: string[]): Promise<number> {
       if (!cookies.has(name)) {

@@ -1,7 +1,7 @@
 import { partitionOf } from "#server/session/partition.js";
 
 import { leanRound } from "../../load/closed-loop.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
+import { roundSeconds, seedHotSet, startInstance } from "../../load/instance.js";
 import { replay } from "../../load/replay.js";
 import { batchRequests, type Requests } from "../../load/requests.js";
 import { bareReadsOf, captureValidation } from "../../load/script-calls.js";
@@ -29,7 +29,7 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const instance = await startStage(bench);
+    const instance = await startInstance(bench);
     const sessions = await seedHotSet(bench, instance);
     const bare = await bareReadsOf(
       instance.redis,

@@ -1,6 +1,6 @@
 import { callersSection, newServiceKey } from "../../../test/kit/deployment/callers.js";
 import { compareInstances, ghzFigures } from "../../load/ghz-rounds.js";
-import { startStage } from "../../load/instance.js";
+import { startInstance } from "../../load/instance.js";
 import { rates, serverTimes } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { deploymentOf } from "../../runner/servers.js";
@@ -11,7 +11,7 @@ export const scenario: Scenario = {
   question: "How much do service keys and TLS slow down validation?",
   tables: [],
   async run(bench) {
-    const withoutAuth = await startStage(bench);
+    const withoutAuth = await startInstance(bench);
     const { redis } = withoutAuth;
     const key = newServiceKey();
     const others = Array.from({ length: 19 }, newServiceKey);
@@ -26,8 +26,8 @@ export const scenario: Scenario = {
     const ca = deploymentOf(bench).certificateAuthority();
     const { certPath, keyPath } = ca.issue({ names: "DNS:localhost" });
     const env = { COATCHECK_TLS_CERT: certPath, COATCHECK_TLS_KEY: keyPath };
-    const withKeys = await startStage(bench, { name: "keys", redis, config });
-    const withTls = await startStage(bench, { name: "tls", redis, config, env, ca: ca.path });
+    const withKeys = await startInstance(bench, { name: "keys", redis, config });
+    const withTls = await startInstance(bench, { name: "tls", redis, config, env, ca: ca.path });
     for (const { connection } of [withKeys, withTls])
       connection.metadata.set("authorization", `Bearer ${key}`);
 

@@ -1,7 +1,12 @@
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { checkOutcomes, readCounts } from "../../ghz/outcomes.js";
 import { closedLoop } from "../../load/closed-loop.js";
-import { roundSeconds, seedHotSet, type Stage, startStage } from "../../load/instance.js";
+import {
+  roundSeconds,
+  seedHotSet,
+  type BenchInstance,
+  startInstance,
+} from "../../load/instance.js";
 import { LeanConnection } from "../../load/lean-connection.js";
 import { openLoop } from "../../load/open-loop.js";
 import {
@@ -77,7 +82,7 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const instance = await startStage(bench, { limits: bench.quick ? {} : DEFAULT_LIMITS });
+    const instance = await startInstance(bench, { limits: bench.quick ? {} : DEFAULT_LIMITS });
     const { server, Redis } = instance.processes;
     const cores = pinToCores({ "the authority": server }, { "the generator": process.pid, Redis });
     const requests = validateRequests(await seedHotSet(bench, instance));
@@ -202,7 +207,7 @@ interface StepOptions extends Case {
   readonly seconds: number;
 }
 
-async function runStep(instance: Stage, options: StepOptions): Promise<Step> {
+async function runStep(instance: BenchInstance, options: StepOptions): Promise<Step> {
   const { address, connection } = instance;
   const { requests, capacity, seconds } = options;
   const sendPriorityCalls = await preparePriorityCalls(instance, seconds);

@@ -1,5 +1,5 @@
 import { leanRound } from "../../load/closed-loop.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
+import { roundSeconds, seedHotSet, startInstance } from "../../load/instance.js";
 import { validateRequests } from "../../load/requests.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
@@ -12,8 +12,8 @@ export const scenario: Scenario = {
   question: "How much throughput does a second authority instance on the same machine add?",
   tables: [],
   async run(bench) {
-    const first = await startStage(bench);
-    const second = await startStage(bench, { name: "second", redis: first.redis });
+    const first = await startInstance(bench);
+    const second = await startInstance(bench, { name: "second", redis: first.redis });
     const load = {
       requests: validateRequests(await seedHotSet(bench, first)),
       concurrency: CONCURRENCY,

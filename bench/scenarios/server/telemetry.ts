@@ -5,7 +5,7 @@ import { freePort } from "../../../test/kit/process/free-port.js";
 import { metricValue, scrape } from "../../../test/kit/telemetry/prometheus.js";
 import { eventually } from "../../../test/kit/time/eventually.js";
 import { compareInstances, ghzFigures } from "../../load/ghz-rounds.js";
-import { startStage } from "../../load/instance.js";
+import { startInstance } from "../../load/instance.js";
 import { rates, serverTimes } from "../../runner/rounds.js";
 import type { Bench, Scenario } from "../../runner/scenario.js";
 import { ratio } from "../../runner/statistics.js";
@@ -16,9 +16,9 @@ export const scenario: Scenario = {
   tables: [],
   async run(bench) {
     const receiver = await startReceiver(bench);
-    const plain = await startStage(bench);
+    const plain = await startInstance(bench);
     const metricsAddress = `127.0.0.1:${await freePort()}`;
-    const instrumented = await startStage(bench, {
+    const instrumented = await startInstance(bench, {
       name: "telemetry",
       redis: plain.redis,
       env: {

@@ -3,7 +3,7 @@ import { runGhz } from "../../ghz/program.js";
 import { seedLoad } from "../../ghz/seed-load.js";
 import { closedLoop, leanRound } from "../../load/closed-loop.js";
 import { durationFlags, ghzFigures, ghzRound, measureGhz } from "../../load/ghz-rounds.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
+import { roundSeconds, seedHotSet, startInstance } from "../../load/instance.js";
 import { validateRequests } from "../../load/requests.js";
 import { startEcho } from "../../load/start-echo.js";
 import { NO_SLOWER, RELEASE } from "../../runner/builds.js";
@@ -28,12 +28,12 @@ export const scenario: Scenario = {
   async run(bench) {
     // Seed through a separate instance: creating sessions changes how V8 optimizes an instance,
     // which would make the comparison unfair.
-    const seeder = await startStage(bench, { name: "seeder" });
+    const seeder = await startInstance(bench, { name: "seeder" });
     const { redis } = seeder;
     const sessions = await seedHotSet(bench, seeder);
     const echo = await startEcho(bench, seeder);
-    const instance = await startStage(bench, { redis });
-    const release = await startStage(bench, { name: "release", redis, build: "release" });
+    const instance = await startInstance(bench, { redis });
+    const release = await startInstance(bench, { name: "release", redis, build: "release" });
     await seeder.child.kill();
     const [config = ""] = await seedLoad(instance, "validate-hot", { sessions });
     await seedLoad(release, "validate-hot", { sessions });

@@ -4,7 +4,7 @@ import { subjectPartition } from "#server/session/partition.js";
 import type { Store } from "#server/store/store.js";
 import type { Redis } from "ioredis";
 
-import { revocationOf, validationOf } from "../../load/store-commands.js";
+import { revokeCommand, validateCommand } from "../../load/store-commands.js";
 import { createInStore, startStore } from "../../load/store.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import { TENANT } from "../../runner/seed.js";
@@ -28,7 +28,7 @@ const OPERATIONS: readonly Operation[] = [
     name: "Validate",
     sizes: [1, 16, 64, 256],
     call: (store, sessions) =>
-      Promise.all(sessions.map((session) => store.sessions.validate(validationOf(session)))),
+      Promise.all(sessions.map((session) => store.sessions.validate(validateCommand(session)))),
   },
   {
     name: "Touch",
@@ -54,7 +54,7 @@ const OPERATIONS: readonly Operation[] = [
   {
     name: "Revoke",
     sizes: [1],
-    call: (store, [session]) => store.sessions.revoke(revocationOf(session ?? assert.fail())),
+    call: (store, [session]) => store.sessions.revoke(revokeCommand(session ?? assert.fail())),
   },
   {
     name: "Read the revocation log",

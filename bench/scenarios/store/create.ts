@@ -4,11 +4,11 @@ import { call } from "#server/cli/common/connection.js";
 import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js";
 import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
 
-import { type Stage, startStage } from "../../load/instance.js";
+import { type BenchInstance, startInstance } from "../../load/instance.js";
 import { RELEASE } from "../../runner/builds.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
-import { SESSION_FACTS, TENANT } from "../../runner/seed.js";
+import { SESSION_DATA, TENANT } from "../../runner/seed.js";
 import { ratio } from "../../runner/statistics.js";
 
 /** The logins of each subject, in order. The default policy allows three sessions. */
@@ -54,11 +54,11 @@ export const scenario: Scenario = {
 async function compare(bench: Bench, trail: Trail): Promise<Figure[]> {
   const { length, partitions, seeded } = TRAILS[trail];
   const limits = { ...NO_RATE_LIMITS, audit_events: length };
-  const now = await startStage(bench, { limits });
-  const release = await startStage(bench, { limits, build: "release", name: "release" });
+  const now = await startInstance(bench, { limits });
+  const release = await startInstance(bench, { limits, build: "release", name: "release" });
   for (const instance of [now, release]) await logIn(instance, subjectsIn(partitions, seeded), 0);
 
-  async function round(instance: Stage): Promise<number[]> {
+  async function round(instance: BenchInstance): Promise<number[]> {
     const subjects = subjectsIn(partitions, bench.quick ? 50 : 200);
     const times: number[] = [];
     for (const login of LOGINS) {
@@ -95,15 +95,19 @@ function subjectsIn(partitions: number, count: number): string[] {
 }
 
 /** Creates a session for each subject, and returns Redis's CPU time per session in µs. */
-async function logIn(instance: Stage, subjects: string[], evictions: number): Promise<number> {
+async function logIn(
+  instance: BenchInstance,
+  subjects: string[],
+  evictions: number,
+): Promise<number> {
   const { connection } = instance;
   const create = connection.sessions.createSession.bind(connection.sessions);
   const queue = subjects.values();
   async function work(): Promise<void> {
     for (const subject of queue) {
       const request = CreateSessionRequest.create({
-        ...SESSION_FACTS,
-        attributes: new Map(Object.entries(SESSION_FACTS.attributes)),
+        ...SESSION_DATA,
+        attributes: new Map(Object.entries(SESSION_DATA.attributes)),
         tenantId: TENANT,
         subject,
         requestId: randomUUID(),
@@ -121,7 +125,7 @@ async function logIn(instance: Stage, subjects: string[], evictions: number): Pr
 }
 
 /** Redis reports its CPU time in µs, whereas `/proc` has steps of 10 ms. */
-async function redisCpuUs({ redis }: Stage): Promise<number> {
+async function redisCpuUs({ redis }: BenchInstance): Promise<number> {
   const times = (await redis.admin.info("cpu")).matchAll(/^used_cpu_(?:sys|user):([\d.]+)/gm);
   return [...times].reduce((sum, [, seconds]) => sum + Number(seconds) * 1e6, 0);
 }

@@ -1,6 +1,6 @@
 import { leanRound } from "../../load/closed-loop.js";
 import { COPIES_NOTE, seedByCopying } from "../../load/copy-sessions.js";
-import { roundSeconds, seedHotSet, startStage } from "../../load/instance.js";
+import { roundSeconds, seedHotSet, startInstance } from "../../load/instance.js";
 import { validateRequests } from "../../load/requests.js";
 import { formatNumber } from "../../runner/report/format.js";
 import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
@@ -15,8 +15,8 @@ export const scenario: Scenario = {
   question: "Is validation slower with 1,000,000 live sessions than with 1,000?",
   tables: [],
   async run(bench) {
-    const small = await startStage(bench, { name: "thousand", config });
-    const large = await startStage(bench, { name: "million", config });
+    const small = await startInstance(bench, { name: "thousand", config });
+    const large = await startInstance(bench, { name: "million", config });
     const count = bench.quick ? 5_000 : 1_000_000;
     const many = validateRequests(await seedByCopying(bench, large, count));
     const few = validateRequests(await seedHotSet(bench, small));

@@ -1,7 +1,7 @@
 import { partitionOf } from "#server/session/partition.js";
 
 import { leanRound } from "../../load/closed-loop.js";
-import { seedHotSet, type Stage, startStage } from "../../load/instance.js";
+import { seedHotSet, type BenchInstance, startInstance } from "../../load/instance.js";
 import { commandsDuring } from "../../load/monitor.js";
 import { replay } from "../../load/replay.js";
 import { validateRequests } from "../../load/requests.js";
@@ -13,7 +13,7 @@ import {
 } from "../../load/script-calls.js";
 import { interleave, throughputFigures } from "../../runner/rounds.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
-import type { Seeded } from "../../runner/seed.js";
+import type { SeededSession } from "../../runner/seed.js";
 import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
@@ -35,7 +35,7 @@ export const scenario: Scenario = {
     },
   ],
   async run(bench) {
-    const instance = await startStage(bench);
+    const instance = await startInstance(bench);
     const { redis } = instance;
     const sessions = await seedHotSet(bench, instance);
     const single = await captureValidation(instance, sessions.slice(0, 1));
@@ -106,8 +106,8 @@ export const scenario: Scenario = {
 
 /** Counts the Redis commands per validation. Reads of the log name no session and are excluded. */
 async function roundTrips(
-  instance: Stage,
-  sessions: readonly Seeded[],
+  instance: BenchInstance,
+  sessions: readonly SeededSession[],
   concurrency: number,
 ): Promise<number> {
   const sample = sessions.slice(0, 100);

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { subjectPartition } from "#server/session/partition.js";
 import type { ListCursor } from "#server/store/commands/read-sessions.js";
 
-import { revocationOf } from "../../load/store-commands.js";
+import { revokeCommand } from "../../load/store-commands.js";
 import { AUDIT, type BenchStore, createInStore, startStore } from "../../load/store.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import { TENANT } from "../../runner/seed.js";
@@ -114,7 +114,9 @@ async function measureSubject({ admin, store }: BenchStore, size: number): Promi
     await timed("List the last page", () =>
       sessions.list({ ...query, after: cursors.at(-PAGE_SIZE - 1) }),
     );
-    await sessions.revoke(revocationOf(await timed("Create", () => createInStore(store, subject))));
+    await sessions.revoke(
+      revokeCommand(await timed("Create", () => createInStore(store, subject))),
+    );
   }
   await timed("Revoke all sessions", () =>
     sessions.revokeScope({

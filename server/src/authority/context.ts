@@ -67,7 +67,7 @@ export interface AuthorityContext {
   readonly deployment: DeploymentId;
   readonly overloadControl: OverloadControl;
   /** The parts that every call shares. */
-  readonly calls: PipelineContext;
+  readonly pipeline: PipelineContext;
   readonly validationStreams: ValidationStreamRegistry;
   /** Tracks the revocations that wait for their requested propagation level. */
   readonly propagation: PropagationWaiter;
@@ -121,12 +121,12 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
   );
   const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;
   const core = { clock, log, maxStalenessMs, settings, limits, store, overloadControl };
-  const calls = buildPipeline({ ...core, measurements }, reauthorizer, tracer);
+  const pipeline = buildPipeline({ ...core, measurements }, reauthorizer, tracer);
   const watch = buildWatch(core, options.watch);
   return {
     ...core,
     certificates,
-    calls,
+    pipeline,
     ...watch,
     startedAtMs: systemClock.monotonicMs(),
     validationStreams: new ValidationStreamRegistry({
@@ -193,11 +193,11 @@ function buildPipeline(
   return {
     clock: systemClock,
     log,
-    admission: new AdmissionControl({ authentication, connections, overload: shedder }),
+    admission: new AdmissionControl({ authentication, connections, shedder }),
     reauthorizer,
     deniedCalls: new DeniedCallAuditor(audit),
     reportedMismatches: new DeniedCallAuditor({ ...audit, capacity: REPORTED_MISMATCH_CAPACITY }),
-    meter: measurements.calls,
+    meter: measurements.pipeline,
     tracer,
   };
 }
@@ -295,7 +295,7 @@ class DeploymentId {
 
 /** Records the durations of calls and Redis scripts. Other metrics are read at collection time. */
 class Measurements {
-  readonly calls = new CallStatistics();
+  readonly pipeline = new CallStatistics();
   /** The durations of scripts, by name and result. */
   readonly scripts = new Durations();
   /** Measures a command to the store. */

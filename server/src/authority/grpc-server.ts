@@ -35,7 +35,7 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
     context.settings.current.callers !== undefined && tls?.clientCaPath === undefined;
   const server = new Server({
     ...grpcOptions(connections, context.limits),
-    interceptors: acceptsUnauthenticatedPeers ? [refuseUnauthenticated(context.calls)] : [],
+    interceptors: acceptsUnauthenticatedPeers ? [refuseUnauthenticated(context.pipeline)] : [],
   });
   addServices(server, context);
   context.health.addToServer(server);
@@ -47,7 +47,7 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
 
 /** Registers SessionService, RevocationService and AdminService. */
 function addServices(server: Server, context: AuthorityContext): void {
-  const { calls, store, counters, propagation } = context;
+  const { pipeline: calls, store, counters, propagation } = context;
   const revocations = revocationContext(context);
   const sessions = sessionContext(context);
   server.addService(catchDecodeErrors(sessionServiceDefinition), {
@@ -91,7 +91,7 @@ function longestRetentionMs({ limits, settings }: AuthorityContext): number {
 }
 
 function sessionContext(context: AuthorityContext): SessionContext {
-  const { settings, calls } = context;
+  const { settings, pipeline: calls } = context;
   return {
     store: encryptingStore(context.store.sessions, () => settings.current.keyring),
     get keyring() {
@@ -136,7 +136,7 @@ const WATCH = RevocationServiceService.watchRevocations.path;
 export function listenerContext({
   overloadControl,
   limits,
-  calls,
+  pipeline: calls,
   clock,
 }: AuthorityContext): ListenerContext {
   const { connections, heldBytes, metadata, backpressure, shedder } = overloadControl;

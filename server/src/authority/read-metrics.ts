@@ -12,7 +12,7 @@ import type { AuthorityContext } from "./context.js";
 export function createMetricsSource(context: AuthorityContext): MetricsSource {
   let eventLoop = performance.eventLoopUtilization();
   return {
-    calls: context.measurements.calls.durations,
+    calls: context.measurements.pipeline.durations,
     scripts: context.measurements.scripts,
     read: async () => {
       // If the store is unreachable, omit its sizes but still report the other metrics, because
@@ -62,13 +62,13 @@ function readCounters(
     cacheRefusals: counters.cacheRefusals,
     sessionsCreated: counters.sessionsCreated,
     sessionsEnded: counters.ended,
-    sessionsRejected: measurements.calls.rejected,
+    sessionsRejected: measurements.pipeline.rejected,
     recoveries: counters.recoveries,
-    callFailures: measurements.calls.failures,
+    callFailures: measurements.pipeline.failures,
     limitRefusals: readLimitRefusals(context),
     callsShed: context.overloadControl.shedder.counters.shed,
     deniedCallsDropped:
-      context.calls.deniedCalls.dropped + context.calls.reportedMismatches.dropped,
+      context.pipeline.deniedCalls.dropped + context.pipeline.reportedMismatches.dropped,
     auditExported: context.auditFile?.written ?? 0,
     auditExportFails: context.auditFile?.isFailing ?? false,
     archiveExported: context.archiveFile?.written ?? 0,
@@ -76,7 +76,7 @@ function readCounters(
     archiveExportFails: context.archiveFile?.isFailing ?? false,
     propagationWaits: new Map(Object.entries(context.propagation.results)),
     certificateExpiries: context.certificates?.current.expiries ?? new Map(),
-    tracedCalls: context.calls.tracer?.traced ?? 0,
+    tracedCalls: context.pipeline.tracer?.traced ?? 0,
     eventsAppended: counters.eventsAppended,
     syncs: revocationCounters.syncs,
     staleAccepts: revocationCounters.staleAccepts,

@@ -14,9 +14,15 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { listeningPort } from "../../kit/process/free-port.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { BOUND_MS, ISSUER, outcomeOf, startWorld, type World } from "./deployment.js";
+import {
+  BOUND_MS,
+  ISSUER,
+  outcomeOf,
+  startEdgeDeployment,
+  type EdgeDeployment,
+} from "./deployment.js";
 
-function verifierOf({ url }: Pick<World, "url">, options: Partial<VerifierOptions> = {}) {
+function verifierOf({ url }: Pick<EdgeDeployment, "url">, options: Partial<VerifierOptions> = {}) {
   return createAssertionVerifier({
     jwksUrl: `${url}/.well-known/jwks.json`,
     issuer: ISSUER,
@@ -29,7 +35,11 @@ function clockAt(wallMs: number): Pick<VerifierOptions, "clock"> {
   return { clock: { ...systemClock, wallMs: () => wallMs } };
 }
 
-async function fetchAssertion({ auth }: World, token: string, rule = "orders"): Promise<string> {
+async function fetchAssertion(
+  { auth }: EdgeDeployment,
+  token: string,
+  rule = "orders",
+): Promise<string> {
   return (await auth(rule, token)).headers.get("x-session-assertion") ?? expect.fail("refused");
 }
 
@@ -45,10 +55,10 @@ describe("a signed assertion from the edge (S-63)", () => {
   ])(
     "is rejected for a revoked session after the staleness bound plus the clock tolerance: $entry cache entry, $clockToleranceMs ms",
     async ({ ageMs, clockToleranceMs }) => {
-      const setup = await startWorld();
+      const setup = await startEdgeDeployment();
       const token = await setup.logIn();
       await setup.auth("user", token);
-      setup.line.cut();
+      setup.tcpProxy.cut();
       await setup.sessions.revoke({ token });
       const refusedAtMs = Date.now() + BOUND_MS + clockToleranceMs;
       setup.clock.shiftMs += ageMs;
@@ -70,7 +80,7 @@ describe("a signed assertion from the edge (S-63)", () => {
   it.for([{ cache_entries_max: 100 }, { cache_entries_max: 0 }])(
     "expires no later than its session, with the edge setting %j",
     async (keys) => {
-      const setup = await startWorld(keys);
+      const setup = await startEdgeDeployment(keys);
       const { token, session } = await setup.sessions.create({
         subject: "ada",
         absoluteTimeoutMs: 20_000,
@@ -83,7 +93,7 @@ describe("a signed assertion from the edge (S-63)", () => {
   );
 
   it("is not issued if the validation result may not be cached", async () => {
-    const { auth, logIn, authority, clock, loggedCauses } = await startWorld();
+    const { auth, logIn, authority, clock, loggedCauses } = await startEdgeDeployment();
     const token = await logIn();
     expect(await outcomeOf(auth("orders", token))).toBe("200 ada");
 
@@ -109,7 +119,7 @@ describe("a signed assertion from the edge (S-63)", () => {
   });
 
   it("is issued per rule, and is reissued with a later expiry if the lease is about to end", async () => {
-    const setup = await startWorld({
+    const setup = await startEdgeDeployment({
       rules: { orders: { audience: "orders" }, mail: { audience: "mail" } },
     });
     const token = await setup.logIn();
@@ -122,7 +132,7 @@ describe("a signed assertion from the edge (S-63)", () => {
   });
 
   it("is signed once per lease and reused, then signed again for the next lease", async () => {
-    const { session } = await (await startWorld()).sessions.create({ subject: "ada" });
+    const { session } = await (await startEdgeDeployment()).sessions.create({ subject: "ada" });
     const signer = new Signer(ISSUER, [generateKeyPairSync("ed25519").privateKey]);
     const input = {
       rule: "orders",
@@ -139,7 +149,7 @@ describe("a signed assertion from the edge (S-63)", () => {
   });
 
   it("stays verifiable while the signing key is rotated under load, until its key is removed", async () => {
-    const setup = await startWorld();
+    const setup = await startEdgeDeployment();
     const token = await setup.logIn();
     const verify = verifierOf(setup, { keysMaxAgeMs: 100 });
     const old = await fetchAssertion(setup, token);
@@ -169,7 +179,7 @@ describe("a signed assertion from the edge (S-63)", () => {
 
 describe("the assertion verifier (S-63)", () => {
   it("rejects a JWT with alg none, an HMAC signature, no expiry, or the wrong audience, issuer, type or key", async () => {
-    const setup = await startWorld();
+    const setup = await startEdgeDeployment();
     const genuine = await fetchAssertion(setup, await setup.logIn());
     const signingKey = createPrivateKey(readFileSync(join(setup.folder, "a.pem")));
     const other = createPrivateKey(readFileSync(join(setup.folder, "b.pem")));
@@ -205,7 +215,7 @@ describe("the assertion verifier (S-63)", () => {
   });
 
   it("checks expiry to the millisecond, and returns unavailable if it has no keys or its clock is behind", async () => {
-    const setup = await startWorld();
+    const setup = await startEdgeDeployment();
     const assertion = await fetchAssertion(setup, await setup.logIn());
     const endMs = expiryOf(assertion);
 

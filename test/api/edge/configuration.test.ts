@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { ISSUER, outcomeOf, startWorld } from "./deployment.js";
+import { ISSUER, outcomeOf, startEdgeDeployment } from "./deployment.js";
 
 describe("the edge's configuration file", () => {
   it.for<[object, string]>([
@@ -36,11 +36,11 @@ describe("the edge's configuration file", () => {
     [{ login: { url: "/login\r\nx: y" } }, "a path such as /login"],
     [{ login: { url: "/login", return_parameter: "a&b" } }, "login.return_parameter"],
   ])("is rejected with a message that names the mistake: %j", async ([keys, message]) => {
-    await expect(startWorld(keys)).rejects.toThrow(message);
+    await expect(startEdgeDeployment(keys)).rejects.toThrow(message);
   });
 
   it("picks up a signing key file that is replaced in place or created later", async () => {
-    const { url, folder, edge, configure } = await startWorld();
+    const { url, folder, edge, configure } = await startEdgeDeployment();
     async function publishedKeys(): Promise<string> {
       return await (await fetch(`${url}/.well-known/jwks.json`)).text();
     }
@@ -61,7 +61,7 @@ describe("the edge's configuration file", () => {
   });
 
   it("is reloaded when it changes, but a change that needs a restart is logged and not applied", async () => {
-    const { auth, logIn, configure, loggedCauses } = await startWorld();
+    const { auth, logIn, configure, loggedCauses } = await startEdgeDeployment();
     const token = await logIn();
 
     configure({ rules: { user: { min_aal: 2 } } });
@@ -78,11 +78,11 @@ describe("an edge", () => {
   it("refuses to listen on a non-loopback address without --dangerous-plaintext (S-62)", async () => {
     const listen = { metrics: { host: "0.0.0.0", port: 0 } };
 
-    await expect(startWorld({}, { listen })).rejects.toThrow("--dangerous-plaintext");
+    await expect(startEdgeDeployment({}, { listen })).rejects.toThrow("--dangerous-plaintext");
   });
 
   it("checks a configuration file with --check, even if the authority is unreachable and the port is in use", async () => {
-    const { edge } = await startWorld();
+    const { edge } = await startEdgeDeployment();
     const check = [
       "--target",
       "127.0.0.1:1",

@@ -27,12 +27,12 @@ const FILE = {
 };
 
 /** An authority, and an edge that reaches it through a TCP proxy. All stop after the test. */
-export interface World {
+export interface EdgeDeployment {
   readonly authority: Instance;
   readonly edge: Edge;
   readonly url: string;
   readonly folder: string;
-  readonly line: TcpProxy;
+  readonly tcpProxy: TcpProxy;
   /** The clock of the edge. */
   readonly clock: ShiftedClock;
   /** The client of another service. */
@@ -51,10 +51,10 @@ export interface World {
   ) => Promise<Response>;
 }
 
-export async function startWorld(
+export async function startEdgeDeployment(
   overrides: object = {},
   options: Partial<EdgeOptions> = {},
-): Promise<World> {
+): Promise<EdgeDeployment> {
   const folder = deployment.folder();
   const configurationPath = join(folder, "edge.yaml");
   for (const name of ["a.pem", "b.pem"]) {
@@ -73,7 +73,7 @@ export async function startWorld(
       browser: { binding: { ipAddress: "off", userAgent: "enforce", deviceId: "off" } },
     },
   });
-  const line = await deployment.startProxy(authority);
+  const tcpProxy = await deployment.startProxy(authority);
   const sessions = deployment.sdk(authority, { deadlineMs: 30_000, clientName: "login" });
   const clock = new ShiftedClock();
   const loggedCauses: unknown[] = [];
@@ -81,7 +81,7 @@ export async function startWorld(
   const edge = deployment.use(
     await startEdge({
       configurationPath,
-      authority: { credentials: "plaintext", deadlineMs: 30_000, target: line.address },
+      authority: { credentials: "plaintext", deadlineMs: 30_000, target: tcpProxy.address },
       listen: { http: anyPort, metrics: anyPort },
       log: {
         ...silentLog,
@@ -95,7 +95,7 @@ export async function startWorld(
   const url = `http://${edge.addresses.http ?? ""}`;
   await eventually(async () => (await scrape(edge)).includes('state{state="fresh"} 1'));
   return {
-    ...{ authority, edge, url, folder, line, clock, sessions, loggedCauses },
+    ...{ authority, edge, url, folder, tcpProxy, clock, sessions, loggedCauses },
     configure(newOverrides) {
       writeFileSync(configurationPath, JSON.stringify({ ...FILE, ...newOverrides }));
       edge.reload();

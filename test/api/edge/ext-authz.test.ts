@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
-import { startWorld } from "./deployment.js";
+import { startEdgeDeployment } from "./deployment.js";
 
 interface CheckResponse {
   readonly status: { readonly code: number };
@@ -28,7 +28,10 @@ const { Check } = contract["envoy.service.auth.v3.Authorization"] as {
 
 async function start() {
   const anyPort = { host: "127.0.0.1", port: 0 };
-  const { edge, logIn } = await startWorld({}, { listen: { grpc: anyPort, metrics: anyPort } });
+  const { edge, logIn } = await startEdgeDeployment(
+    {},
+    { listen: { grpc: anyPort, metrics: anyPort } },
+  );
   const client = deployment.use(
     new Client(edge.addresses.grpc ?? "", credentials.createInsecure()),
   );
@@ -70,7 +73,7 @@ describe("ext_authz", () => {
 
   it("overrides a service's CDN caching headers if it sets a cookie", async () => {
     const { check } = await start();
-    const { logIn } = await startWorld();
+    const { logIn } = await startEdgeDeployment();
 
     const checked = await check({ rule: "public" }, { cookie: `__Host-session=${await logIn()}` });
 

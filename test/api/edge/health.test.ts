@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { bearer, callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { outcomeOf, scrape, startWorld } from "./deployment.js";
+import { outcomeOf, scrape, startEdgeDeployment } from "./deployment.js";
 
 const KEY = newServiceKey();
 const ANY = { host: "127.0.0.1", port: 0 };
@@ -28,37 +28,37 @@ async function startWithServiceKey() {
     configurationPath: file.path,
     maxStalenessMs: 3000,
   });
-  const line = await deployment.startProxy(authority);
+  const tcpProxy = await deployment.startProxy(authority);
   const keyPath = `${file.path}.key`;
   writeFileSync(keyPath, KEY);
   const connection = {
-    target: line.address,
+    target: tcpProxy.address,
     credentials: "plaintext",
     serviceKeyFile: keyPath,
   } as const;
-  const setup = await startWorld({}, { listen, authority: connection });
+  const setup = await startEdgeDeployment({}, { listen, authority: connection });
   async function untilReadiness(expected: RegExp): Promise<void> {
     await eventually(async () => {
       expect(await get(setup.edge.addresses.health, "/readyz")).toMatch(expected);
       return true;
     });
   }
-  return { ...setup, authority, line, keyPath, untilReadiness };
+  return { ...setup, authority, line: tcpProxy, keyPath, untilReadiness };
 }
 
 describe("the edge's health endpoints", () => {
   it("report an unreachable authority on /readyz only, until it is back", async () => {
-    const { edge, line, untilReadiness } = await startWithServiceKey();
+    const { edge, line: tcpProxy, untilReadiness } = await startWithServiceKey();
     const { http, health } = edge.addresses;
     expect(await get(http, "/readyz")).toBe("200 ok");
 
-    line.cut();
+    tcpProxy.cut();
 
     await untilReadiness(/^503 cannot validate sessions: connect/);
     expect(await get(http, "/readyz")).toMatch(/^503 /);
     expect([await get(http, "/livez"), await get(health, "/livez")]).toEqual(["200 ok", "200 ok"]);
     expect(await get(http, "/healthz")).toBe("200");
-    line.heal();
+    tcpProxy.heal();
     await untilReadiness(/^200 ok/);
   });
 
@@ -94,9 +94,9 @@ describe("the edge's health endpoints", () => {
   });
 
   it("report a drain while a request in flight finishes", async () => {
-    const { edge, line, auth, logIn } = await startWorld({}, { listen });
+    const { edge, tcpProxy, auth, logIn } = await startEdgeDeployment({}, { listen });
     const token = await logIn();
-    line.stall("both");
+    tcpProxy.stall("both");
     const request = outcomeOf(auth("user", token));
     await eventually(async () => /in_flight\S* 1/.test(await scrape(edge)));
 
@@ -104,13 +104,13 @@ describe("the edge's health endpoints", () => {
 
     expect(await get(edge.addresses.health, "/readyz")).toBe("503 shutting down");
     expect(await get(edge.addresses.health, "/livez")).toBe("200 ok");
-    line.heal();
+    tcpProxy.heal();
     expect(await request).toBe("200 ada");
     await closed;
   });
 
   it("are all that --health serves", async () => {
-    const { edge } = await startWorld({}, { listen });
+    const { edge } = await startEdgeDeployment({}, { listen });
     const large = { method: "POST", body: Buffer.alloc(2 * 1024 * 1024) };
 
     expect(await get(edge.addresses.health, "/v1/me/public")).toBe("404");

@@ -2,7 +2,7 @@ import { Validator } from "@seriousme/openapi-schema-validator";
 import { describe, expect, it } from "vitest";
 
 import { eventually } from "../../kit/time/eventually.js";
-import { BOUND_MS, outcomeOf, scrape, startWorld } from "./deployment.js";
+import { BOUND_MS, outcomeOf, scrape, startEdgeDeployment } from "./deployment.js";
 
 function identityIn({ headers }: Response): Record<string, string> {
   return Object.fromEntries([...headers].filter(([name]) => name.startsWith("x-session-")));
@@ -10,7 +10,7 @@ function identityIn({ headers }: Response): Record<string, string> {
 
 describe("forward-auth", () => {
   it("always returns the same identity headers, escaped, and empty without a session (S-62)", async () => {
-    const { auth, logIn } = await startWorld();
+    const { auth, logIn } = await startEdgeDeployment();
     const token = await logIn({
       ...{ subject: " adä%{x}", clientId: "web", actor: "help@desk", aal: 2, amr: ["pwd", "otp"] },
       ...{ authenticatedAtMs: 1_700_000_000_900, attributes: { locale: "de&x=1", cart: "hat" } },
@@ -45,7 +45,7 @@ describe("forward-auth", () => {
       },
       ...{ otp: { required_amr: ["otp"] }, tv: { clients: ["tv"] }, other: { tenant: "globex" } },
     };
-    const { auth, logIn } = await startWorld({ rules });
+    const { auth, logIn } = await startEdgeDeployment({ rules });
     const [weak, visitor] = [await logIn(), await logIn({ anonymous: true })];
     const good = await logIn({
       subject: "bob",
@@ -70,7 +70,7 @@ describe("forward-auth", () => {
   });
 
   it("responds with 503 to an unknown rule or a missing method, and logs each cause once", async () => {
-    const { auth, logIn, loggedCauses, edge } = await startWorld();
+    const { auth, logIn, loggedCauses, edge } = await startEdgeDeployment();
     const token = await logIn();
 
     expect(await outcomeOf(auth("constructor", token))).toBe("503 unavailable");
@@ -90,7 +90,7 @@ describe("forward-auth", () => {
   });
 
   it("rejects an X-Forwarded-Uri that does not begin with a slash", async () => {
-    const { auth } = await startWorld();
+    const { auth } = await startEdgeDeployment();
 
     expect(await outcomeOf(auth("public", "", { "x-forwarded-uri": "/a" }))).toBe("200");
     expect(await outcomeOf(auth("public", "", { "x-forwarded-uri": "http://a/payment" }))).toBe(
@@ -99,7 +99,7 @@ describe("forward-auth", () => {
   });
 
   it("rejects a revoked session and clears its cookie, also in the headers for nginx", async () => {
-    const { auth, logIn, sessions } = await startWorld();
+    const { auth, logIn, sessions } = await startEdgeDeployment();
     const token = await logIn();
     expect(await outcomeOf(auth("user", token))).toBe("200 ada");
 
@@ -116,8 +116,8 @@ describe("forward-auth", () => {
   });
 
   it("keeps public routes accessible to a browser whose cookie names an unknown session", async () => {
-    const { auth } = await startWorld();
-    let token = await (await startWorld()).logIn();
+    const { auth } = await startEdgeDeployment();
+    let token = await (await startEdgeDeployment()).logIn();
 
     // This loop makes more requests than the authority's misses_per_session_max allows.
     for (let asked = 0; asked < 8; asked += 1) {
@@ -128,10 +128,10 @@ describe("forward-auth", () => {
   });
 
   it("serves cached sessions during an outage, and responds with 503 after the staleness bound", async () => {
-    const { auth, logIn, line, clock } = await startWorld();
+    const { auth, logIn, tcpProxy, clock } = await startEdgeDeployment();
     const token = await logIn();
     await auth("user", token);
-    line.cut();
+    tcpProxy.cut();
     expect(await outcomeOf(auth("user", token))).toBe("200 ada");
 
     clock.shiftMs += BOUND_MS;
@@ -146,7 +146,9 @@ describe("forward-auth", () => {
   });
 
   it("checks the client's method, host, WebSocket handshake and address, not the proxy's", async () => {
-    const { auth, logIn } = await startWorld({ rules: { user: {}, hook: { csrf: false } } });
+    const { auth, logIn } = await startEdgeDeployment({
+      rules: { user: {}, hook: { csrf: false } },
+    });
     const token = await logIn();
     const bound = await logIn({
       subject: "bob",
@@ -173,7 +175,7 @@ describe("forward-auth", () => {
   });
 
   it("rotates tokens and requires CSRF tokens, as the web adapters do", async () => {
-    const { auth, logIn, clock } = await startWorld({
+    const { auth, logIn, clock } = await startEdgeDeployment({
       cookie: { rotate_every: "1m" },
       csrf: { secret_files: ["b.pem"] },
     });
@@ -194,7 +196,7 @@ describe("forward-auth", () => {
 
 describe("the edge's JSON endpoints", () => {
   it("validates a token, and rejects a malformed body", async () => {
-    const { url, logIn } = await startWorld();
+    const { url, logIn } = await startEdgeDeployment();
     const body = JSON.stringify({ token: await logIn() });
     async function validate(sent: string): Promise<Response> {
       return await fetch(`${url}/v1/validate/orders`, { method: "POST", body: sent });
@@ -209,7 +211,7 @@ describe("the edge's JSON endpoints", () => {
   });
 
   it("never returns an assertion to the user, and logs out only on a same-origin POST", async () => {
-    const { url, logIn, sessions } = await startWorld();
+    const { url, logIn, sessions } = await startEdgeDeployment();
     const token = await logIn();
     const headers = { cookie: `__Host-session=${token}` };
     const logout = `${url}/v1/logout/user`;
@@ -242,7 +244,7 @@ describe("the edge's JSON endpoints", () => {
   });
 
   it("serves a valid OpenAPI document whose paths exist, and a page that lists every header", async () => {
-    const { url, auth } = await startWorld();
+    const { url, auth } = await startEdgeDeployment();
     const validator = new Validator();
     const page = await (await fetch(`${url}/docs`)).text();
 

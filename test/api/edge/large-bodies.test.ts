@@ -3,7 +3,7 @@ import { connect } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
-import { outcomeOf, startWorld } from "./deployment.js";
+import { outcomeOf, startEdgeDeployment } from "./deployment.js";
 
 const GIGABYTE = "content-length: 1000000000";
 const CHUNKED = "transfer-encoding: chunked";
@@ -30,7 +30,7 @@ describe("a large request body", () => {
     ["announced", [GIGABYTE, "expect: 100-continue"], ""],
     ["chunked", [CHUNKED], `3b9aca00\r\n${"x".repeat(1_100_000)}`],
   ])("gets 413 on every route and listener if it is %s", async (_, headers, body) => {
-    const { http, metrics } = (await startWorld()).edge.addresses;
+    const { http, metrics } = (await startEdgeDeployment()).edge.addresses;
 
     const replies = await Promise.all([
       ...ROUTES.map((route) => send(http, [`POST ${route} HTTP/1.1`, ...headers], body)),
@@ -41,7 +41,7 @@ describe("a large request body", () => {
   });
 
   it("still gets a decision if a proxy forwards only its Content-Length", async () => {
-    const { edge, logIn } = await startWorld();
+    const { edge, logIn } = await startEdgeDeployment();
     const head = [`authorization: Bearer ${await logIn()}`, "x-forwarded-method: POST", GIGABYTE];
 
     const replies = await Promise.all(
@@ -54,7 +54,7 @@ describe("a large request body", () => {
   });
 
   it("gets a 413 that a client can read while it is still sending", async () => {
-    const { url } = await startWorld();
+    const { url } = await startEdgeDeployment();
 
     const reply = fetch(`${url}/v1/validate/user`, { method: "POST", body: Buffer.alloc(30e6) });
 

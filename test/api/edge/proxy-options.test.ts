@@ -4,7 +4,7 @@ import { get } from "node:http";
 
 import { describe, expect, it } from "vitest";
 
-import { outcomeOf, startWorld } from "./deployment.js";
+import { outcomeOf, startEdgeDeployment } from "./deployment.js";
 
 const APP = "https://app.example";
 const CORS = { cors: true, csrf: { trusted_origins: [APP] } };
@@ -17,7 +17,7 @@ const NAVIGATION = { "sec-fetch-mode": "navigate", "x-forwarded-uri": "/orders?p
 
 describe("cors", () => {
   it("passes only a preflight from a trusted origin, and never with an identity", async () => {
-    const { auth, logIn, configure } = await startWorld({ csrf: CORS.csrf });
+    const { auth, logIn, configure } = await startEdgeDeployment({ csrf: CORS.csrf });
     expect(await outcomeOf(auth("orders", "", PREFLIGHT))).toBe("401 no-token");
 
     configure(CORS);
@@ -42,7 +42,7 @@ describe("cors", () => {
   });
 
   it("answers a preflight itself only for me and logout", async () => {
-    const { url } = await startWorld(CORS);
+    const { url } = await startEdgeDeployment(CORS);
     async function statusOf(route: string, origin = APP): Promise<number> {
       const headers = { ...PREFLIGHT, origin };
       return (await fetch(`${url}/v1/${route}/user`, { method: "OPTIONS", headers })).status;
@@ -57,7 +57,7 @@ describe("cors", () => {
 
 describe("proxy", () => {
   it("reads the method and the URL from the named headers alone", async () => {
-    const { auth, logIn } = await startWorld({
+    const { auth, logIn } = await startEdgeDeployment({
       proxy: { method_header: "X-Original-Method" },
     });
     const token = await logIn();
@@ -76,7 +76,7 @@ describe("proxy", () => {
   });
 
   it("uses the default rule if the proxy names none, but not for an unknown one", async () => {
-    const { auth, logIn } = await startWorld({ proxy: { default_rule: "orders" } });
+    const { auth, logIn } = await startEdgeDeployment({ proxy: { default_rule: "orders" } });
     const token = await logIn();
 
     expect((await auth("", token)).headers.get("x-session-assertion")).toMatch(/^eyJ/);
@@ -85,7 +85,7 @@ describe("proxy", () => {
   });
 
   it("responds with 503 and keeps the cookie if a bound address is unknown", async () => {
-    const { auth, logIn, url } = await startWorld({
+    const { auth, logIn, url } = await startEdgeDeployment({
       proxy: { address_header: "X-Real-IP" },
     });
     const device = { ipAddress: "2001:db8::1", userAgent: "Firefox" };
@@ -115,7 +115,7 @@ describe("proxy", () => {
 
 describe("login", () => {
   async function start(login: object) {
-    const { url } = await startWorld({ login });
+    const { url } = await startEdgeDeployment({ login });
     // `fetch` would overwrite Sec-Fetch-Mode.
     return async (changed: Record<string, string | undefined>): Promise<unknown> => {
       const all = Object.entries({ "x-forwarded-method": "GET", ...NAVIGATION, ...changed });
@@ -174,7 +174,7 @@ describe("login", () => {
 
 describe("strip_token", () => {
   it("follows the cookie's name, and can differ by rule", async () => {
-    const { auth, logIn } = await startWorld({
+    const { auth, logIn } = await startEdgeDeployment({
       strip_token: true,
       cookie: { name: "__Host-a.b" },
       rules: { user: {}, account: { strip_token: false } },

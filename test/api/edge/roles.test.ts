@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
-import { BOUND_MS, outcomeOf, startWorld } from "./deployment.js";
+import { BOUND_MS, outcomeOf, startEdgeDeployment } from "./deployment.js";
 
 it("responds with 503 to a logout and logs a hint if the edge lacks the revoker role", async () => {
   const serviceKey = newServiceKey();
@@ -14,7 +14,7 @@ it("responds with 503 to a logout and logs a hint if the edge lacks the revoker 
     maxStalenessMs: BOUND_MS,
   });
   const hints: unknown[] = [];
-  const { url, logIn } = await startWorld(
+  const { url, logIn } = await startEdgeDeployment(
     {},
     {
       authority: {

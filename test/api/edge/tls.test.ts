@@ -14,7 +14,7 @@ import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { runCli } from "../../kit/process/run-cli.js";
 import { eventually } from "../../kit/time/eventually.js";
 import type { Certificate } from "../../kit/tls/certificates.js";
-import { startWorld } from "./deployment.js";
+import { startEdgeDeployment } from "./deployment.js";
 
 const ANY = { host: "127.0.0.1", port: 0 };
 const listen = { http: ANY, grpc: ANY, metrics: ANY, health: ANY };
@@ -58,7 +58,7 @@ function serialOf({ cert }: Certificate): string {
 describe("an edge with TLS", () => {
   it("serves HTTP and gRPC to any client without a client CA", async () => {
     const tls = ca.issue(SERVER);
-    const { edge } = await startWorld({}, { listen, tls });
+    const { edge } = await startEdgeDeployment({}, { listen, tls });
 
     expect(await overHttps(edge.addresses.http)).toBe(serialOf(tls));
     expect(await overGrpc(edge.addresses.grpc)).toBe(status.OK);
@@ -66,7 +66,7 @@ describe("an edge with TLS", () => {
 
   it("serves only clients of the client CA, except on the health port (S-62)", async () => {
     const edgeCertificate = ca.issue(SERVER);
-    const { edge } = await startWorld(
+    const { edge } = await startEdgeDeployment(
       {},
       { listen, tls: { ...edgeCertificate, clientCaPath: ca.path } },
     );
@@ -84,7 +84,7 @@ describe("an edge with TLS", () => {
 
   it("moves a kept-alive connection to a renewed certificate", async () => {
     const [first, second] = [ca.issue(SERVER), ca.issue(SERVER)];
-    const { edge } = await startWorld({}, { listen, tls: first });
+    const { edge } = await startEdgeDeployment({}, { listen, tls: first });
     const agent = new Agent({ keepAlive: true });
     onTestFinished(agent.destroy.bind(agent));
     const serials = new Set([await overHttps(edge.addresses.http, { agent })]);
@@ -99,7 +99,7 @@ describe("an edge with TLS", () => {
   });
 
   it("is not ready once its certificate has expired", async () => {
-    const { edge, clock } = await startWorld({}, { listen, tls: ca.issue(SERVER) });
+    const { edge, clock } = await startEdgeDeployment({}, { listen, tls: ca.issue(SERVER) });
 
     clock.shiftMs += 2 * 86_400_000;
 
@@ -111,11 +111,11 @@ describe("an edge with TLS", () => {
     // This spelling of 127.0.0.1 does not count as loopback.
     const exposed = { host: "127.1", port: 0 };
     const edgeCertificate = ca.issue(SERVER);
-    const { folder, line } = await startWorld();
+    const { folder, tcpProxy } = await startEdgeDeployment();
     const edge = deployment.use(
       await startEdge({
         configurationPath: join(folder, "edge.yaml"),
-        authority: { target: line.address, credentials: "plaintext" },
+        authority: { target: tcpProxy.address, credentials: "plaintext" },
         listen: { http: exposed, metrics: exposed, health: exposed },
         tls: { ...edgeCertificate, clientCaPath: ca.path },
         log: silentLog,
@@ -133,7 +133,9 @@ describe("an edge with TLS", () => {
     async (protocol) => {
       const exposed = { [protocol]: { host: "127.1", port: 0 } };
 
-      await expect(startWorld({}, { listen: exposed, tls: ca.issue(SERVER) })).rejects.toThrow(
+      await expect(
+        startEdgeDeployment({}, { listen: exposed, tls: ca.issue(SERVER) }),
+      ).rejects.toThrow(
         "Require client certificates with --tls-cert, --tls-key and --tls-client-ca",
       );
     },

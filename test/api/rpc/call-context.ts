@@ -23,7 +23,7 @@ export function createCallContext(overrides: Partial<PipelineContext> = {}): Pip
   return {
     clock: systemClock,
     log: silentLog,
-    admission: new AdmissionControl({ authentication, connections, overload }),
+    admission: new AdmissionControl({ authentication, connections, shedder: overload }),
     reauthorizer: new StreamReauthorizer(),
     deniedCalls: new DeniedCallAuditor({
       clock: systemClock,

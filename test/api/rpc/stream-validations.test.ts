@@ -200,8 +200,8 @@ describe("the items of a validation stream", () => {
   it("are not sent to the store after their deadline", async () => {
     const context = createAuthorityContext({});
     let nowMs = 0;
-    const clock = { ...context.calls.clock, monotonicMs: () => (nowMs += 5) };
-    const api = await serve({ ...context, calls: { ...context.calls, clock } });
+    const clock = { ...context.pipeline.clock, monotonicMs: () => (nowMs += 5) };
+    const api = await serve({ ...context, pipeline: { ...context.pipeline, clock } });
     const { token } = await api.create();
     const stream = new TestValidationStream(api);
 

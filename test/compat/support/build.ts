@@ -49,7 +49,7 @@ export class Build {
     return await owner.startAuthorityProcess({
       spawn: (options) => this.start(["serve"], options.env),
       env: {
-        ...(isFirst && { COATCHECK_CONFIG: `${ROOT}test/compat/support/patient.yaml` }),
+        ...(isFirst && { COATCHECK_CONFIG: `${ROOT}test/compat/support/relaxed-limits.yaml` }),
         ...env,
       },
     });

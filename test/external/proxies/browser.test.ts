@@ -50,7 +50,12 @@ describe.each(AVAILABLE_PROXIES)("%s", (name) => {
     const appPort = await startHttpServer((_, response) => response.end("app"));
     const app = `http://localhost:${appPort}`;
     const preflights: unknown[] = [];
-    const { port, logIn, line, edge } = await deploy(name, {
+    const {
+      port,
+      logIn,
+      tcpProxy: line,
+      edge,
+    } = await deploy(name, {
       keys: { cors: true, csrf: { trusted_origins: [app] }, cookie: { secure: false } },
       edit: (sample) => sample.replace("https://app.invalid", app),
       service: serviceFor(app, preflights),
@@ -91,7 +96,12 @@ describe.each(AVAILABLE_PROXIES)("%s", (name) => {
   });
 
   it("redirects a navigation without a session to the login, and nothing else", async () => {
-    const { port, logIn, sessions, line } = await deploy(name, {
+    const {
+      port,
+      logIn,
+      sessions,
+      tcpProxy: line,
+    } = await deploy(name, {
       keys: { login: { url: "/login" } },
     });
     const [site, page] = [`http://localhost:${port}`, await openPage()];

@@ -3,7 +3,7 @@ import type { RequestListener } from "node:http";
 
 import type { TlsFiles } from "#server/transport/certificate-files.js";
 
-import { startWorld, type World } from "../../api/edge/deployment.js";
+import { startEdgeDeployment, type EdgeDeployment } from "../../api/edge/deployment.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { ROOT } from "../../kit/process/child.js";
 import { type ProxyName, startProxy } from "../../kit/reverse-proxies/start-proxy.js";
@@ -16,7 +16,7 @@ export const RULES = {
 };
 
 /** An edge in this process, a proxy and a service. All end with the test. */
-export interface Deployment extends World {
+export interface Deployment extends EdgeDeployment {
   readonly port: number;
 }
 
@@ -37,7 +37,7 @@ export async function deploy(
 ): Promise<Deployment> {
   const any = { host: "127.0.0.1", port: 0 };
   const listen = { http: any, grpc: any, metrics: any };
-  const world = await startWorld({ rules: RULES, ...keys }, { listen, tls });
+  const world = await startEdgeDeployment({ rules: RULES, ...keys }, { listen, tls });
   const { http = "", grpc = "" } = world.edge.addresses;
   const defer = deployment.defer.bind(deployment);
   const { port } = await startProxy({ folder: world.folder, defer }, name, {

@@ -2,7 +2,7 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { startWorld } from "../../api/edge/deployment.js";
+import { startEdgeDeployment } from "../../api/edge/deployment.js";
 import { ROOT, startProcess } from "../../kit/process/child.js";
 import { python } from "../../kit/reverse-proxies/programs.js";
 import { PYTHON_ENV } from "./backend.js";
@@ -29,7 +29,7 @@ function header(key: string, value: string, appendAction = "OVERWRITE_IF_EXISTS_
 
 describe("a client from Envoy's own definitions", () => {
   it("has each of the edge's fields with the same name, number and type", async () => {
-    const ours = join((await startWorld()).folder, "ours.binpb");
+    const ours = join((await startEdgeDeployment()).folder, "ours.binpb");
     const config = JSON.stringify({ version: "v2", modules: [{ path: "server/edge/proto" }] });
 
     await run(`${ROOT}node_modules/.bin/buf`, "build", "--config", config, "--output", ours);
@@ -38,7 +38,10 @@ describe("a client from Envoy's own definitions", () => {
   });
 
   it("can call the edge and decode each kind of response", async () => {
-    const { edge, logIn } = await startWorld({}, { listen: { grpc: ANY_PORT, metrics: ANY_PORT } });
+    const { edge, logIn } = await startEdgeDeployment(
+      {},
+      { listen: { grpc: ANY_PORT, metrics: ANY_PORT } },
+    );
     const token = await logIn({
       subject: "ada",
       policy: "bound",

@@ -8,7 +8,7 @@ import type {
 } from "../../kit/deployment/deployment.js";
 import type { Child } from "../../kit/process/child.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
-import type { Finding } from "../../kit/scenario.js";
+import type { Finding } from "./findings.js";
 import { type FleetOptions, ServiceFleet } from "../../kit/services/service-fleet.js";
 
 /** The staleness bound L. It is long enough that leases do not expire on a busy machine. */

@@ -1,4 +1,4 @@
-import type { Finding } from "../../kit/scenario.js";
+import type { Finding } from "./findings.js";
 import type { FleetReport, ServiceFleet } from "../../kit/services/service-fleet.js";
 
 /** How long the last revocations may take to arrive. A Sync delivers those that a stream lost. */

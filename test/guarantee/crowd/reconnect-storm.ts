@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Finding } from "../../kit/scenario.js";
+import type { Finding } from "./findings.js";
 import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
 import type { Scenario, CrowdDeployment } from "./deployment.js";
 import { findLosses, total } from "./losses.js";

@@ -1,7 +1,7 @@
 import { Redis } from "ioredis";
 
 import type { RedisServer } from "../../kit/redis/start-redis.js";
-import type { Finding } from "../../kit/scenario.js";
+import type { Finding } from "./findings.js";
 import { sharedMs } from "../../kit/services/service-fleet.js";
 
 const WINDOW_MS = 1_000;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import type { Finding } from "../../kit/scenario.js";
+import type { Finding } from "./findings.js";
 import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
 import type { Scenario, CrowdDeployment } from "./deployment.js";
 import { findLosses, total } from "./losses.js";

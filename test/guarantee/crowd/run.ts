@@ -13,7 +13,7 @@ import { parseArgs } from "node:util";
 
 import { Deployment } from "../../kit/deployment/deployment.js";
 import { print } from "../../kit/process/print.js";
-import { chooseScenarios, type Finding, formatFindings } from "../../kit/scenario.js";
+import { chooseScenarios, type Finding, formatFindings } from "./findings.js";
 import { formatSeconds } from "../../kit/services/service-fleet.js";
 import { AUTHORITY_OUTAGE } from "./authority-outage.js";
 import { type Scenario, CrowdDeployment } from "./deployment.js";

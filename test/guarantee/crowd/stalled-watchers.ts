@@ -6,7 +6,7 @@ import { SessionApi } from "../../kit/clients/session-api.js";
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import type { Finding } from "../../kit/scenario.js";
+import type { Finding } from "./findings.js";
 import {
   formatSeconds,
   lastJsonLine,

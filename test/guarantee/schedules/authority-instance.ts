@@ -214,7 +214,7 @@ function encode(message: StreamMessage): Uint8Array {
         maxStalenessMs: L_MS,
       });
     case "batch":
-      return eventCodec.join(message.context.map(({ bytes }) => bytes));
+      return eventCodec.join(message.parts.map(({ bytes }) => bytes));
     case "progress":
       return eventCodec.progress(message.ranges);
     case "reset":

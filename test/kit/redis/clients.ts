@@ -69,7 +69,7 @@ export async function runImporter(setup: RedisAccess): Promise<readonly string[]
   try {
     await source.open();
     const ids: string[] = [];
-    for await (const { records } of source.walk({ type: "string", prefix: "sess:" }, {})) {
+    for await (const { records } of source.scan({ type: "string", prefix: "sess:" }, {})) {
       ids.push(...records.map(({ id }) => id));
     }
     return ids;

@@ -57,7 +57,7 @@ async function readAll(url: string): Promise<ForeignPage[]> {
   });
   await source.open();
   const pages: ForeignPage[] = [];
-  for await (const page of source.walk({ prefix: "session:", type: "hash" }, {})) pages.push(page);
+  for await (const page of source.scan({ prefix: "session:", type: "hash" }, {})) pages.push(page);
   return pages;
 }
 
@@ -334,7 +334,7 @@ describe("coatcheck import", () => {
 
     expect(await source.open()).toBe(ids.length);
     const found: string[] = [];
-    for await (const { records } of source.walk({ prefix: "sess:", type: "string" }, {})) {
+    for await (const { records } of source.scan({ prefix: "sess:", type: "string" }, {})) {
       found.push(...records.map(({ id }) => id));
     }
     expect(found.sort()).toEqual(ids.sort());

@@ -8,7 +8,7 @@ import { auditOf } from "../../../scripts/release/dependencies.js";
 import { relink } from "../../../scripts/release/links.js";
 import { readManifest, WORKSPACES, writeJson } from "../../../scripts/release/manifests.js";
 import {
-  obstaclesOf,
+  publishBlockers,
   readRecord,
   type ReleaseRecord,
   writeRecord,
@@ -91,13 +91,13 @@ describe("publishing", () => {
     { isInChangelog: false },
     { audit: "failed" },
   ])("is refused, even if the audit is skipped, with %o", (flaw) => {
-    expect(obstaclesOf({ ...fit, ...flaw }, true)).toHaveLength(1);
+    expect(publishBlockers({ ...fit, ...flaw }, true)).toHaveLength(1);
   });
 
   it("needs an audit unless it is explicitly skipped", () => {
-    expect(obstaclesOf(fit, false)).toEqual([]);
-    expect(obstaclesOf({ ...fit, audit: "unavailable" }, false)).toHaveLength(1);
-    expect(obstaclesOf({ ...fit, audit: "unavailable" }, true)).toEqual([]);
+    expect(publishBlockers(fit, false)).toEqual([]);
+    expect(publishBlockers({ ...fit, audit: "unavailable" }, false)).toHaveLength(1);
+    expect(publishBlockers({ ...fit, audit: "unavailable" }, true)).toEqual([]);
   });
 
   it.each([

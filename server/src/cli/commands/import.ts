@@ -159,9 +159,9 @@ async function importSessions(context: CommandContext, job: ImportJob): Promise<
   let steps: AsyncGenerator<void> | undefined;
   try {
     const bar = new ProgressBar(await source.open());
-    const unusedPaths = await findUnusedMarkers(source.walk(keyFilter, {}), job);
+    const unusedPaths = await findUnusedMarkers(source.scan(keyFilter, {}), job);
     checkpoint?.write(importer.progress);
-    const pages = source.walk(keyFilter, importer.progress.cursors);
+    const pages = source.scan(keyFilter, importer.progress.cursors);
     steps = importPages(pages, { importer, checkpoint, bar });
     let isComplete = false;
     await runBulk({

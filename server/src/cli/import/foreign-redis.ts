@@ -84,7 +84,7 @@ export class ForeignRedis {
   }
 
   /** Scans all sessions. A session that exists throughout the scan is returned at least once. */
-  async *walk(keyFilter: KeyFilter, from: Cursors): AsyncGenerator<ForeignPage> {
+  async *scan(keyFilter: KeyFilter, from: Cursors): AsyncGenerator<ForeignPage> {
     let cursors = from;
     try {
       for (const node of primariesOf(this.#client)) {

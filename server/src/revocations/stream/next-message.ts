@@ -143,7 +143,7 @@ function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: numbe
     readAtMs = Math.min(readAtMs, scan.readAtMs ?? Infinity);
   }
   return parts.length > 0
-    ? { kind: "say", message: { kind: "batch", context: parts }, changes }
+    ? { kind: "say", message: { kind: "batch", parts }, changes }
     : afterScan(state, { changes, readAtMs, nowMs });
 }
 

@@ -225,7 +225,7 @@ export function finishWriting(state: StreamState, nowMs: number): void {
     case "opened":
       return;
     case "batch":
-      for (const { through } of message.context) {
+      for (const { through } of message.parts) {
         markAnnounced(state, through);
         state.nextPartition = (through.partition + 1) % PARTITION_COUNT;
       }
@@ -322,7 +322,7 @@ function markAnnounced(state: StreamState, through: Revision): void {
  */
 export type StreamMessage =
   | { readonly kind: "opened"; readonly position: readonly Revision[] }
-  | { readonly kind: "batch"; readonly context: readonly BatchPart[] }
+  | { readonly kind: "batch"; readonly parts: readonly BatchPart[] }
   | { readonly kind: "progress"; readonly ranges: readonly EventRange[] }
   | { readonly kind: "reset"; readonly at: readonly Revision[]; readonly reason: ResetReason }
   | { readonly kind: "goaway"; readonly withinMs: number };

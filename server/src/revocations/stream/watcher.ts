@@ -259,7 +259,7 @@ export class Watcher {
           coverage: this.#coverage,
         });
       case "batch":
-        return codec.join(message.context.map(({ bytes }) => bytes));
+        return codec.join(message.parts.map(({ bytes }) => bytes));
       case "progress":
         return codec.progress(message.ranges);
       case "reset":

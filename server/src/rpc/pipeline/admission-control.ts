@@ -38,7 +38,7 @@ import { refuseUndecodable } from "../validation/decode-errors.js";
 interface AdmissionContext {
   readonly authentication: Authentication;
   readonly connections: Pick<ConnectionClaims, "claim">;
-  readonly overload: LoadShedder;
+  readonly shedder: LoadShedder;
 }
 
 /** Runs the admission checks in a fixed order and throws if a call must be rejected. */
@@ -47,10 +47,10 @@ export class AdmissionControl {
   readonly #connections: AdmissionContext["connections"];
   readonly #shedder: LoadShedder;
 
-  constructor({ authentication, connections, overload }: AdmissionContext) {
+  constructor({ authentication, connections, shedder }: AdmissionContext) {
     this.#authentication = authentication;
     this.#connections = connections;
-    this.#shedder = overload;
+    this.#shedder = shedder;
   }
 
   /** Rejects an undecodable request, then authenticates, authorizes and returns the caller. */

@@ -62,7 +62,7 @@ export function decideRotation(
 }
 
 /** Installs a new token and keeps the current one valid for `graceMs`. */
-export function succeedWithGrace(
+export function rotateWithGrace(
   slots: TokenSlots,
   successor: string,
   { nowMs, graceMs }: { readonly nowMs: number; readonly graceMs: number },
@@ -75,7 +75,7 @@ export function succeedWithGrace(
 }
 
 /** Installs a new token and immediately invalidates the current one and any in its grace period. */
-export function succeedAtOnce(slots: TokenSlots, successor: string, nowMs: number): TokenSlots {
+export function rotateImmediately(slots: TokenSlots, successor: string, nowMs: number): TokenSlots {
   const current = { digest: slots.current, endedAtMs: nowMs };
   return {
     current: successor,

@@ -1,6 +1,10 @@
 import type { ValidationOutcome } from "../../session/outcome.js";
 import { toStoredAuthentication } from "../../session/rules/checks.js";
-import { decideRotation, succeedAtOnce, succeedWithGrace } from "../../session/rules/rotation.js";
+import {
+  decideRotation,
+  rotateImmediately,
+  rotateWithGrace,
+} from "../../session/rules/rotation.js";
 import { findToken } from "../../session/rules/token-slots.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type {
@@ -87,10 +91,10 @@ function installToken(rotation: Rotation): RotateResult {
   const savedRotation = { nonce, successorDigest, revision };
   if (trigger === "periodic") {
     const graceMs = record.policy.rotationGraceMs;
-    record.tokens = succeedWithGrace(record.tokens, successorDigest, { nowMs, graceMs });
+    record.tokens = rotateWithGrace(record.tokens, successorDigest, { nowMs, graceMs });
     record.lastRotation = savedRotation;
   } else {
-    record.tokens = succeedAtOnce(record.tokens, successorDigest, nowMs);
+    record.tokens = rotateImmediately(record.tokens, successorDigest, nowMs);
     record.tokenFamily = revision;
     record.lastRotation = undefined;
   }

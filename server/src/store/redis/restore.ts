@@ -6,7 +6,7 @@ import { StoreUnavailableError } from "../store-error.js";
 import type { Replication, Store } from "../store.js";
 import { parseRedisUrl } from "./connection/redis-url.js";
 import { INSPECTION_TIMEOUT_MS, withClient } from "./connection/with-client.js";
-import { defectsOf } from "./journal/flaws.js";
+import { defectsOf } from "./journal/defects.js";
 import { codeOf, JournalDirectory, type JournalScan } from "./journal/journal-directory.js";
 import { createRedisStore, type RedisStoreOptions } from "./redis-store.js";
 import { isInData, readRestoredData, type RestoredData } from "./restored-data.js";

@@ -1,6 +1,6 @@
 import { systemClock } from "../../base/clock.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
-import { CLOCK_ERROR_MS, type Defect } from "./journal/flaws.js";
+import { CLOCK_ERROR_MS, type Defect } from "./journal/defects.js";
 import type { KeySpace } from "./scripts/keys.js";
 import type { ScriptClient } from "./scripts/script-loader.js";
 

@@ -2,8 +2,8 @@ import type { RotationTrigger } from "#server/session/outcome.js";
 import {
   decideRotation,
   type RotationDecision,
-  succeedAtOnce,
-  succeedWithGrace,
+  rotateImmediately,
+  rotateWithGrace,
 } from "#server/session/rules/rotation.js";
 import type { TokenSlots, TokenStatus } from "#server/session/rules/token-slots.js";
 
@@ -148,8 +148,8 @@ export const RETIRED_TOKENS = rule({
   typescript: ({ slots, graceMs, nowMs }) => {
     const after =
       graceMs === undefined
-        ? succeedAtOnce(slots, "d", nowMs)
-        : succeedWithGrace(slots, "d", { nowMs, graceMs });
+        ? rotateImmediately(slots, "d", nowMs)
+        : rotateWithGrace(slots, "d", { nowMs, graceMs });
     return after.retired.map(({ digest, endedAtMs }) => `${digest}:${endedAtMs}`).join(" ");
   },
   lua: `

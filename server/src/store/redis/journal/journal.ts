@@ -7,7 +7,7 @@ import type { Log } from "../../../base/log.js";
 import { randomBase62 } from "../../../base/random.js";
 import { StateReporter } from "../../../base/state-reporter.js";
 import type { JournalHealth } from "../../store-metrics.js";
-import { CLOCK_ERROR_MS, dueReceipts, type Defect, defectsOf } from "./flaws.js";
+import { CLOCK_ERROR_MS, dueReceipts, type Defect, defectsOf } from "./defects.js";
 import {
   codeOf,
   type JournalDirectory,

@@ -164,7 +164,7 @@ describe("nextMessage", () => {
       return (
         next.kind === "say" &&
         next.message.kind === "batch" &&
-        next.message.context.map(({ through }) => through)
+        next.message.parts.map(({ through }) => through)
       );
     });
 

@@ -40,7 +40,7 @@ function refusal(input: CallInput): string {
   const admission = new AdmissionControl({
     connections: { claim: () => undefined },
     authentication: new Authentication(() => directory),
-    overload: shedder,
+    shedder,
   });
   const metadata = new Metadata();
   metadata.set("authorization", `Bearer ${key}`);

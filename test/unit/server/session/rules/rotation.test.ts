@@ -1,4 +1,4 @@
-import { succeedAtOnce, succeedWithGrace } from "#server/session/rules/rotation.js";
+import { rotateImmediately, rotateWithGrace } from "#server/session/rules/rotation.js";
 import { findToken, type TokenSlots } from "#server/session/rules/token-slots.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -14,31 +14,31 @@ describe("the tokens of a session", () => {
     [30_000, { kind: "retired", endedAtMs: 30_000 }],
     [30_001, { kind: "retired", endedAtMs: 30_000 }],
   ])("keep the previous token valid until its grace period ends, at %i", (nowMs, status) => {
-    const slots = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
+    const slots = rotateWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
 
     expect(findToken(slots, "t0", nowMs)).toEqual(status);
     expect(findToken(slots, "t1", nowMs)).toEqual({ kind: "current" });
   });
 
   it("retire the grace-period token on a second rotation", () => {
-    const first = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
-    const second = succeedWithGrace(first, "t2", { nowMs: 1_000, graceMs: 30_000 });
+    const first = rotateWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
+    const second = rotateWithGrace(first, "t2", { nowMs: 1_000, graceMs: 30_000 });
 
     expect(findToken(second, "t0", 1_000)).toEqual({ kind: "retired", endedAtMs: 1_000 });
     expect(findToken(second, "t1", 1_000)).toEqual({ kind: "previous", graceLeftMs: 30_000 });
   });
 
   it("record when a grace period ended, even long afterwards", () => {
-    const first = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
-    const later = succeedAtOnce(first, "t2", 90_000);
+    const first = rotateWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
+    const later = rotateImmediately(first, "t2", 90_000);
 
     expect(findToken(later, "t0", 90_000)).toEqual({ kind: "retired", endedAtMs: 30_000 });
     expect(findToken(later, "t1", 90_000)).toEqual({ kind: "retired", endedAtMs: 90_000 });
   });
 
   it("retire the current and the grace-period token on an immediate rotation", () => {
-    const first = succeedWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
-    const next = succeedAtOnce(first, "t2", 1_000);
+    const first = rotateWithGrace(fresh, "t1", { nowMs: 0, graceMs: 30_000 });
+    const next = rotateImmediately(first, "t2", 1_000);
 
     expect(next.previous).toBeUndefined();
     for (const digest of ["t0", "t1"]) {
@@ -62,8 +62,8 @@ describe("the tokens of a session", () => {
           const successor = `t${index + 1}`;
           slots =
             kind === "grace"
-              ? succeedWithGrace(slots, successor, { nowMs, graceMs: 30_000 })
-              : succeedAtOnce(slots, successor, nowMs);
+              ? rotateWithGrace(slots, successor, { nowMs, graceMs: 30_000 })
+              : rotateImmediately(slots, successor, nowMs);
           for (let token = 0; token <= index; token += 1) {
             const status = findToken(slots, `t${token}`, nowMs).kind;
             if (status === "retired" || status === "unknown") {

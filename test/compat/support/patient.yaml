@@ -1,3 +1,0 @@
-# test/kit/deployment/patient.yaml for release 12c9e9ef, which has no store_wait_max.
-limits:
-  event_loop_delay_max: 0s
