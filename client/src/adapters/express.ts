@@ -104,8 +104,8 @@ export function coatcheck(
 
   function guard(rule?: Rule): Middleware {
     async function pass(request: Marked, response: Response, next: NextFunction) {
-      const known = request[key];
-      const visit = known?.owner === request ? known.visit : await open(request, response);
+      const existing = request[key];
+      const visit = existing?.owner === request ? existing.visit : await open(request, response);
       request.coatcheck = visit.coatcheck;
       const refusal = isKnownToPass(visit, rule) ? undefined : await refusalOf(visit, rule);
       if (refusal === undefined) next();

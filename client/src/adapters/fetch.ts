@@ -104,7 +104,7 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
   function guard(rule?: Rule): Middleware {
     return async (context, next) => {
       const request = context.req.raw;
-      const known = visits.get(context);
+      const existing = visits.get(context);
       async function result(visit: Visit): Promise<Response> {
         visits.set(context, visit);
         context.set("coatcheck", visit.coatcheck);
@@ -113,15 +113,15 @@ export function coatcheck(sessions: SessionClient, given: FetchOptions = {}): Fe
         else context.res = await onRefusal(refusal, request);
         // Hono has already caught the handler's error. Only the outermost middleware responds to
         // it.
-        if (known === undefined && context.error instanceof SessionRefusal) {
+        if (existing === undefined && context.error instanceof SessionRefusal) {
           context.res?.headers.delete("content-length");
           context.res = await onRefusal(context.error, request);
         }
         return context.res ?? Response.error();
       }
-      const response = await (known === undefined
+      const response = await (existing === undefined
         ? serve(request, context.env, result)
-        : result(known));
+        : result(existing));
       // Clear `res` first, or Hono would copy the previous response's headers over the new ones.
       context.res = undefined;
       context.res = response;

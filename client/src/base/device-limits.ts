@@ -1,7 +1,7 @@
 const encoder = new TextEncoder();
 
 /** Truncates a string to at most `bytesMax` UTF-8 bytes without splitting a character. */
-function cutText(text: string, bytesMax: number): string {
+function truncate(text: string, bytesMax: number): string {
   // A UTF-16 code unit takes at most 3 bytes, so most strings fit without being measured.
   if (text.length * 3 <= bytesMax) return text;
   if (text.length <= bytesMax && Buffer.byteLength(text) <= bytesMax) return text;
@@ -23,12 +23,12 @@ const ADDRESS_BYTES_MAX = 64;
 
 /** Truncates a device name to the length that a session stores. */
 export function storableDeviceName(name: string): string {
-  return cutText(name, NAME_BYTES_MAX);
+  return truncate(name, NAME_BYTES_MAX);
 }
 
 /** Truncates a user agent to the length that a session stores and compares. */
 export function storableUserAgent(userAgent: string): string {
-  return cutText(userAgent, USER_AGENT_BYTES_MAX);
+  return truncate(userAgent, USER_AGENT_BYTES_MAX);
 }
 
 /** Returns an IP address unchanged, or an empty string if it is too long to store. */

@@ -25,15 +25,14 @@ export function instantOf(clock: Clock): Instant {
 }
 
 /** A mutable instant. Overwriting it avoids allocating a new object for a long-lived record. */
-export type MovingInstant = { -readonly [Name in keyof Instant]: Instant[Name] };
+export type MutableInstant = { -readonly [Name in keyof Instant]: Instant[Name] };
 
 /** Copies an instant. A spread would create another V8 object shape and slow down `ageMs`. */
-export function copyInstant({ monotonicMs, wallMs }: Instant): MovingInstant {
+export function copyInstant({ monotonicMs, wallMs }: Instant): MutableInstant {
   return { monotonicMs, wallMs };
 }
 
-/** Overwrites a mutable instant with another time. */
-export function moveInstant(moving: MovingInstant, to: Instant): void {
+export function overwriteInstant(moving: MutableInstant, to: Instant): void {
   moving.monotonicMs = to.monotonicMs;
   moving.wallMs = to.wallMs;
 }

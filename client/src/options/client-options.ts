@@ -219,9 +219,9 @@ const NAME = bytes(1, 128);
 /** The number of tenants that one request may name. A service with more tenants uses `"*"`. */
 const TENANTS_MAX = 64;
 
-const TENANTS: OptionValidator<Tenants> = (given, option) => {
-  if (given === "*") return given;
-  const ids = stringList(1, TENANTS_MAX)(given, option);
+const TENANTS: OptionValidator<Tenants> = (input, option) => {
+  if (input === "*") return input;
+  const ids = stringList(1, TENANTS_MAX)(input, option);
   return [...new Set(ids.map((id) => NAME(id, option)))];
 };
 
@@ -236,12 +236,12 @@ const TLS: Schema<TlsCredentials> = {
   certificateChainFile: PATH,
 };
 
-const CREDENTIALS: OptionValidator<ClientCredentials> = (given, option) => {
-  if (given === "plaintext") return given;
-  if (typeof given === "string") {
-    throw wrongValue(option, '"plaintext" or an object with TLS certificates', given);
+const CREDENTIALS: OptionValidator<ClientCredentials> = (input, option) => {
+  if (input === "plaintext") return input;
+  if (typeof input === "string") {
+    throw wrongValue(option, '"plaintext" or an object with TLS certificates', input);
   }
-  const tls = nested(TLS)(given, option);
+  const tls = nested(TLS)(input, option);
   for (const name of ["rootCertificates", "privateKey", "certificateChain"] as const) {
     if (tls[name] !== undefined && tls[`${name}File`] !== undefined) {
       throw cannotCombine(`${option}.${name}File`, `${option}.${name}`);
@@ -259,15 +259,15 @@ const CREDENTIALS: OptionValidator<ClientCredentials> = (given, option) => {
   return tls;
 };
 
-const SERVICE_KEY: OptionValidator<ServiceKey> = (given, option) => {
-  const isAsync = Object.prototype.toString.call(given) === "[object AsyncFunction]";
-  if (typeof given === "function" && !isAsync) return given as () => string;
-  const key = toServiceKey(given);
+const SERVICE_KEY: OptionValidator<ServiceKey> = (input, option) => {
+  const isAsync = Object.prototype.toString.call(input) === "[object AsyncFunction]";
+  if (typeof input === "function" && !isAsync) return input as () => string;
+  const key = toServiceKey(input);
   if (key !== undefined) return key;
   throw new InvalidArgumentError(
     option,
     "43 to 128 printable ASCII characters without spaces, or a synchronous function that returns " +
-      `them; received ${isAsync ? "an async function" : describeValue(given)}`,
+      `them; received ${isAsync ? "an async function" : describeValue(input)}`,
   );
 };
 
@@ -310,8 +310,8 @@ export const CLIENT: Schema<SessionClientOptions> = {
 };
 
 /** Validates the client's options and applies the defaults. Throws `InvalidArgumentError`. */
-export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
-  const options = readOptions(given, CLIENT);
+export function resolveOptions(input: SessionClientOptions): ResolvedOptions {
+  const options = readOptions(input, CLIENT);
   const { cacheEntriesMax: entriesMax = 100_000, maxStalenessMs = STALENESS_MAX_MS } = options;
   const randomness = options.randomness ?? systemRandomness;
   const clock = backgroundClock(options.clock ?? systemClock);
@@ -349,7 +349,7 @@ export function resolveOptions(given: SessionClientOptions): ResolvedOptions {
       ownMutationsMax: OWN_MUTATIONS_MAX,
       maxStalenessMs,
     },
-    logger: options.logger && quiet(options.logger),
+    logger: options.logger && nonThrowing(options.logger),
     meterProvider: options.meterProvider,
     tracer: options.tracerProvider?.getTracer("@coatcheck/client", SDK_VERSION),
     clock,
@@ -369,7 +369,7 @@ function tenantIdsOf({ tenantId, tenantIds }: SessionClientOptions): readonly st
 }
 
 /** Wraps a logger so that its exceptions cannot stop the Sync and stream loops. */
-function quiet(logger: Logger): Logger {
+function nonThrowing(logger: Logger): Logger {
   function write(level: keyof Logger, ...args: Parameters<Logger["info"]>): void {
     try {
       callService(() => {

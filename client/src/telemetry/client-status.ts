@@ -152,14 +152,14 @@ interface StatusContext {
 
 export function readStatus(context: StatusContext, now: Instant): ClientStatus {
   const { cache, synchronizer, counters } = context;
-  const { lastContactAt: lastHeardAt, lateAccepts } = cache;
+  const { lastContactAt, lateAccepts } = cache;
   return {
     state: synchronizer.state(),
     maxStalenessMs: synchronizer.boundMs,
     deploymentId: synchronizer.deploymentId,
     coveredTenants: synchronizer.coverage.count,
     isStreaming: synchronizer.isStreaming,
-    silentForMs: lastHeardAt && ageMs(lastHeardAt, now),
+    silentForMs: lastContactAt && ageMs(lastContactAt, now),
     syncAgeMs: synchronizer.syncedAt && ageMs(synchronizer.syncedAt, now),
     lastFailure: synchronizer.lastFailure && readFailure(synchronizer.lastFailure, now),
     entries: cache.size,

@@ -87,8 +87,8 @@ export class ReloadableFiles<Value> {
   #timer: Timer | undefined;
 
   /**
-   * Calls `read`, and throws what it throws. `describeExpiry` returns a description once the current value
-   * has expired.
+   * Calls `read`, and throws what it throws. `describeExpiry` returns a description once the
+   * current value has expired.
    */
   constructor(
     files: readonly OptionFile[],

@@ -79,8 +79,8 @@ export async function callWithRetries<Client extends AnyClient, Res, T>(
   options: CallOptions,
   unary: UnaryMethod<Client, Res, T>,
 ): Promise<T> {
-  return await withRetries(context.retries, options.deadlineMs, async (leftMs) => {
-    return await callOnce(context, { ...options, deadlineMs: leftMs }, unary);
+  return await withRetries(context.retries, options.deadlineMs, async (remainingMs) => {
+    return await callOnce(context, { ...options, deadlineMs: remainingMs }, unary);
   });
 }
 

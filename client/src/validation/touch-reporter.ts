@@ -4,9 +4,9 @@ import {
   ageMs,
   copyInstant,
   instantOf,
-  moveInstant,
+  overwriteInstant,
   type Instant,
-  type MovingInstant,
+  type MutableInstant,
 } from "../base/instant.js";
 import type { Randomness } from "../base/random.js";
 import type { Session } from "../base/session.js";
@@ -43,7 +43,7 @@ interface TouchReporterOptions {
 interface PendingTouch {
   readonly tenantId: string;
   readonly digest: string;
-  readonly at: MovingInstant;
+  readonly at: MutableInstant;
 }
 
 /**
@@ -74,7 +74,7 @@ export class TouchReporter {
     if (this.#isClosed) return;
     const existing = this.#pending.get(sessionId);
     if (existing?.digest === digest) {
-      moveInstant(existing.at, at);
+      overwriteInstant(existing.at, at);
       return;
     }
     this.#pending.set(sessionId, { tenantId, digest, at: copyInstant(at) });
