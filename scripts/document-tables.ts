@@ -17,7 +17,6 @@ import {
 import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/auth/method-table.js";
 import { DENIED_NAMES } from "#server/session/denied-names.js";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";
-import { WHOLE_ADDRESS } from "@coatcheck/proto/internal/ip-address";
 import { SHIPPED_POLICIES } from "#server/session/shipped-policies.js";
 import { RECONNECT_DELAY_MAX_MS } from "#server/store/redis/connection/create-client.js";
 import { CONNECT_TIMEOUT_MS } from "#server/store/redis/connection/socket.js";
@@ -25,6 +24,7 @@ import { INSPECTION_TIMEOUT_MS } from "#server/store/redis/connection/with-clien
 import { COMMAND_TIMEOUT_MS } from "#server/store/redis/redis-store.js";
 import { type Instrument, INSTRUMENTS, prometheusName } from "#server/telemetry/instruments.js";
 import { CONNECTION_FAILURES, type ConnectionFailure } from "@coatcheck/proto";
+import { WHOLE_ADDRESS } from "@coatcheck/proto/internal/ip-address";
 import { z } from "zod";
 
 import { FIXED_LIMITS } from "./fixed-limits.js";

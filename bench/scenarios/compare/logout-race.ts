@@ -9,10 +9,10 @@ import {
   SESSION_LIBRARIES,
   startStores,
 } from "../../compare/libraries.js";
-import { failureCount, trialCount } from "../../runner/trials.js";
 import { runConcurrently } from "../../runner/concurrency.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import { count } from "../../runner/statistics.js";
+import { failureCount, trialCount } from "../../runner/trials.js";
 
 const CONCURRENCY = 50;
 const SLOW_REQUESTS = 4;

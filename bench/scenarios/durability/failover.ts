@@ -1,8 +1,8 @@
 import { startRedis } from "../../../test/kit/redis/start-redis.js";
-import { trialCount } from "../../runner/trials.js";
 import { type Round, type RoundOptions, runRound } from "../../load/failover/round.js";
 import type { Figure, Scenario } from "../../runner/scenario.js";
 import { cost, count } from "../../runner/statistics.js";
+import { trialCount } from "../../runner/trials.js";
 
 const CASES = {
   survive: "Instances survive",

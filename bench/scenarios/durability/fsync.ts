@@ -1,5 +1,4 @@
 import { Deployment } from "../../../test/kit/deployment/deployment.js";
-import { failureCount, trialCount } from "../../runner/trials.js";
 import { createStore, KILL_METHOD, killRepeatedly, startDiskLoad } from "../../load/fsync-kills.js";
 import {
   createCommand,
@@ -11,6 +10,7 @@ import { runConcurrently } from "../../runner/concurrency.js";
 import { interleave, measure, rateOf } from "../../runner/rounds.js";
 import type { Scenario } from "../../runner/scenario.js";
 import { count, ratio } from "../../runner/statistics.js";
+import { failureCount, trialCount } from "../../runner/trials.js";
 
 const ROUNDS = 3;
 const CONCURRENCY = 50;

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Finding } from "./findings.js";
 import { type FleetReport, formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
 import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.js";
+import type { Finding } from "./findings.js";
 import { RedisLoad } from "./redis-load.js";
 
 /*

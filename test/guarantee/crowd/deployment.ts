@@ -8,8 +8,8 @@ import type {
 } from "../../kit/deployment/deployment.js";
 import type { Child } from "../../kit/process/child.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
-import type { Finding } from "./findings.js";
 import { type FleetOptions, ServiceFleet } from "../../kit/services/service-fleet.js";
+import type { Finding } from "./findings.js";
 
 /** The staleness bound L. It is long enough that leases do not expire on a busy machine. */
 export const BOUND_MS = 10_000;

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import type { Finding } from "./findings.js";
 import { formatSeconds } from "../../kit/services/service-fleet.js";
 import type { Scenario, CrowdDeployment } from "./deployment.js";
+import type { Finding } from "./findings.js";
 import { findLosses } from "./losses.js";
 
 /*

@@ -1,8 +1,8 @@
 import { Redis } from "ioredis";
 
 import type { RedisServer } from "../../kit/redis/start-redis.js";
-import type { Finding } from "./findings.js";
 import { sharedMs } from "../../kit/services/service-fleet.js";
+import type { Finding } from "./findings.js";
 
 const WINDOW_MS = 1_000;
 /** B-12: the largest factor by which the load on Redis may grow after a fault. */

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
-import type { Finding } from "./findings.js";
 import { formatSeconds, sharedMs } from "../../kit/services/service-fleet.js";
 import type { Scenario, CrowdDeployment } from "./deployment.js";
+import type { Finding } from "./findings.js";
 import { findLosses, total } from "./losses.js";
 
 /*

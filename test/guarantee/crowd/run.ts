@@ -13,10 +13,10 @@ import { parseArgs } from "node:util";
 
 import { Deployment } from "../../kit/deployment/deployment.js";
 import { print } from "../../kit/process/print.js";
-import { chooseScenarios, type Finding, formatFindings } from "./findings.js";
 import { formatSeconds } from "../../kit/services/service-fleet.js";
 import { AUTHORITY_OUTAGE } from "./authority-outage.js";
 import { type Scenario, CrowdDeployment } from "./deployment.js";
+import { chooseScenarios, type Finding, formatFindings } from "./findings.js";
 import { QUIET_LOG } from "./quiet-log.js";
 import { RECONNECT_STORM } from "./reconnect-storm.js";
 import { ROLLING_RESTART } from "./rolling-restart.js";

@@ -6,7 +6,6 @@ import { SessionApi } from "../../kit/clients/session-api.js";
 import type { AuthorityProcess } from "../../kit/deployment/deployment.js";
 import type { Child } from "../../kit/process/child.js";
 import { freePort } from "../../kit/process/free-port.js";
-import type { Finding } from "./findings.js";
 import {
   formatSeconds,
   lastJsonLine,
@@ -16,6 +15,7 @@ import {
 import { metricValue, scrape } from "../../kit/telemetry/prometheus.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { BOUND_MS, type Scenario, type CrowdDeployment } from "./deployment.js";
+import type { Finding } from "./findings.js";
 import { findLosses } from "./losses.js";
 import type { StuckOptions, StuckReport } from "./stuck-process.js";
 
