@@ -13,7 +13,7 @@ import {
   CALLER_LIMIT_FACTORS,
   SHEDDING_CLASSES,
   SHEDDING_THRESHOLDS,
-} from "#server/overload/queues/shedding-order.js";
+} from "#server/overload/shedding/shedding-order.js";
 import { RPC_METHODS, SHEDDING_CLASS_OF } from "#server/rpc/auth/method-table.js";
 import { DENIED_NAMES } from "#server/session/denied-names.js";
 import { DEFAULT_POLICY, type SessionPolicy } from "#server/session/policy.js";

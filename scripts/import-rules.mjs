@@ -39,7 +39,7 @@ const TABLE = {
     transport: "base transport/internals overload/limits",
     "overload/queues": "base transport/internals",
     "rpc/auth": `base session store/commands store configuration/callers rpc/wire
-      transport/internals overload/queues`,
+      transport/internals`,
     "rpc/validation": "session store session/codec rpc/wire",
     "overload/shedding": "base rpc/wire overload/queues rpc/auth rpc/validation",
     overload: "base transport/internals overload/limits overload/queues overload/shedding",

@@ -9,8 +9,8 @@ const SESSION_ID_START = PREFIX.length;
 const SESSION_ID_LENGTH = 24;
 const SECRET_LENGTH = 43;
 const CHECKSUM_LENGTH = 6;
-const CHECKED_LENGTH = PREFIX.length + SESSION_ID_LENGTH + SECRET_LENGTH;
-const TOKEN_LENGTH = CHECKED_LENGTH + CHECKSUM_LENGTH;
+const CHECKSUM_START = PREFIX.length + SESSION_ID_LENGTH + SECRET_LENGTH;
+const TOKEN_LENGTH = CHECKSUM_START + CHECKSUM_LENGTH;
 
 const SESSION_ID_SHAPE = /^0[0-9a-f][0-9A-Za-z]{22}$/;
 const BASE62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -89,17 +89,17 @@ export type TokenLike = string | Token;
  * format, partition or checksum is wrong. It does not check that the session is valid.
  */
 export function sessionIdOf(token: string): string | undefined {
-  const part = sessionIdIn(token);
-  return part === undefined ? undefined : copyOf(part);
+  const sessionIdSlice = sliceSessionId(token);
+  return sessionIdSlice === undefined ? undefined : copyOf(sessionIdSlice);
 }
 
 /**
  * Like `sessionIdOf`, but returns a slice that shares the token's memory. Use it only for lookups:
  * storing it would keep the token in the heap.
  */
-export function sessionIdIn(token: string): string | undefined {
+export function sliceSessionId(token: string): string | undefined {
   if (!hasTokenShape(token)) return undefined;
-  if (crc32(token.slice(0, CHECKED_LENGTH)) !== checksumOf(token)) return undefined;
+  if (crc32(token.slice(0, CHECKSUM_START)) !== checksumOf(token)) return undefined;
   return token.slice(SESSION_ID_START, SESSION_ID_START + SESSION_ID_LENGTH);
 }
 
@@ -107,7 +107,7 @@ export function sessionIdIn(token: string): string | undefined {
  * Extracts the session id from a recovery token; undefined if its length, prefix or id is
  * malformed. The authority checks the rest of the token.
  */
-export function recoverableIdOf(recoveryToken: string): string | undefined {
+export function sessionIdOfRecoveryToken(recoveryToken: string): string | undefined {
   const length = TOKEN_LENGTH - PREFIX.length + RECOVERY_PREFIX.length;
   if (recoveryToken.length !== length || !recoveryToken.startsWith(RECOVERY_PREFIX))
     return undefined;
@@ -159,7 +159,7 @@ function hasTokenShape(token: string): boolean {
 /** Decodes the checksum in a token's last six characters. The format must already be checked. */
 function checksumOf(token: string): number {
   let checksum = 0;
-  for (let index = CHECKED_LENGTH; index < TOKEN_LENGTH; index += 1) {
+  for (let index = CHECKSUM_START; index < TOKEN_LENGTH; index += 1) {
     checksum = checksum * 62 + digitOf(token.charCodeAt(index));
   }
   return checksum;

@@ -26,16 +26,16 @@ export interface CacheEntry {
   /** When the request was sent. The response's age counts from this time. */
   readonly sentAt: Instant;
   /** The request's order relative to this client's own mutations. See `MutationOrder`. */
-  readonly sentTick: number;
+  readonly sendOrder: number;
   /** The staleness bound that came with the response, in ms. */
   readonly grantedMs: number;
   /** The wall-clock time of the last cache hit; -Infinity if there was none. */
   lastHitWallMs: number;
   /**
-   * The table's renewal count when a hit last moved this entry to the newest position; 0 if none
+   * The table's promotion count when a hit last moved this entry to the newest position; 0 if none
    * has.
    */
-  renewal: number;
+  lastPromotion: number;
 }
 
 /**
@@ -57,7 +57,7 @@ export class EntryTable<
   readonly #byDigest = new Map<number, Item>();
   readonly #quarterCapacity: number;
   /** The number of times that any entry was moved to the newest position. */
-  #renewals = 0;
+  #promotionCount = 0;
 
   constructor(capacity: number, onEvict?: (entry: Item) => void) {
     this.#quarterCapacity = Math.floor(capacity / 4);
@@ -79,16 +79,20 @@ export class EntryTable<
    * Marks an entry as recently used. An entry in the newest quarter of the capacity is not moved:
    * it is far from eviction, and moving it costs more than the lookup.
    */
-  markUsed(entry: Item & Pick<CacheEntry, "renewal">): void {
-    if (entry.renewal > 0 && this.#renewals - entry.renewal < this.#quarterCapacity) return;
-    this.#renewals += 1;
-    entry.renewal = this.#renewals;
+  markUsed(entry: Item & Pick<CacheEntry, "lastPromotion">): void {
+    if (
+      entry.lastPromotion > 0 &&
+      this.#promotionCount - entry.lastPromotion < this.#quarterCapacity
+    )
+      return;
+    this.#promotionCount += 1;
+    entry.lastPromotion = this.#promotionCount;
     this.#entries.refresh(entry.snapshot.session.sessionId, entry);
   }
 
   put(entry: Item): void {
     const { session } = entry.snapshot;
-    this.#renewals += 1;
+    this.#promotionCount += 1;
     this.drop(session.sessionId);
     this.#index(entry);
     this.#entries.set(session.sessionId, entry);

@@ -15,7 +15,7 @@ const DENIALS_MAX = 1_000;
  */
 interface ResponseOrder {
   readonly asOf: Revision;
-  readonly sentTick: number;
+  readonly sendOrder: number;
 }
 
 /**
@@ -31,8 +31,8 @@ export class Denials {
   }
 
   /** Records a rejection. A MALFORMED response has no revision and is ignored. */
-  record(digest: string, asOf: Revision | undefined, sentTick: number): void {
-    if (asOf !== undefined) this.#denials.set(digest, { asOf, sentTick });
+  record(digest: string, asOf: Revision | undefined, sendOrder: number): void {
+    if (asOf !== undefined) this.#denials.set(digest, { asOf, sendOrder });
   }
 
   clear(): void {
@@ -73,9 +73,9 @@ export function findFillRefusal(
   if (isBelow(asOf, revocations.markOf(session.sessionId))) return "marked";
   if (isBelow(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
     return "below-cutoff";
-  if (!order.isAfterMutations(request.sessionId, request.tick)) return "own-mutation";
+  if (!order.isAfterMutations(request.sessionId, request.sendOrder)) return "own-mutation";
   const entry = entries.get(session.sessionId);
-  const cached = entry && { asOf: entry.snapshot.asOf, sentTick: entry.sentTick };
+  const cached = entry && { asOf: entry.snapshot.asOf, sendOrder: entry.sendOrder };
   const isOld = isNewer(cached, asOf, request) || isNewer(denial, asOf, request);
   return isOld ? "newer-answer" : undefined;
 }
@@ -84,9 +84,9 @@ export function findFillRefusal(
 function isNewer(
   other: ResponseOrder | undefined,
   asOf: Revision,
-  { tick }: PendingValidation,
+  { sendOrder }: PendingValidation,
 ): boolean {
   if (other === undefined) return false;
   const order = compareRevisions(other.asOf, asOf);
-  return order > 0 || (order === 0 && other.sentTick > tick);
+  return order > 0 || (order === 0 && other.sendOrder > sendOrder);
 }

@@ -29,7 +29,7 @@ export interface PendingSync {
 }
 
 /** The lease that a Sync response grants, and the time at which it arrived. */
-interface SyncReceipt {
+interface SyncApplyResult {
   /** The lease duration, capped at this client's own staleness bound, in ms. */
   readonly grantedMs: number;
   /** The arrival time. It is used only to detect an already expired lease, never to start one. */
@@ -39,7 +39,7 @@ interface SyncReceipt {
 export interface SyncResult {
   readonly changes: Changes;
   /** The number of partitions whose lease it renewed. */
-  readonly renewed: number;
+  readonly renewedLeases: number;
   /**
    * True if the log has more events than the response held, so the next Sync should follow
    * immediately.
@@ -115,12 +115,12 @@ export class LogFollower {
    * Applies a Sync response, and renews the lease of each partition that has caught up with its
    * head.
    */
-  applySync(request: PendingSync, reply: SyncReply, receipt: SyncReceipt): SyncResult {
-    const { grantedMs, now } = receipt;
+  applySync(request: PendingSync, reply: SyncReply, applyResult: SyncApplyResult): SyncResult {
+    const { grantedMs, now } = applyResult;
     const changes = noChanges();
     for (const reset of reply.resets) this.#resetAll(reset, changes);
     this.#applyRanges(reply.ranges, reply.events, changes);
-    let renewed = 0;
+    let renewedLeases = 0;
     let hasMore = false;
     for (const head of reply.heads) {
       const state = this.partition(head.partition);
@@ -128,12 +128,12 @@ export class LogFollower {
       const isCurrentHead = state.recordHead(head) && isNotBefore(head, request.position);
       if (isCurrentHead && state.hasReached(head)) {
         this.#renew(state, { sentAt: request.sentAt, grantedMs });
-        if (leaseHolds({ sentAt: request.sentAt, grantedMs }, now)) renewed += 1;
+        if (leaseHolds({ sentAt: request.sentAt, grantedMs }, now)) renewedLeases += 1;
       } else if (isCurrentHead) {
         hasMore = true;
       }
     }
-    return { changes, renewed, hasMore };
+    return { changes, renewedLeases, hasMore };
   }
 
   /** True if every partition's lease holds at `now`. */
@@ -211,8 +211,8 @@ function contains(range: RevisionRange, revision: Revision): boolean {
 
 /** True if a head is not older than the position that the client had when it sent the Sync. */
 function isNotBefore(head: Revision, position: readonly Revision[]): boolean {
-  const appliedAtSend = position.find((revision) => revision.partition === head.partition);
-  return appliedAtSend === undefined || compareRevisions(head, appliedAtSend) >= 0;
+  const appliedRevisionAtSend = position.find((revision) => revision.partition === head.partition);
+  return appliedRevisionAtSend === undefined || compareRevisions(head, appliedRevisionAtSend) >= 0;
 }
 
 function resetCause(reset: Reset, applied: Revision | undefined, at: Revision): ResetCause {

@@ -37,7 +37,7 @@ export class MutationOrder {
   }
 
   /** True if a request was sent after every mutation of the session completed. */
-  isAfterMutations(sessionId: string, sentTick: number): boolean {
-    return sentTick > this.#floorTick && sentTick > (this.#completedAt.get(sessionId) ?? 0);
+  isAfterMutations(sessionId: string, sendOrder: number): boolean {
+    return sendOrder > this.#floorTick && sendOrder > (this.#completedAt.get(sessionId) ?? 0);
   }
 }

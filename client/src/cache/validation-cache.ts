@@ -52,7 +52,7 @@ import {
 /**
  * The maximum age of a response that grants no lease, in ms. It equals the default staleness bound.
  */
-const NO_LEASE_AGE_MAX_MS = 3_000;
+const UNCACHED_RESPONSE_AGE_MAX_MS = 3_000;
 
 /** The cache's limits. Each `…Max` field is a number of records. */
 export interface CacheLimits {
@@ -96,7 +96,7 @@ export class ValidationCache {
       order: this.#order,
       raiseFloor,
     });
-    this.#log = this.#newLog();
+    this.#log = this.#createLogFollower();
   }
 
   get size(): number {
@@ -192,26 +192,32 @@ export class ValidationCache {
     return {
       sessionId,
       sentAt: now,
-      tick: this.#order.nextTick(),
-      appliedAtSend: applied,
-      floorAtSend: floor,
+      sendOrder: this.#order.nextTick(),
+      appliedRevisionAtSend: applied,
+      minRevisionAtSend: floor,
       clearCount: this.#clearCount,
     };
   }
 
   /** True if a new caller may share the response to this request in flight. */
   isJoinable(request: PendingValidation): boolean {
-    const { sessionId, tick, clearCount, appliedAtSend, floorAtSend } = request;
-    if (clearCount !== this.#clearCount || !this.#order.isAfterMutations(sessionId, tick))
+    const { sessionId, sendOrder, clearCount, appliedRevisionAtSend, minRevisionAtSend } = request;
+    if (clearCount !== this.#clearCount || !this.#order.isAfterMutations(sessionId, sendOrder))
       return false;
     // The response may miss a change that arrived after the request was sent (I10). A change to a
     // group of sessions raises the floor, and a change to one session sets its mark.
     const { floor } = this.#log.partition(partitionOf(sessionId));
-    if (floor !== undefined && (floorAtSend === undefined || isBelow(floorAtSend, floor))) {
+    if (
+      floor !== undefined &&
+      (minRevisionAtSend === undefined || isBelow(minRevisionAtSend, floor))
+    ) {
       return false;
     }
-    const mark = this.#revocations.markOf(sessionId);
-    return mark === undefined || (appliedAtSend !== undefined && !isBelow(appliedAtSend, mark));
+    const lastChangeRevision = this.#revocations.markOf(sessionId);
+    return (
+      lastChangeRevision === undefined ||
+      (appliedRevisionAtSend !== undefined && !isBelow(appliedRevisionAtSend, lastChangeRevision))
+    );
   }
 
   /**
@@ -256,7 +262,7 @@ export class ValidationCache {
     const verdict = this.checkResponse(request, reply, now);
     if (verdict.kind === "deny") {
       if (this.#entries.get(request.sessionId)?.digest === digest) this.drop(request.sessionId);
-      this.#denials.record(digest, reply.asOf, request.tick);
+      this.#denials.record(digest, reply.asOf, request.sendOrder);
     }
     if (verdict.kind !== "accept") return undefined;
     const { snapshot } = verdict;
@@ -275,10 +281,10 @@ export class ValidationCache {
       digest,
       snapshot,
       sentAt: request.sentAt,
-      sentTick: request.tick,
+      sendOrder: request.sendOrder,
       grantedMs: verdict.grantedMs,
       lastHitWallMs: Number.NEGATIVE_INFINITY,
-      renewal: 0,
+      lastPromotion: 0,
     });
     return undefined;
   }
@@ -322,10 +328,10 @@ export class ValidationCache {
     this.#revocations.clear();
     this.#denials.clear();
     this.#order.recordCompletionForAll();
-    this.#log = this.#newLog();
+    this.#log = this.#createLogFollower();
   }
 
-  #newLog(): LogFollower {
+  #createLogFollower(): LogFollower {
     return new LogFollower((event) => this.#applier.apply(event));
   }
 
@@ -359,7 +365,7 @@ export class ValidationCache {
    */
   #maxResponseAgeMs(reply: ValidationReply): number {
     const grantedMs = this.#grantedMs(reply.maxStalenessMs);
-    return grantedMs > 0 ? grantedMs : this.#grantedMs(NO_LEASE_AGE_MAX_MS);
+    return grantedMs > 0 ? grantedMs : this.#grantedMs(UNCACHED_RESPONSE_AGE_MAX_MS);
   }
 }
 

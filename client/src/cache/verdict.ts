@@ -18,17 +18,17 @@ export interface PendingValidation {
    */
   readonly sentAt: Instant;
   /** The request's order relative to this client's own mutations. See `MutationOrder`. */
-  readonly tick: number;
+  readonly sendOrder: number;
   /**
    * The client's log position when the request was sent. An older response is discarded as
    * `behind`.
    */
-  readonly appliedAtSend: Revision | undefined;
+  readonly appliedRevisionAtSend: Revision | undefined;
   /**
    * The partition's floor when the request was sent. If it has risen, the response may miss a
    * change.
    */
-  readonly floorAtSend: Revision | undefined;
+  readonly minRevisionAtSend: Revision | undefined;
   /** The response is discarded if the cache has been cleared since. */
   readonly clearCount: number;
 }
@@ -81,7 +81,7 @@ export function isBelow(revision: Revision, bound: Revision | undefined): boolea
 
 /** True if a response is older than the client's log position when the request was sent (I10). */
 export function isBehind(request: PendingValidation, reply: ValidationReply): boolean {
-  return reply.asOf !== undefined && isBelow(reply.asOf, request.appliedAtSend);
+  return reply.asOf !== undefined && isBelow(reply.asOf, request.appliedRevisionAtSend);
 }
 
 /**

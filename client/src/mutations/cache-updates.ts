@@ -47,8 +47,8 @@ export function afterRotate(sessionId: string, reply: RotateReply): readonly Own
     return [{ kind: "revoked", sessionId, revision, end: ended }];
   }
   // After a login, `revision` belongs to the new session and does not apply to the old one.
-  const isSame = reply.session?.sessionId === sessionId;
-  if (revision !== undefined && isSame) {
+  const isSameSession = reply.session?.sessionId === sessionId;
+  if (revision !== undefined && isSameSession) {
     return [{ kind: "changed", sessionId, revision }];
   }
   return [{ kind: "uncertain", sessionId }];

@@ -1,6 +1,6 @@
 import { SessionAuthorityError } from "../base/errors.js";
 import type { AttributeVersion, ImportOutcome, Session } from "../base/session.js";
-import { recoverableIdOf, sessionIdOf, Token, type TokenLike } from "../base/token.js";
+import { sessionIdOfRecoveryToken, sessionIdOf, Token, type TokenLike } from "../base/token.js";
 import { readArgument, readOptions } from "../options/read-options.js";
 import { unsupported } from "../transport/custom-transport.js";
 import { hasExpectedOwner, sessionNotFound } from "../transport/owned-session.js";
@@ -62,7 +62,7 @@ import { Revocations } from "./revocations.js";
 import { findIgnored, ignoredOption, readSessionData, toMap } from "./session-data.js";
 import type { TenantCalls } from "./tenant-calls.js";
 
-const STILL_LIVE = "session-still-live";
+const STILL_LIVE_REASON = "session-still-live";
 
 /** The calls that create, change, recover and read sessions. */
 export class Mutations {
@@ -78,7 +78,10 @@ export class Mutations {
     const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
     this.#calls.apply(afterCreate(reply));
     const { privateAttributes = new Map(), provider } = call;
-    await this.#revokeIfIgnored(findIgnored({ privateAttributes, provider }, reply), reply.token);
+    await this.#revokeIfOptionIgnored(
+      findIgnored({ privateAttributes, provider }, reply),
+      reply.token,
+    );
     return createdSession(reply);
   }
 
@@ -206,7 +209,7 @@ export class Mutations {
       return { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) };
     }
     if (session === undefined) return { kind: "invalid", outcome: "not-found" };
-    await this.#revokeIfIgnored(findIgnored(data, { ...reply, session }), reply.token);
+    await this.#revokeIfOptionIgnored(findIgnored(data, { ...reply, session }), reply.token);
     return {
       kind: "rotated",
       session,
@@ -220,7 +223,7 @@ export class Mutations {
   async recover(token: TokenLike, input: RecoverOptions): Promise<Recovery> {
     const recoveryToken = readToken(token);
     const options = readOptions(input, RECOVER);
-    const sessionId = recoverableIdOf(recoveryToken);
+    const sessionId = sessionIdOfRecoveryToken(recoveryToken);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
     const { tenantId } = this.#calls.options;
     const call = {
@@ -235,7 +238,7 @@ export class Mutations {
       reply = await this.#calls.invalidateIfUncertain(pending, { kind: "uncertain", sessionId });
     } catch (thrown) {
       // This is not an error: a browser may have lost the token of a session that is still live.
-      const isLive = thrown instanceof SessionAuthorityError && thrown.reason === STILL_LIVE;
+      const isLive = thrown instanceof SessionAuthorityError && thrown.reason === STILL_LIVE_REASON;
       if (isLive) return { kind: "live" };
       throw thrown;
     }
@@ -251,7 +254,7 @@ export class Mutations {
   }
 
   async exchange(id: string, input: ExchangeOptions): Promise<Exchange> {
-    const call = this.#foreignCall(readForeignId(id), readOptions(input, EXCHANGE));
+    const call = this.#importedSessionCall(readForeignId(id), readOptions(input, EXCHANGE));
     const reply = await this.#calls.transport.exchange(...call);
     if (reply === undefined) return { kind: "invalid", outcome: "not-found" };
     this.#calls.apply(afterRotate(reply.sessionId, reply));
@@ -265,14 +268,14 @@ export class Mutations {
   }
 
   async revokeImported(id: string, input: RequestOptions): Promise<{ found: boolean }> {
-    const call = this.#foreignCall(readForeignId(id), readOptions(input, REVOKE_IMPORTED));
+    const call = this.#importedSessionCall(readForeignId(id), readOptions(input, REVOKE_IMPORTED));
     const reply = await this.#calls.transport.revokeImported(...call);
     if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };
   }
 
   /** Ends a new session that lacks some of its data, so that no user is logged in without it. */
-  async #revokeIfIgnored(option: string | undefined, token: string): Promise<void> {
+  async #revokeIfOptionIgnored(option: string | undefined, token: string): Promise<void> {
     if (option === undefined) return;
     // This only frees the session early. Its token is never returned, so it cannot be used.
     await Promise.allSettled([
@@ -308,11 +311,14 @@ export class Mutations {
     return [call, this.#calls.callOptions(options)];
   }
 
-  #foreignCall(foreignId: string, options: ExchangeOptions): [ForeignCall, CallOptions] {
+  #importedSessionCall(foreignId: string, options: ExchangeOptions): [ForeignCall, CallOptions] {
     const { tenantId } = this.#calls.options;
     const requestId = this.#calls.requestId(options);
-    const late = options.harmlessIfLate === true && { harmlessIfLate: true };
-    return [{ tenantId, foreignId, requestId, ...late }, this.#calls.callOptions(options)];
+    const harmlessIfLateField = options.harmlessIfLate === true && { harmlessIfLate: true };
+    return [
+      { tenantId, foreignId, requestId, ...harmlessIfLateField },
+      this.#calls.callOptions(options),
+    ];
   }
 }
 

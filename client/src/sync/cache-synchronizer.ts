@@ -13,7 +13,7 @@ import { Coverage } from "./coverage.js";
 import { FailureTracker, type NotedFailure } from "./failure-tracker.js";
 import { StreamLoop } from "./stream-loop.js";
 import type { SyncContext, SyncCounters, LogSource } from "./sync-context.js";
-import { SyncLoop, type StaleReport } from "./sync-loop.js";
+import { SyncLoop, type StaleAcceptReport } from "./sync-loop.js";
 
 /** How this client identifies itself to the authority. */
 interface WatchIdentity {
@@ -68,7 +68,7 @@ export class CacheSynchronizer {
   #deploymentId = "";
   #boundMs: number;
   #lifecycle: "idle" | "running" | "closed" = "idle";
-  #staleReport: StaleReport = { isAllowed: false, accepts: 0 };
+  #staleReport: StaleAcceptReport = { isAllowed: false, staleAcceptCount: 0 };
   #isCachingStopped = false;
   #lastState: Freshness = "cold";
 
@@ -81,7 +81,7 @@ export class CacheSynchronizer {
     this.#stream = new StreamLoop(context);
     this.#sync = new SyncLoop(context, {
       takeStaleReport: () => this.#takeStaleReport(),
-      returnStaleReport: ({ accepts }) => {
+      returnStaleReport: ({ staleAcceptCount: accepts }) => {
         this.#addStaleAccepts(accepts);
       },
       onSettled: () => {
@@ -176,7 +176,10 @@ export class CacheSynchronizer {
   }
 
   #addStaleAccepts(count: number): void {
-    this.#staleReport = { ...this.#staleReport, accepts: this.#staleReport.accepts + count };
+    this.#staleReport = {
+      ...this.#staleReport,
+      staleAcceptCount: this.#staleReport.staleAcceptCount + count,
+    };
   }
 
   async #nextChange(signal: AbortSignal | undefined): Promise<void> {
@@ -198,9 +201,9 @@ export class CacheSynchronizer {
     for (const wake of [...this.#waiters]) wake();
   }
 
-  #takeStaleReport(): StaleReport {
+  #takeStaleReport(): StaleAcceptReport {
     const report = this.#staleReport;
-    this.#staleReport = { ...report, accepts: 0 };
+    this.#staleReport = { ...report, staleAcceptCount: 0 };
     return report;
   }
 

@@ -11,19 +11,19 @@ const JITTER = 0.1;
 const DEADLINE_MIN_MS = 200;
 
 /** The use of stale results, as reported with each Sync. */
-export interface StaleReport {
+export interface StaleAcceptReport {
   /** True if any caller has passed `maxStaleOnErrorMs`. */
   readonly isAllowed: boolean;
   /** The number of stale results since the last report. */
-  readonly accepts: number;
+  readonly staleAcceptCount: number;
 }
 
 /** The callbacks that the Sync loop needs in addition to the shared context. */
 interface SyncLoopHooks {
   /** Returns the stale report and resets its count. */
-  takeStaleReport(): StaleReport;
+  takeStaleReport(): StaleAcceptReport;
   /** Restores a report whose Sync failed, so that the next Sync includes it. */
-  returnStaleReport(report: StaleReport): void;
+  returnStaleReport(report: StaleAcceptReport): void;
   /** Called when a Sync was applied or failed. */
   onSettled(): void;
 }
@@ -97,13 +97,13 @@ export class SyncLoop {
 
   async #send(
     request: PendingSync,
-    stale: StaleReport,
+    stale: StaleAcceptReport,
   ): Promise<SyncReply | SessionAuthorityError> {
     const call = {
       ...this.#context.watchCall(),
       position: request.position,
       staleAllowed: stale.isAllowed,
-      staleAccepts: stale.accepts,
+      staleAccepts: stale.staleAcceptCount,
     };
     try {
       return await this.#context.transport.sync(call, { deadlineMs: this.#deadlineMs() });

@@ -62,12 +62,19 @@ export class ValidationBacklog {
   }
 
   /** Removes the next item of the next partition that `stream` admits; undefined if there is none. */
-  take(stream: { admits(partition: number): boolean }, nowMs: number): PendingItem | undefined {
+  take(
+    stream: { hasCapacityFor(partition: number): boolean },
+    nowMs: number,
+  ): PendingItem | undefined {
     for (let tried = 0; tried < PARTITION_COUNT && this.#size > 0; tried += 1) {
       this.#lastPartition = (this.#lastPartition + 1) % PARTITION_COUNT;
       const queue = this.#queues[this.#lastPartition];
       const oldest = queue?.[0];
-      if (queue === undefined || oldest === undefined || !stream.admits(this.#lastPartition))
+      if (
+        queue === undefined ||
+        oldest === undefined ||
+        !stream.hasCapacityFor(this.#lastPartition)
+      )
         continue;
       this.#size -= 1;
       const isCongested =

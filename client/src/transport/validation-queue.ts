@@ -22,7 +22,7 @@ const ATTEMPTS_MAX = 3;
 const BACKOFF_STEP_MS = 20;
 
 /** The failure reasons of an older authority, or of a proxy with a method allowlist. */
-const UNSUPPORTED: ReadonlySet<FailureReason> = new Set<FailureReason>([
+const UNSUPPORTED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "not-implemented",
   "caller-not-allowed",
   "invalid-field",
@@ -36,7 +36,7 @@ const REFUSED_PAUSE_MS = 2_000;
  * A check for expired items visits all items. To bound its share of the CPU, the next check waits
  * 1 ms for each so many queued items, up to a maximum in ms.
  */
-const ITEMS_PER_MS = 50;
+const ITEMS_PER_SLACK_MS = 50;
 const EXPIRY_SLACK_MAX_MS = 10;
 
 /** Makes one attempt at a unary validation call. */
@@ -62,7 +62,7 @@ export class ValidationQueue {
   /** Unary calls are used until this time on the monotonic clock. */
   #unaryUntilMs = -Infinity;
   /** True if the last stream that ended reached a peer but got no response. */
-  #wasDropped = false;
+  #lastStreamWasUnanswered = false;
 
   constructor(context: CallContext<SessionServiceClient>, unary: ValidateUnary) {
     this.#context = context;
@@ -77,12 +77,12 @@ export class ValidationQueue {
   send(outgoing: OutgoingValidation): Promise<ValidationReply> {
     const nowMs = this.#clock.monotonicMs();
     const endsAtMs = nowMs + outgoing.deadlineMs;
-    const parents = this.#context.tracer && activeSpans();
+    const parentSpans = this.#context.tracer && activeSpans();
     return new Promise((resolve, reject) => {
       const item = {
         outgoing,
         endsAtMs,
-        parents,
+        parents: parentSpans,
         resolve,
         reject,
         failures: 0,
@@ -134,7 +134,7 @@ export class ValidationQueue {
           } else this.#sendUnary(item, error);
         },
         onResponse: () => {
-          this.#wasDropped = false;
+          this.#lastStreamWasUnanswered = false;
           this.#unaryUntilMs = -Infinity;
           this.#flushSoon();
         },
@@ -166,7 +166,10 @@ export class ValidationQueue {
     for (const item of this.#backlog.removeDue(nowMs)) item.reject(expiredInQueue(item));
     let nextMs = this.#backlog.nextDeadlineMs();
     for (const stream of this.#streams) nextMs = Math.min(nextMs, stream.expire(nowMs));
-    const slackMs = Math.min(Math.floor(this.#backlog.size / ITEMS_PER_MS), EXPIRY_SLACK_MAX_MS);
+    const slackMs = Math.min(
+      Math.floor(this.#backlog.size / ITEMS_PER_SLACK_MS),
+      EXPIRY_SLACK_MAX_MS,
+    );
     this.#scheduleExpiry(Math.max(nextMs, nowMs + slackMs));
     // The expired items may have made the stream unusable.
     this.#flushSoon();
@@ -196,14 +199,14 @@ export class ValidationQueue {
 
   /** Returns how long to use unary calls after a stream ended without a response (P-117). */
   #pauseMsAfter(error: SessionAuthorityError): number {
-    if (UNSUPPORTED.has(error.reason)) return UNSUPPORTED_PAUSE_MS;
+    if (UNSUPPORTED_REASONS.has(error.reason)) return UNSUPPORTED_PAUSE_MS;
     // If the authority is shedding load, unary calls would only add to it.
     if (isShed(error) || error.reason === "closed") return 0;
     if (!error.retryable) return Math.max(REFUSED_PAUSE_MS, retryAfterMsOf(error));
     if (error.reason !== "unreachable" || error.applied === "no") return 0;
     // One such failure is a lost connection. Two in a row suggest a proxy that cannot carry streams.
-    const isRepeated = this.#wasDropped;
-    this.#wasDropped = true;
+    const isRepeated = this.#lastStreamWasUnanswered;
+    this.#lastStreamWasUnanswered = true;
     return isRepeated ? REFUSED_PAUSE_MS : 0;
   }
 
@@ -245,7 +248,7 @@ export class ValidationQueue {
    * the first attempt. Unlike a stream, a unary retry goes to the next authority instance (P-113).
    */
   #sendUnary(item: PendingItem, failure?: SessionAuthorityError): void {
-    const { outgoing, parents } = item;
+    const { outgoing, parents: parentSpans } = item;
     const remainingMs = item.endsAtMs - this.#clock.monotonicMs();
     if (remainingMs <= 0) {
       item.reject(failure ?? expiredInQueue(item));
@@ -257,7 +260,7 @@ export class ValidationQueue {
       firstFailure = undefined;
       if (streamFailure !== undefined) throw streamFailure;
       outgoing.onSend();
-      return await this.#unary(outgoing.call, { deadlineMs, parents });
+      return await this.#unary(outgoing.call, { deadlineMs, parents: parentSpans });
     }).then(item.resolve, (thrown: unknown) => {
       item.reject(withAppliedUnknown(toSessionAuthorityError(thrown), item.mayHaveApplied));
     });

@@ -36,7 +36,7 @@ const STREAM_BYTES_MAX = 524_288;
  * A stream is retired after a random age between this and twice this, in ms. It stays on one
  * authority instance, so an added instance gets validations only from later streams.
  */
-const AGE_MIN_MS = 4_000;
+const STREAM_LIFETIME_MIN_MS = 4_000;
 
 /** How often the age is checked, in ms. A stream that sent nothing since the last check retires. */
 const CHECK_INTERVAL_MS = 2_000;
@@ -101,7 +101,7 @@ export class ValidationStream {
     this.#context = context;
     this.#listener = listener;
     this.#openingCall = context.channel.call();
-    this.#retiresAtMs = clock.monotonicMs() + AGE_MIN_MS * (1 + randomness.fraction());
+    this.#retiresAtMs = clock.monotonicMs() + STREAM_LIFETIME_MIN_MS * (1 + randomness.fraction());
     this.#call = this.#openingCall.client.makeBidiStreamRequest(
       SessionServiceService.streamValidations.path,
       (message: Buffer) => message,
@@ -145,7 +145,7 @@ export class ValidationStream {
    *
    * @public Called through an interface in validation-backlog.ts.
    */
-  admits(partition: number): boolean {
+  hasCapacityFor(partition: number): boolean {
     return (this.#outstandingByPartition[partition] ?? 0) < this.#credit - this.#outstanding.size;
   }
 
@@ -164,7 +164,7 @@ export class ValidationStream {
       }
       channelCall ??= this.#context.channel.call();
       items.push(this.#send(item, channelCall, nowMs));
-      bytes += bytesAtMost(item.outgoing.call);
+      bytes += maxEncodedBytes(item.outgoing.call);
     }
     if (items.length === 0) return false;
     const message = Buffer.from(StreamValidationsRequest.encode({ items }).finish());
@@ -334,6 +334,6 @@ function decodeResult(
 }
 
 /** An upper bound on an item's encoded size. Only the list of tenants can be long. */
-function bytesAtMost({ anyTenant }: ValidateCall): number {
+function maxEncodedBytes({ anyTenant }: ValidateCall): number {
   return 384 + 132 * (anyTenant?.length ?? 0);
 }

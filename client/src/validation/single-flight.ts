@@ -12,13 +12,13 @@ export interface SendState {
 }
 
 /** A response from the authority, with the request that it belongs to. */
-export interface Exchange {
+export interface RequestAndReply {
   readonly request: PendingValidation;
   readonly reply: ValidationReply;
 }
 
 /** The outcome of one request: a response that still has to be checked, or an error. */
-export type FlightOutcome = Exchange | { readonly error: SessionAuthorityError };
+export type FlightOutcome = RequestAndReply | { readonly error: SessionAuthorityError };
 
 /** A validation in flight, which other callers with the same token may join. */
 export interface Flight {
@@ -89,7 +89,7 @@ export async function unlessAborted(
 }
 
 /** Creates the error for a validation whose responses all had to be discarded. */
-export function unusableResponses(requests: number): SessionAuthorityError {
+export function unusableResponsesError(requests: number): SessionAuthorityError {
   return failure(
     "unusable-reply",
     `Cannot validate the token: all ${requests} responses were out of date or malformed`,

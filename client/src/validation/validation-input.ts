@@ -1,7 +1,7 @@
 import { storableAddress, storableUserAgent } from "../base/device-limits.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
-import { compactDigest, sessionIdIn, Token } from "../base/token.js";
+import { compactDigest, sliceSessionId, Token } from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { readOptions } from "../options/read-options.js";
 import { chooseTenant } from "../options/tenant-choice.js";
@@ -67,7 +67,7 @@ export function parseValidationInput(
   if (text === undefined || digest === undefined) return { kind: "invalid", outcome: "malformed" };
   // A string with a cached digest is that entry's token, so its format and checksum need no check.
   const entry = cache.findByDigest(digest);
-  const sessionId = entry?.snapshot.session.sessionId ?? sessionIdIn(text);
+  const sessionId = entry?.snapshot.session.sessionId ?? sliceSessionId(text);
   if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
   return {
     kind: "input",

@@ -19,13 +19,13 @@ import { validationSender, type SendValidation } from "../transport/validation-s
 import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
 import {
-  type Exchange,
+  type RequestAndReply,
   type Flight,
   type FlightOutcome,
   type SendState,
   SingleFlight,
   unlessAborted,
-  unusableResponses,
+  unusableResponsesError,
 } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
 import type { TouchReporter } from "./touch-reporter.js";
@@ -44,7 +44,7 @@ import type { ValidationResult } from "./validation.js";
 import { Rereader } from "./version-hint.js";
 
 /** The maximum number of requests for one validation whose responses keep being discarded. */
-const REQUESTS_MAX = 3;
+const REQUESTS_PER_VALIDATION_MAX = 3;
 
 /** The failures that allow a stale result. Authentication and permission failures are excluded. */
 const STALE_ALLOWED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
@@ -219,7 +219,8 @@ export class Validator {
           ? (this.#fromCache(input, instantOf(this.#clock)) ?? "retry")
           : this.#checkResponse(input, flight, outcome);
       if (result !== "retry") return result;
-      if (requests >= REQUESTS_MAX) return this.#onFailure(input, unusableResponses(requests));
+      if (requests >= REQUESTS_PER_VALIDATION_MAX)
+        return this.#onFailure(input, unusableResponsesError(requests));
     }
   }
 
@@ -227,7 +228,7 @@ export class Validator {
   #checkResponse(
     input: ValidationInput,
     flight: Flight,
-    { request, reply }: Exchange,
+    { request, reply }: RequestAndReply,
   ): ValidationResult | "retry" {
     const { cache, counters, touches } = this.#context;
     const now = instantOf(this.#clock);
@@ -330,7 +331,11 @@ export class Validator {
   }
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
-  #onResponse(input: ValidationInput, { request }: SendState, response: ValidationReply): Exchange {
+  #onResponse(
+    input: ValidationInput,
+    { request }: SendState,
+    response: ValidationReply,
+  ): RequestAndReply {
     const { cache, counters, options } = this.#context;
     const { tenantId = "", digest, followed } = input;
     const anyTenant = tenantId === "" ? options.tenantIds : undefined;

@@ -1,7 +1,7 @@
 import { SessionAuthorityError } from "../base/errors.js";
 import { InvalidArgumentError } from "../base/invalid-argument.js";
 import type { Session } from "../base/session.js";
-import { recoverableIdOf, sessionIdOf } from "../base/token.js";
+import { sessionIdOfRecoveryToken, sessionIdOf } from "../base/token.js";
 import type { Follow } from "../follow/followers.js";
 import type {
   CreateOptions,
@@ -217,7 +217,7 @@ export class SessionActions<Native> implements RequestSession {
       this.#expectNoResponse();
       const presented =
         state.context.cookies.read(state.request.header("cookie"), "recovery") ?? "";
-      if (state.cookies === undefined || recoverableIdOf(presented) === undefined)
+      if (state.cookies === undefined || sessionIdOfRecoveryToken(presented) === undefined)
         throw state.refuse();
       const recovery = await state.sessions.recover(presented);
       if (recovery.kind === "live") throw state.refuse();

@@ -117,7 +117,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     meter: measurements.command,
   });
   const overloadControl = new OverloadControl(limits, clock, () =>
-    readOr(() => store.takeMinLatencyMs(), 0),
+    readOrFallback(() => store.takeMinLatencyMs(), 0),
   );
   const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;
   const core = { clock, log, maxStalenessMs, settings, limits, store, overloadControl };
@@ -212,11 +212,11 @@ function buildHealth({
   return new HealthService({
     clock,
     // Revocations and other calls use separate Redis connections, and readiness requires both.
-    unservedMs: () => {
-      const unservedMs = readOr(() => store.health().unavailableMs, undefined);
+    storeUnavailableMs: () => {
+      const storeUnavailableMs = readOrFallback(() => store.health().unavailableMs, undefined);
       return hub
         .pullAgesMs()
-        .map((ageMs, partition) => Math.max(ageMs, unservedMs?.[partition] ?? Infinity));
+        .map((ageMs, partition) => Math.max(ageMs, storeUnavailableMs?.[partition] ?? Infinity));
     },
     readyWithinMs: READY_WITHIN_MS,
     intervalMs: READINESS_INTERVAL_MS,
@@ -228,7 +228,7 @@ function buildHealth({
  * Returns `fallback` if `read` throws. Timers call this, and an error in a timer would stop the
  * process.
  */
-function readOr<Value>(read: () => Value, fallback: Value): Value {
+function readOrFallback<Value>(read: () => Value, fallback: Value): Value {
   try {
     return read();
   } catch {

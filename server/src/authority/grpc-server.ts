@@ -47,15 +47,15 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
 
 /** Registers SessionService, RevocationService and AdminService. */
 function addServices(server: Server, context: AuthorityContext): void {
-  const { pipeline: calls, store, counters, propagation } = context;
+  const { pipeline, store, counters, propagation } = context;
   const revocations = revocationContext(context);
   const sessions = sessionContext(context);
   server.addService(catchDecodeErrors(sessionServiceDefinition), {
-    ...createSessionService(sessions, calls),
-    ...createMigrationHandlers(sessions, calls),
+    ...createSessionService(sessions, pipeline),
+    ...createMigrationHandlers(sessions, pipeline),
     streamValidations: streamValidations({
       sessions,
-      pipeline: calls,
+      pipeline,
       streams: context.validationStreams,
       queue: context.overloadControl.backpressure.queue,
       shedder: context.overloadControl.shedder,
@@ -63,7 +63,7 @@ function addServices(server: Server, context: AuthorityContext): void {
   });
   server.addService(
     catchDecodeErrors(revocationServiceDefinition),
-    createRevocationService(revocations, calls),
+    createRevocationService(revocations, pipeline),
   );
   server.addService(
     catchDecodeErrors(AdminServiceService),
@@ -78,7 +78,7 @@ function addServices(server: Server, context: AuthorityContext): void {
         retentionMs: () => longestRetentionMs(context),
         stats: () => readFreshStats(context),
       },
-      calls,
+      pipeline,
     ),
   );
 }
@@ -91,7 +91,7 @@ function longestRetentionMs({ limits, settings }: AuthorityContext): number {
 }
 
 function sessionContext(context: AuthorityContext): SessionContext {
-  const { settings, pipeline: calls } = context;
+  const { settings, pipeline } = context;
   return {
     store: encryptingStore(context.store.sessions, () => settings.current.keyring),
     get keyring() {
@@ -110,8 +110,10 @@ function sessionContext(context: AuthorityContext): SessionContext {
     propagation: context.propagation,
     incidents: context.incidents,
     counters: context.counters,
-    onMismatch: calls.deniedCalls.recordMismatch.bind(calls.deniedCalls),
-    onReportedMismatch: calls.reportedMismatches.recordMismatch.bind(calls.reportedMismatches),
+    onMismatch: pipeline.deniedCalls.recordMismatch.bind(pipeline.deniedCalls),
+    onReportedMismatch: pipeline.reportedMismatches.recordMismatch.bind(
+      pipeline.reportedMismatches,
+    ),
     sessionLocks: new KeyedMutex(),
   };
 }
@@ -136,7 +138,7 @@ const WATCH = RevocationServiceService.watchRevocations.path;
 export function listenerContext({
   overloadControl,
   limits,
-  pipeline: calls,
+  pipeline,
   clock,
 }: AuthorityContext): ListenerContext {
   const { connections, heldBytes, metadata, backpressure, shedder } = overloadControl;
@@ -148,8 +150,8 @@ export function listenerContext({
     connectionsMax: limits.connectionsMax,
     headerBytesMax: HEADER_LIST_BYTES_MAX,
     isWatch: (path) => path === WATCH,
-    refuse: refuseLargeMetadata(metadata, calls.meter),
-    shed: shedQueued(shedder, calls.meter),
+    refuse: refuseLargeMetadata(metadata, pipeline.meter),
+    shed: shedQueued(shedder, pipeline.meter),
     kindOf: callKinds([
       sessionServiceDefinition,
       RevocationServiceService,

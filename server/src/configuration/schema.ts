@@ -50,8 +50,9 @@ export const tenantSchema = z.strictObject({
     ),
 });
 
-const SCHEME = /^[a-z][a-z0-9+.-]*:[^\s,"]{1,2040}$/;
-const HOST = /^(?=.{1,253}$)[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/;
+const URI_PATTERN = /^[a-z][a-z0-9+.-]*:[^\s,"]{1,2040}$/;
+const HOST_PATTERN =
+  /^(?=.{1,253}$)[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/;
 const KEY_HASH = /^sha256:[0-9a-f]{64}$/;
 const CALLER_TENANTS = `"*", or a list of 1 to ${CALLER_TENANTS_MAX} tenant ids`;
 
@@ -72,14 +73,14 @@ export const callerSchema = z.strictObject({
     .meta({ bound: CALLER_TENANTS })
     .describe('The tenants whose sessions the caller may access. `"*"` means all tenants'),
   uris: z
-    .array(text(SCHEME, "a URI with its scheme in lower case"))
+    .array(text(URI_PATTERN, "a URI with its scheme in lower case"))
     .max(16)
     .default([])
     .describe(
       "The URI names (SANs) that identify the caller in a client certificate, such as a SPIFFE ID",
     ),
   dns_names: z
-    .array(text(HOST, "a host name in lower case, without a wildcard"))
+    .array(text(HOST_PATTERN, "a host name in lower case, without a wildcard"))
     .max(16)
     .default([])
     .describe(

@@ -29,11 +29,11 @@ const SECRET_CHARS = 43;
 const CHECKSUM_CHARS = 6;
 // `\w` is a single table lookup, whereas character ranges compile to branches, which random input
 // makes the CPU mispredict.
-const BODY = /^[0-9a-f]{2}\w{71}$/;
-const SESSION_ID = /^[0-9a-f]{2}[0-9A-Za-z]{22}$/;
+const TOKEN_BODY_PATTERN = /^[0-9a-f]{2}\w{71}$/;
+const SESSION_ID_PATTERN = /^[0-9a-f]{2}[0-9A-Za-z]{22}$/;
 const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 // Dividing a bigint is slow, so each division yields five digits.
-const FIVE_DIGITS = 62n ** 5n;
+const BASE62_POW_5 = 62n ** 5n;
 
 /**
  * The parts of a well-formed token. Only the stored digest can show whether the token is genuine.
@@ -72,7 +72,7 @@ function parse(prefix: string, text: string): ParsedToken | undefined {
   if (text.length !== checksumAt + CHECKSUM_CHARS || !text.startsWith(prefix)) {
     return undefined;
   }
-  if (!BODY.test(text.slice(prefix.length)) || text.includes("_", prefix.length)) {
+  if (!TOKEN_BODY_PATTERN.test(text.slice(prefix.length)) || text.includes("_", prefix.length)) {
     return undefined;
   }
   const sessionId = text.slice(prefix.length, prefix.length + SESSION_ID_CHARS);
@@ -106,7 +106,7 @@ export function mintSessionId(partition: number): string {
  * Returns the partition that a session id encodes, or undefined if the string is not a session id.
  */
 export function parseSessionId(text: string): number | undefined {
-  return SESSION_ID.test(text) ? parsePartition(text) : undefined;
+  return SESSION_ID_PATTERN.test(text) ? parsePartition(text) : undefined;
 }
 
 /** A secret from 32 random bytes. */
@@ -128,8 +128,8 @@ export function deriveRecoverySecret(source: SecretSource): string {
 /** 32 bytes as a big-endian number in base62, padded to 43 characters. */
 export function encodeSecret(bytes: Buffer): string {
   let text = "";
-  for (let rest = BigInt(`0x${bytes.toString("hex")}`); rest > 0n; rest /= FIVE_DIGITS) {
-    text = base62(Number(rest % FIVE_DIGITS), 5) + text;
+  for (let rest = BigInt(`0x${bytes.toString("hex")}`); rest > 0n; rest /= BASE62_POW_5) {
+    text = base62(Number(rest % BASE62_POW_5), 5) + text;
   }
   return text.padStart(SECRET_CHARS, "0").slice(-SECRET_CHARS);
 }

@@ -57,7 +57,7 @@ export const LOG_RETENTION_MS = 30 * 24 * 3_600_000;
 
 /**
  * The log is aged once its oldest event is overdue by this many ms, so that one step deletes many
- * events. It is part of `AGEING_MARGIN_MS`.
+ * events. It is part of `TRIM_MARGIN_MS`.
  */
 export const TRIM_DELAY_MS = 4_000;
 
@@ -65,7 +65,7 @@ export const TRIM_DELAY_MS = 4_000;
  * The maximum number of events that remain after the log has been aged. Redis writes them again in
  * one step (`lua/lib/log_ageing.lua`). It equals the minimum of `log_events`.
  */
-export const AGEING_KEEPS_MAX = 1_000;
+export const TRIM_RETAINED_EVENTS_MAX = 1_000;
 
 /** The result of a pull, which is one read of a partition's revocation log. */
 export interface PullResult {

@@ -118,12 +118,12 @@ function histogram(
 
 function bucketsOf(
   instrument: Instrument,
-  { firstLabel: first, secondLabel: second, buckets, count, sumSeconds }: DurationSeries,
+  { firstLabel, secondLabel, buckets, count, sumSeconds }: DurationSeries,
   times: Times,
 ): HistogramMetricData["dataPoints"][number] {
   return {
     ...times,
-    attributes: attributesOf(instrument, [first, second]),
+    attributes: attributesOf(instrument, [firstLabel, secondLabel]),
     value: {
       buckets: { boundaries: [...DURATION_BUCKETS], counts: [...buckets] },
       count,

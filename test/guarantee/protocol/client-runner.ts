@@ -143,7 +143,11 @@ export class ClientRunner {
     body: readonly string[],
   ): readonly string[] {
     const answer = parseSync(directive, body, this.#sessions);
-    const { changes, renewed, hasMore } = this.#cache.applySync(request, answer, this.#now());
+    const {
+      changes,
+      renewedLeases: renewed,
+      hasMore,
+    } = this.#cache.applySync(request, answer, this.#now());
     const changeCount = changes.events.length + changes.resets.length;
     return [
       ...(changeCount === 0 ? [] : showChanges(changes, this.#sessions)),
@@ -169,7 +173,7 @@ export class ClientRunner {
       this.#now(),
     );
     this.#validations.set(name, { request, sessionName });
-    const { appliedAtSend: at } = request;
+    const { appliedRevisionAtSend: at } = request;
     return [at === undefined ? "asks without a position" : `asks at ${showPosition(at)}`];
   }
 

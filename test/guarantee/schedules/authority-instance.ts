@@ -149,7 +149,7 @@ export class AuthorityInstance {
       const step = nextMessage(state, this.tails, nowMs);
       changeCursors(state, step.changes, nowMs);
       const hasRead = await this.#read(state, step);
-      if (step.kind === "say") {
+      if (step.kind === "write") {
         startWriting(state, step.message, nowMs);
         const bytes = encode(step.message);
         const message = fromWatchResponse(WatchRevocationsResponse.decode(bytes));

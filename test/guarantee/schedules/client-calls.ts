@@ -34,7 +34,7 @@ interface Stream {
   lastArrivalMs: number;
 }
 
-interface Environment {
+interface ClientCallsContext {
   readonly authority: Authority;
   readonly network: Network;
   readonly seen: Set<Feature>;
@@ -45,10 +45,10 @@ type StepOf<K extends Step["kind"]> = Extract<Step, { kind: K }>;
 /** Sends one client's requests through the simulated network, and handles the responses. */
 export class ClientCalls {
   readonly client: CachingClient;
-  readonly #environment: Environment;
+  readonly #environment: ClientCallsContext;
   #streams: Stream[] = [];
 
-  constructor(client: CachingClient, environment: Environment) {
+  constructor(client: CachingClient, environment: ClientCallsContext) {
     this.client = client;
     this.#environment = environment;
   }
@@ -294,7 +294,7 @@ export class ClientCalls {
         checkTenantIsolation(this.client, response.reply);
         const result = cache.applySync(request, response.reply, this.client.now());
         this.#recordChanges(result.changes);
-        if (result.renewed === 0) return;
+        if (result.renewedLeases === 0) return;
         seen.add("a lease renewed");
         if (this.#streams.some(({ instance }) => instance !== response.instance)) {
           seen.add("a Sync and a stream on different instances");

@@ -1,13 +1,8 @@
 import { randomInt } from "node:crypto";
 
-import { SHEDDING_CLASS_OF } from "../../rpc/auth/method-table.js";
+import { SHEDDING_CLASS_OF, type SheddingClass } from "../../rpc/auth/method-table.js";
 import { RpcError } from "../../rpc/wire/status.js";
-import {
-  CALLER_LIMIT_FACTORS,
-  SHEDDING_CLASSES,
-  SHEDDING_THRESHOLDS,
-  type SheddingClass,
-} from "../queues/shedding-order.js";
+import { CALLER_LIMIT_FACTORS, SHEDDING_CLASSES, SHEDDING_THRESHOLDS } from "./shedding-order.js";
 
 /*
  * Sheds calls under overload and counts the calls in flight.

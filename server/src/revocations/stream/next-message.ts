@@ -54,7 +54,7 @@ export interface TailView {
  */
 export type NextStep =
   | {
-      readonly kind: "say";
+      readonly kind: "write";
       readonly message: StreamMessage;
       readonly changes: readonly CursorChange[];
     }
@@ -89,7 +89,7 @@ export function nextMessage(
 }
 
 function send(message: StreamMessage): NextStep {
-  return { kind: "say", message, changes: NO_CHANGES };
+  return { kind: "write", message, changes: NO_CHANGES };
 }
 
 function goaway({ closePlan }: StreamState): StreamMessage | undefined {
@@ -143,7 +143,7 @@ function nextEvents(state: StreamState, tails: readonly TailView[], nowMs: numbe
     readAtMs = Math.min(readAtMs, scan.readAtMs ?? Infinity);
   }
   return parts.length > 0
-    ? { kind: "say", message: { kind: "batch", parts }, changes }
+    ? { kind: "write", message: { kind: "batch", parts }, changes }
     : afterScan(state, { changes, readAtMs, nowMs });
 }
 
@@ -165,7 +165,7 @@ function afterScan(
     const message =
       reset(cursors) ?? (hasJoined(state.cursors, changes) ? progress(cursors) : undefined);
     if (message !== undefined) {
-      return { kind: "say", message, changes };
+      return { kind: "write", message, changes };
     }
   }
   return { kind: "wait", untilMs: Math.min(state.progressAtMs, found.readAtMs), changes };

@@ -171,9 +171,9 @@ export class Watcher {
   }
 
   async #writeLoop(): Promise<CloseCause> {
-    let keepsTurn = false;
+    let skipsPacing = false;
     for (;;) {
-      const turn = keepsTurn ? undefined : this.#pacer.admit();
+      const turn = skipsPacing ? undefined : this.#pacer.admit();
       if (turn !== undefined) await turn;
       const { phase } = this.#state;
       if (phase.kind === "closed") {
@@ -182,8 +182,8 @@ export class Watcher {
       const step = this.#nextStep();
       // Skip the queue after a Progress. Otherwise a long wait would make the next Progress due,
       // and events would never be sent.
-      keepsTurn = step.kind === "say" && step.message.kind === "progress";
-      if (step.kind === "say") {
+      skipsPacing = step.kind === "write" && step.message.kind === "progress";
+      if (step.kind === "write") {
         await this.#write(step.message);
       } else {
         this.#alarm.set(Math.min(step.untilMs, nextDeadlineMs(this.#state)));
@@ -203,7 +203,7 @@ export class Watcher {
     }
     if (this.#mustReportStoreLost && this.#state.phase.kind === "ready") {
       this.#mustReportStoreLost = false;
-      return { kind: "say", message: { kind: "progress", ranges: [] }, changes: [] };
+      return { kind: "write", message: { kind: "progress", ranges: [] }, changes: [] };
     }
     const step = nextMessage(this.#state, hub.tails, this.#nowMs());
     changeCursors(this.#state, step.changes, this.#nowMs());

@@ -6,7 +6,6 @@ import {
 } from "@coatcheck/proto";
 
 import type { Role } from "../../configuration/callers/caller.js";
-import type { SheddingClass } from "../../overload/queues/shedding-order.js";
 
 /*
  * The admission rules of every RPC method: roles and tenant scope (authorization.ts), shedding
@@ -42,6 +41,8 @@ interface PerItem<Field> {
   /** The count to assume if the request gives none. @default PAGE_SIZE_DEFAULT */
   readonly defaultCount?: number;
 }
+
+export type SheddingClass = "list" | "create" | "touch" | "validate" | "sync" | "revoke";
 
 /** How a unary call counts towards the load. Streams have their own limits. */
 interface Load<Field> {

@@ -42,8 +42,8 @@ import { RpcError, toRpcError, toServiceError } from "../wire/status.js";
 interface HealthContext {
   readonly clock: Clock;
   /** Returns, for each partition, the ms since it was last read and able to serve calls. */
-  readonly unservedMs: () => readonly number[];
-  /** The instance is ready only while every value of `unservedMs` is below this. */
+  readonly storeUnavailableMs: () => readonly number[];
+  /** The instance is ready only while every value of `storeUnavailableMs` is below this. */
   readonly readyWithinMs: number;
   readonly intervalMs: number;
   /** Receives a line for each change of readiness. */
@@ -175,9 +175,9 @@ export class HealthService {
   }
 
   #isStoreLost(): boolean {
-    const { clock, unservedMs } = this.#context;
+    const { clock, storeUnavailableMs } = this.#context;
     const sinceMs = this.#evaluatedAtMs.at(-LOST_EVALUATIONS) ?? -Infinity;
-    return Math.min(...unservedMs()) >= clock.monotonicMs() - sinceMs;
+    return Math.min(...storeUnavailableMs()) >= clock.monotonicMs() - sinceMs;
   }
 
   #addWatch(call: HealthStream): void {
@@ -205,8 +205,8 @@ export class HealthService {
   }
 
   #update(): void {
-    const { unservedMs, readyWithinMs } = this.#context;
-    this.#latePartitions = unservedMs().filter((ageMs) => ageMs >= readyWithinMs).length;
+    const { storeUnavailableMs, readyWithinMs } = this.#context;
+    this.#latePartitions = storeUnavailableMs().filter((ageMs) => ageMs >= readyWithinMs).length;
     const isReady = !this.#isDraining && this.#latePartitions === 0;
     const isStoreLost = this.#isStoreLost();
     const changed = [

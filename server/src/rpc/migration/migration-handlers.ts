@@ -7,7 +7,7 @@ import type { SessionContext } from "../session/session-context.js";
 import type { MigrationMethod } from "../session/session-service.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { IMPORT_RULES } from "../validation/migration-rules.js";
-import { timedRules } from "../validation/session-rules.js";
+import { clockDependentRules } from "../validation/session-rules.js";
 import { toLoggedRpcError, toRpcStatus } from "../wire/status.js";
 import { exchangeAndIndex, importAndIndex } from "./index-imported.js";
 import { revokeImportedSession } from "./revoke-imported-session.js";
@@ -17,7 +17,7 @@ export function createMigrationHandlers(
   context: SessionContext,
   calls: PipelineContext,
 ): Pick<Required<SessionServiceServer>, MigrationMethod> {
-  const rules = timedRules(() => context.clock.wallMs()).create;
+  const rules = clockDependentRules(() => context.clock.wallMs()).create;
   function failed(error: unknown): ImportResult {
     const rpcError = toLoggedRpcError(error, SessionServiceService.importSessions.path, calls.log);
     return ImportResult.create({ error: toRpcStatus(rpcError) });

@@ -20,7 +20,7 @@ import { tenantOfRotation, withProviderLogin } from "../provider/provider-login.
 import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js";
 import { enforceRules, type RuleTable } from "../validation/field-rules.js";
 import { revokeTenantRules } from "../validation/revoke-rules.js";
-import { timedRules } from "../validation/session-rules.js";
+import { clockDependentRules } from "../validation/session-rules.js";
 import { toLoggedRpcError } from "../wire/status.js";
 import { batchValidateSessions } from "./batch-validate-sessions.js";
 import { createSession } from "./create-session.js";
@@ -84,7 +84,7 @@ export function createSessionService(
   context: SessionContext,
   calls: PipelineContext,
 ): SessionHandlers {
-  const rules = timedRules(() => context.clock.wallMs());
+  const rules = clockDependentRules(() => context.clock.wallMs());
   const tenantRules = revokeTenantRules(() => context.clock.wallMs());
   const batchPath = SessionServiceService.batchValidateSessions.path;
   return {

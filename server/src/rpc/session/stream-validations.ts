@@ -36,11 +36,11 @@ import { validateSession } from "./validate-session.js";
  * measured only until it is accepted, because its lifetime is not a latency.
  */
 
-const ITEM_PATH = SessionServiceService.validateSession.path;
-const ITEM_METHOD = ITEM_PATH.slice(1);
+const UNARY_METHOD_PATH = SessionServiceService.validateSession.path;
+const UNARY_METHOD = UNARY_METHOD_PATH.slice(1);
 
 /** The cost of an item in the call queue, and the message size that counts as one item. */
-const ITEM_COST = 0.25;
+const QUEUE_COST_PER_ITEM = 0.25;
 const ITEM_BYTES = 1024;
 
 type Call = ValidationCall<StreamValidationsRequest>;
@@ -96,7 +96,7 @@ function identityOf(call: Call, caller: Caller): Identity {
   return {
     caller,
     callerKey: callerKey(caller, call.getPeer()),
-    origin: { method: ITEM_METHOD, caller: caller.name },
+    origin: { method: UNARY_METHOD, caller: caller.name },
   };
 }
 
@@ -156,7 +156,8 @@ class ItemReader {
     const { items } = message;
     if (items.length === 0) return;
     const { queue, shedder } = this.#context;
-    const cost = ITEM_COST * Math.max(items.length, Math.ceil(requestSize(message) / ITEM_BYTES));
+    const cost =
+      QUEUE_COST_PER_ITEM * Math.max(items.length, Math.ceil(requestSize(message) / ITEM_BYTES));
     this.#stream.accept(items.length);
     const start = (): boolean => {
       for (const item of items) this.#serve(this.#toItem(item, arrivedAtMs), item.traceparent);
@@ -168,7 +169,7 @@ class ItemReader {
     }
     const refuse = (): void => {
       for (const item of items)
-        this.#reject(this.#toItem(item, arrivedAtMs), shedder.shed(ITEM_PATH));
+        this.#reject(this.#toItem(item, arrivedAtMs), shedder.shed(UNARY_METHOD_PATH));
     };
     queue.add(this.#identity.callerKey, { cost, start, refuse });
   }
@@ -223,9 +224,9 @@ class ItemReader {
     const { admission, clock, tracer } = this.#pipeline;
     const { request, identity } = item;
     if (request === undefined) throw invalidField("items.request", "set");
-    authorize(identity.caller, ITEM_PATH, request);
-    item.span = tracer?.startSpan(ITEM_PATH, traceparent);
-    item.weight = admission.enter(ITEM_PATH, request, identity.callerKey);
+    authorize(identity.caller, UNARY_METHOD_PATH, request);
+    item.span = tracer?.startSpan(UNARY_METHOD_PATH, traceparent);
+    item.weight = admission.enter(UNARY_METHOD_PATH, request, identity.callerKey);
     if (this.#call.cancelled || clock.monotonicMs() >= item.deadlineMs) {
       throw new NotStartedError(this.#call.cancelled);
     }
@@ -237,7 +238,7 @@ class ItemReader {
   }
 
   #reject(item: PendingItem, error: unknown): void {
-    const failure = toLoggedRpcError(error, ITEM_PATH, this.#pipeline.log);
+    const failure = toLoggedRpcError(error, UNARY_METHOD_PATH, this.#pipeline.log);
     this.#pipeline.deniedCalls.recordItem(item.identity.origin, item.request, failure);
     this.#complete(item, encodeFailure(failure), failure);
   }
@@ -250,7 +251,7 @@ class ItemReader {
     const isAbandoned = this.#call.cancelled || nowMs >= item.deadlineMs;
     const code = isAbandoned ? GrpcCode.CANCELLED : (failure?.code ?? GrpcCode.OK);
     const reason = failure?.reason;
-    meter.finished({ method: ITEM_METHOD, durationMs: nowMs - item.arrivedAtMs, code, reason });
+    meter.finished({ method: UNARY_METHOD, durationMs: nowMs - item.arrivedAtMs, code, reason });
     item.span?.end(code, reason);
     this.#stream.send({ id: item.id, isFailure: failure !== undefined, bytes });
   }

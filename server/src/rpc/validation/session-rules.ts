@@ -68,13 +68,13 @@ const USER_AGENT_BYTES = { bytesMax: 512 };
 const AAL = { min: 0, max: 3 };
 
 /** The rule tables that compare timestamps with the current time. */
-interface TimedRules {
+interface ClockDependentRules {
   readonly create: RuleTable<CreateSessionRequest>;
   readonly rotate: RuleTable<RotateSessionRequest>;
 }
 
 /** Builds the rules of CreateSession and RotateSession, which check timestamps against `nowMs`. */
-export function timedRules(nowMs: () => number): TimedRules {
+export function clockDependentRules(nowMs: () => number): ClockDependentRules {
   return {
     create: rulesOf<CreateSessionRequest>({
       tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
@@ -119,7 +119,7 @@ export function timedRules(nowMs: () => number): TimedRules {
         lifetime: lifetime<RotateSessionRequest>(nowMs),
         device: device<RotateSessionRequest>(),
         attributes: attributes("attributes", (m) => m.attributes),
-        removeAttributes: removals("remove_attributes", (m) => m.removeAttributes, {
+        removeAttributes: removedKeysRule("remove_attributes", (m) => m.removeAttributes, {
           field: "attributes",
           read: (m) => m.attributes,
         }),
@@ -277,9 +277,9 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
     }),
   ],
   set: attributes("set", (m) => m.set),
-  remove: removals("remove", (m) => m.remove, { field: "set", read: (m) => m.set }),
+  remove: removedKeysRule("remove", (m) => m.remove, { field: "set", read: (m) => m.set }),
   setPrivate: attributes("set_private", (m) => m.setPrivate),
-  removePrivate: removals("remove_private", (m) => m.removePrivate, {
+  removePrivate: removedKeysRule("remove_private", (m) => m.removePrivate, {
     field: "set_private",
     read: (m) => m.setPrivate,
   }),
@@ -315,7 +315,7 @@ function attributes<Message>(
 }
 
 /** The rules of a list of attributes to remove, given the field with the attributes to set. */
-function removals<Message>(
+function removedKeysRule<Message>(
   field: string,
   read: (message: Message) => readonly string[],
   set: {

@@ -39,31 +39,31 @@ interface CachingOptions {
 const OUTCOME_VALID = toWireOutcome("valid");
 
 // Tags of ValidateSessionResponse: field number shifted by three, and the wire type.
-const OUTCOME = 0x08;
-const SESSION = 0x12;
-const AS_OF = 0x1a;
-const ISSUED = 0x22;
-const VALID_FOR = 0x2a;
-const SUPERSEDED = 0x30;
-const AUTHENTICATION_AGE = 0x3a;
-const CACHEABLE = 0x40;
-const MAX_STALENESS = 0x4a;
-const BINDING_WARNINGS = 0x5a;
-const TOKEN_FAMILY = 0x62;
+const TAG_OUTCOME = 0x08;
+const TAG_SESSION = 0x12;
+const TAG_AS_OF = 0x1a;
+const TAG_ISSUED = 0x22;
+const TAG_VALID_FOR = 0x2a;
+const TAG_SUPERSEDED = 0x30;
+const TAG_AUTHENTICATION_AGE = 0x3a;
+const TAG_CACHEABLE = 0x40;
+const TAG_MAX_STALENESS = 0x4a;
+const TAG_BINDING_WARNINGS = 0x5a;
+const TAG_TOKEN_FAMILY = 0x62;
 
 // Tags of Session.
-const STATE = 0x20;
-const CREATED_AT = 0x2a;
-const LAST_SEEN_AT = 0x3a;
-const IDLE_EXPIRES_AT = 0x42;
-const ABSOLUTE_EXPIRES_AT = 0x4a;
-const UPDATED_AT = 0x52;
-const VERSION = 0x58;
+const TAG_STATE = 0x20;
+const TAG_CREATED_AT = 0x2a;
+const TAG_LAST_SEEN_AT = 0x3a;
+const TAG_IDLE_EXPIRES_AT = 0x42;
+const TAG_ABSOLUTE_EXPIRES_AT = 0x4a;
+const TAG_UPDATED_AT = 0x52;
+const TAG_VERSION = 0x58;
 
 // Tags inside Timestamp, Duration and Revision, which have the same field layout.
-const FIELD_1 = 0x08;
-const FIELD_2 = 0x10;
-const FIELD_3 = 0x18;
+const TAG_FIELD_1 = 0x08;
+const TAG_FIELD_2 = 0x10;
+const TAG_FIELD_3 = 0x18;
 
 /**
  * The buffer size for all fields except the stored session data. 5 timestamps of at most 19 bytes,
@@ -142,9 +142,9 @@ function spliceValid(reply: ValidateReply, record: SessionRecord, caching: Cachi
   const sessionBytes = record.data.length + recordBytes;
   const headBytes = 3 + varintBytes(sessionBytes);
   const out = Buffer.allocUnsafe(headBytes + sessionBytes + tailBytes);
-  out[0] = OUTCOME;
+  out[0] = TAG_OUTCOME;
   out[1] = OUTCOME_VALID;
-  out[2] = SESSION;
+  out[2] = TAG_SESSION;
   putVarint(out, 3, sessionBytes);
   record.data.copy(out, headBytes);
   writer.bytes.copy(out, headBytes + record.data.length, 0, recordBytes + tailBytes);
@@ -152,36 +152,36 @@ function spliceValid(reply: ValidateReply, record: SessionRecord, caching: Cachi
 }
 
 function writeRecordFields(record: SessionRecord): void {
-  scratch.varint(STATE, SessionState.ACTIVE);
-  scratch.millis(CREATED_AT, record.createdAtMs);
-  scratch.millis(LAST_SEEN_AT, record.lastSeenAtMs);
+  scratch.varint(TAG_STATE, SessionState.ACTIVE);
+  scratch.millis(TAG_CREATED_AT, record.createdAtMs);
+  scratch.millis(TAG_LAST_SEEN_AT, record.lastSeenAtMs);
   if (record.idleTimeoutMs !== 0) {
-    scratch.millis(IDLE_EXPIRES_AT, record.lastSeenAtMs + record.idleTimeoutMs);
+    scratch.millis(TAG_IDLE_EXPIRES_AT, record.lastSeenAtMs + record.idleTimeoutMs);
   }
-  scratch.millis(ABSOLUTE_EXPIRES_AT, record.absoluteDeadlineMs);
-  scratch.millis(UPDATED_AT, record.updatedAtMs);
-  scratch.varint(VERSION, record.version);
+  scratch.millis(TAG_ABSOLUTE_EXPIRES_AT, record.absoluteDeadlineMs);
+  scratch.millis(TAG_UPDATED_AT, record.updatedAtMs);
+  scratch.varint(TAG_VERSION, record.version);
 }
 
 function writeTail(reply: ValidateReply, record: SessionRecord, caching: CachingOptions): void {
-  scratch.revision(AS_OF, reply.asOf);
-  scratch.revision(ISSUED, record.issued);
-  scratch.millis(VALID_FOR, validForMs(record, reply.graceLeftMs));
+  scratch.revision(TAG_AS_OF, reply.asOf);
+  scratch.revision(TAG_ISSUED, record.issued);
+  scratch.millis(TAG_VALID_FOR, validForMs(record, reply.graceLeftMs));
   if (reply.graceLeftMs !== undefined) {
-    scratch.varint(SUPERSEDED, 1);
+    scratch.varint(TAG_SUPERSEDED, 1);
   }
   if (reply.authenticatedAtMs !== undefined) {
     // The issuer's clock may be ahead by as much skew as CreateSession allows.
-    scratch.millis(AUTHENTICATION_AGE, Math.max(0, record.nowMs - reply.authenticatedAtMs));
+    scratch.millis(TAG_AUTHENTICATION_AGE, Math.max(0, record.nowMs - reply.authenticatedAtMs));
   }
   if (caching.cacheable) {
-    scratch.varint(CACHEABLE, 1);
+    scratch.varint(TAG_CACHEABLE, 1);
   }
-  scratch.millis(MAX_STALENESS, caching.maxStalenessMs);
+  scratch.millis(TAG_MAX_STALENESS, caching.maxStalenessMs);
   for (const field of reply.bindingWarnings) {
-    scratch.text(BINDING_WARNINGS, field);
+    scratch.text(TAG_BINDING_WARNINGS, field);
   }
-  if (reply.tokenFamily !== undefined) scratch.revision(TOKEN_FAMILY, reply.tokenFamily);
+  if (reply.tokenFamily !== undefined) scratch.revision(TAG_TOKEN_FAMILY, reply.tokenFamily);
 }
 
 /** Writes small fields into a shared buffer, which is overwritten for the next response. */
@@ -202,16 +202,16 @@ class ScratchWriter {
   millis(tag: number, millis: number): void {
     const lengthAt = this.#open(tag);
     const { seconds, nanos } = splitMillis(millis);
-    if (seconds !== 0) this.varint(FIELD_1, seconds);
-    if (nanos !== 0) this.varint(FIELD_2, nanos);
+    if (seconds !== 0) this.varint(TAG_FIELD_1, seconds);
+    if (nanos !== 0) this.varint(TAG_FIELD_2, nanos);
     this.#close(lengthAt);
   }
 
   revision(tag: number, revision: Revision): void {
     const lengthAt = this.#open(tag);
-    if (revision.partition !== 0) this.varint(FIELD_1, revision.partition);
-    if (revision.generation !== 0) this.varint(FIELD_2, revision.generation);
-    if (revision.sequence !== 0) this.varint(FIELD_3, revision.sequence);
+    if (revision.partition !== 0) this.varint(TAG_FIELD_1, revision.partition);
+    if (revision.generation !== 0) this.varint(TAG_FIELD_2, revision.generation);
+    if (revision.sequence !== 0) this.varint(TAG_FIELD_3, revision.sequence);
     this.#close(lengthAt);
   }
 

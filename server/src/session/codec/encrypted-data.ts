@@ -10,7 +10,7 @@ import { encodeSessionData } from "./session-codec.js";
  * valid `Session` message, so it can be decoded and searched without a key. It has no attributes,
  * and begins with the reserved field 1000:
  *
- *   MARK · field length (varint) · key id length (1 byte) · key id · ciphertext · other fields
+ *   CIPHERTEXT_TAG · field length (varint) · key id length (1 byte) · key id · ciphertext · other fields
  *
  * The plaintext is a `Session` that contains only the attributes. Concatenating protobuf messages
  * merges them, so a validation can decrypt the attributes without decoding anything. Private

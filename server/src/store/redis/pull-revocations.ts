@@ -75,9 +75,9 @@ export async function pullRevocations(
           deployment: command.deploymentId,
           rid: seen.replicationId,
           unseen: seen.ageMs,
-          left: seen.previousTimeline && [
-            seen.previousTimeline.generation,
-            seen.previousTimeline.sequence,
+          left: seen.positionBeforeFailover && [
+            seen.positionBeforeFailover.generation,
+            seen.positionBeforeFailover.sequence,
           ],
           incident: runner.state.incidents.of(partition),
           ...(command.search && { ...command.search, pulled: seen.pulled }),

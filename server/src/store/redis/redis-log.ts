@@ -106,7 +106,8 @@ export class RedisLog implements RevocationLog {
       // connection still leads to the old one, where a revocation would be lost.
       const endsAtMs = systemClock.monotonicMs() + (callsFirstMs ?? CALLS_FIRST_MS);
       const isDown =
-        !connections.revocations.isConnected && (this.unservedMs()[partition] ?? 0) > DOWN_MS;
+        !connections.revocations.isConnected &&
+        (this.storeUnavailableMs()[partition] ?? 0) > DOWN_MS;
       if (!isDown)
         await waitWithDeadline(endsAtMs, this.#waitForCallsConnection(partition, endsAtMs));
       await this.#pull(connections.revocations, { partition, from: undefined, limit: 1 });
@@ -114,7 +115,7 @@ export class RedisLog implements RevocationLog {
   }
 
   /** Returns how long each partition has been unable to serve calls, in ms, or 0 if it can. */
-  unservedMs(): readonly number[] {
+  storeUnavailableMs(): readonly number[] {
     const nowMs = this.#clock.monotonicMs();
     return this.#servedAtMs.map((servedAtMs, partition) =>
       this.#connections.calls.isServing(partition) ? 0 : nowMs - servedAtMs,

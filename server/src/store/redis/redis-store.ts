@@ -242,7 +242,7 @@ class RedisStore implements Store {
     return {
       ...this.#repair.health(),
       ...this.#connections.health(),
-      unavailableMs: this.#log.unservedMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
+      unavailableMs: this.#log.storeUnavailableMs().map((ageMs) => (isBlocking ? Infinity : ageMs)),
       failedChecks: isBlocking ? [...failed, "permissions"] : [...failed],
     };
   }

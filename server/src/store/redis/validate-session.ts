@@ -78,8 +78,8 @@ async function sendBatch(
   // One corrupt record fails the whole batch. So does one missing key during a slot migration, even
   // for a forged token. Resending the requests individually limits the failure to that request.
   function splitOnError(code: string): Promise<Reply> | undefined {
-    const mayAffectOneRequest = code === "TRYAGAIN" || !isRefusal(code);
-    return requests.length > 1 && mayAffectOneRequest ? Promise.resolve(null) : undefined;
+    const mayBeCausedByOneRequest = code === "TRYAGAIN" || !isRefusal(code);
+    return requests.length > 1 && mayBeCausedByOneRequest ? Promise.resolve(null) : undefined;
   }
   const call = toCall(runner, partition, requests);
   const traces: CallTrace[] = [];
@@ -177,13 +177,13 @@ function toOptions(partition: number, command: ValidateCommand): object | undefi
 }
 
 // These codes and flags must match lib/answer.lua.
-const BEHIND = 255;
+const CODE_STORE_BEHIND = 255;
 const FLAG_AUTHENTICATED = 1;
 const FLAG_GRACE = 2;
-const FLAG_END = 4;
-const FLAG_FAMILY = 64;
+const FLAG_SESSION_END = 4;
+const FLAG_TOKEN_FAMILY = 64;
 const FLAG_RECOVERABLE = 128;
-const FLAGS_WARNING = 8 + 16 + 32;
+const BINDING_WARNING_MASK = 8 + 16 + 32;
 const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
   [8, "ip_address"],
   [16, "user_agent"],
@@ -197,7 +197,7 @@ const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
 function decodeResult(sessionId: string, packed: Buffer): ValidateReply {
   const reader = new PackedReader(packed);
   const code = reader.byte();
-  if (code === BEHIND) {
+  if (code === CODE_STORE_BEHIND) {
     throw new StoreBehindError(
       `Cannot validate a token: the revocation log of partition ${partitionOf(sessionId)} ` +
         "has not reached the request's min_revision",
@@ -212,10 +212,10 @@ function decodeResult(sessionId: string, packed: Buffer): ValidateReply {
   };
   const authenticatedAtMs = (flags & FLAG_AUTHENTICATED) === 0 ? undefined : reader.number();
   const graceLeftMs = (flags & FLAG_GRACE) === 0 ? undefined : reader.number();
-  const end = (flags & FLAG_END) === 0 ? undefined : readEnd(reader);
+  const end = (flags & FLAG_SESSION_END) === 0 ? undefined : readEnd(reader);
   const recoverableForMs = (flags & FLAG_RECOVERABLE) === 0 ? undefined : reader.number();
   const tokenFamily =
-    (flags & FLAG_FAMILY) === 0
+    (flags & FLAG_TOKEN_FAMILY) === 0
       ? undefined
       : {
           partition: asOf.partition,
@@ -232,7 +232,7 @@ function decodeResult(sessionId: string, packed: Buffer): ValidateReply {
     end,
     recoverableForMs,
     bindingWarnings:
-      (flags & FLAGS_WARNING) === 0
+      (flags & BINDING_WARNING_MASK) === 0
         ? []
         : WARNINGS.filter(([flag]) => (flags & flag) !== 0).map(([, field]) => field),
   };

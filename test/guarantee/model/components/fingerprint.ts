@@ -8,7 +8,7 @@ const IGNORED_FIELDS = new Set<string>([
   // Diagnostics.
   ...["$lastContactAt", "$lateAccepts", "lastHitWallMs", "counters", "identity"],
   // The LRU order of a cache that never fills, and an index that only token parsing uses.
-  ...["renewal", "$renewals", "$byDigest"],
+  ...["lastPromotion", "$promotionCount", "$byDigest"],
   // Ids and timestamps that events and sessions only carry along.
   ...["eventId", "atMs", "revokedAtMs", "end", "ended", "reason", "initiatingEntity"],
   // Constants of a run, and dependencies that hold no state of the component.
@@ -20,7 +20,7 @@ const IGNORED_FIELDS = new Set<string>([
 ]);
 
 /** Values of monotonic counters. Only their relative order matters. */
-const COUNTER_FIELDS = new Set(["$tick", "$floorTick", "tick", "sentTick"]);
+const COUNTER_FIELDS = new Set(["$tick", "$floorTick", "tick", "sendOrder"]);
 
 /** A capacity at which the model never evicts anything. */
 export const UNLIMITED = 100;

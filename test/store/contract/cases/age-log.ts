@@ -1,4 +1,4 @@
-import { TRIM_DELAY_MS, AGEING_KEEPS_MAX } from "#server/store/revocation-log.js";
+import { TRIM_DELAY_MS, TRIM_RETAINED_EVENTS_MAX } from "#server/store/revocation-log.js";
 import { describe, expect } from "vitest";
 
 import { type ContractCase, PARTITION, request, type World } from "../world.js";
@@ -51,12 +51,16 @@ function describeDeletion(test: ContractCase): void {
   test("keeps a bounded number of the newest events when it ages a long log", async (world) => {
     await world.revokeSubject();
     await world.setTime(RETENTION_MS);
-    await Promise.all(Array.from({ length: AGEING_KEEPS_MAX + 5 }, () => world.revokeSubject()));
+    await Promise.all(
+      Array.from({ length: TRIM_RETAINED_EVENTS_MAX + 5 }, () => world.revokeSubject()),
+    );
 
     await world.reapAt(DUE_MS);
 
     expect(await verdictAt(world, 5)).toBe("too-old");
-    expect(await world.events({ ...world.start, sequence: 6 })).toHaveLength(AGEING_KEEPS_MAX);
+    expect(await world.events({ ...world.start, sequence: 6 })).toHaveLength(
+      TRIM_RETAINED_EVENTS_MAX,
+    );
   });
 
   test("ages across generations, and continues from a fork that lost nothing", async (world) => {

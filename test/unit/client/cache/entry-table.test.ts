@@ -14,10 +14,10 @@ function entry(name: string, { digest = name, tenantId = "acme" } = {}): CacheEn
     digest,
     snapshot,
     sentAt: at(0),
-    sentTick: 0,
+    sendOrder: 0,
     grantedMs: L_MS,
     lastHitWallMs: 0,
-    renewal: 0,
+    lastPromotion: 0,
   };
 }
 

@@ -3,7 +3,7 @@ import { compareRevisions, type Revision } from "../../../session/revision.js";
 import { decideResume, type Fork } from "../../../session/rules/resume.js";
 import {
   TRIM_DELAY_MS,
-  AGEING_KEEPS_MAX,
+  TRIM_RETAINED_EVENTS_MAX,
   PULL_MAX,
   type PullResult,
 } from "../../revocation-log.js";
@@ -67,7 +67,7 @@ export class MemoryLog {
     const dueMs = nowMs - this.#limits.logRetentionMs;
     if ((this.#events[0]?.atMs ?? Infinity) + TRIM_DELAY_MS > dueMs) return;
     const due = this.#events.findLastIndex(({ atMs }) => atMs <= dueMs) + 1;
-    const dropped = this.#events.splice(0, Math.max(due, this.size - AGEING_KEEPS_MAX));
+    const dropped = this.#events.splice(0, Math.max(due, this.size - TRIM_RETAINED_EVENTS_MAX));
     this.#trimmedThrough = dropped.at(-1)?.revision ?? this.#trimmedThrough;
   }
 

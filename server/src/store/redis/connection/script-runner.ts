@@ -117,7 +117,7 @@ export class ScriptRunner {
   readonly state: PartitionState;
   readonly #client: ScriptClient;
   /**
-   * For each partition, the value of `state.closeCount` when a pull last opened it on this
+   * For each partition, the value of `state.connectionCloseCount` when a pull last opened it on this
    * connection.
    */
   readonly #openedAfter: (number | undefined)[] = [];
@@ -205,7 +205,7 @@ export class ScriptRunner {
   /** True if calls in the partition can run without a pull first. */
   isOpen(partition: number): boolean {
     const opened = this.#openedAfter[partition];
-    return opened !== undefined && opened === this.state.closeCount(partition);
+    return opened !== undefined && opened === this.state.connectionCloseCount(partition);
   }
 
   /**
@@ -333,10 +333,13 @@ export class ScriptRunner {
   async #openNow(partition: number): Promise<void> {
     for (let attempt = 0; attempt < OPEN_ATTEMPTS_MAX; attempt += 1) {
       const disconnects = this.#disconnects;
-      const closeCount = this.state.closeCount(partition);
+      const connectionCloseCount = this.state.connectionCloseCount(partition);
       await this.#openPartition?.(partition);
-      if (disconnects === this.#disconnects && closeCount === this.state.closeCount(partition)) {
-        this.#openedAfter[partition] = closeCount;
+      if (
+        disconnects === this.#disconnects &&
+        connectionCloseCount === this.state.connectionCloseCount(partition)
+      ) {
+        this.#openedAfter[partition] = connectionCloseCount;
         return;
       }
     }

@@ -95,7 +95,7 @@ export class LossRepair {
       clock,
       retentionMs,
       capacity: options.logRetention,
-      onNew: (event) => {
+      onNewEvent: (event) => {
         journal?.append({ revision: event.revision, atMs: event.atMs, effect: effectOf(event) });
       },
     });
@@ -159,7 +159,9 @@ export class LossRepair {
 
   /** True if the log with this head is known to contain the effect of every copied event. */
   isRepaired(head: Revision): boolean {
-    return this.state.events.areAllIn(head) && this.#replay?.isApplied(head) !== false;
+    return (
+      this.state.events.generationHasAllEvents(head) && this.#replay?.isApplied(head) !== false
+    );
   }
 
   /**
@@ -167,7 +169,7 @@ export class LossRepair {
    * only they can name a subject to watchers.
    */
   async repair(runner: ScriptRunner, head: Revision): Promise<void> {
-    if (this.state.events.areAllIn(head)) {
+    if (this.state.events.generationHasAllEvents(head)) {
       await this.#replay?.apply(runner, head);
       return;
     }

@@ -87,7 +87,7 @@ export async function reassertEvents(runner: Runner, partition: number): Promise
   if (generation !== startGeneration) return { lost: 0, replayed };
   const effectRevision = { partition, generation, sequence };
   // Both connections may detect the same loss, so count it only once.
-  const isCounted = state.events.areAllIn(effectRevision);
+  const isCounted = state.events.generationHasAllEvents(effectRevision);
   state.events.recordReplay(effectRevision, searchedEvents, staleArrivals);
   return { lost: isCounted ? 0 : lost, replayed };
 }

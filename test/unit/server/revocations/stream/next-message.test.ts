@@ -59,7 +59,7 @@ function openStream(position: readonly Revision[] = []): StreamState {
     ageAtMs: AGE_MS,
   });
   joinAtStart(state, new Map(tails.views.map(({ ring }, partition) => [partition, ring])), 0);
-  expect(step(state, 0)).toMatchObject({ kind: "say", message: { kind: "opened" } });
+  expect(step(state, 0)).toMatchObject({ kind: "write", message: { kind: "opened" } });
   return state;
 }
 
@@ -67,7 +67,7 @@ function openStream(position: readonly Revision[] = []): StreamState {
 function step(state: StreamState, nowMs: number): NextStep {
   const next = nextMessage(state, tails.views, nowMs);
   changeCursors(state, next.changes, nowMs);
-  if (next.kind === "say") {
+  if (next.kind === "write") {
     startWriting(state, next.message, nowMs);
     finishWriting(state, nowMs);
   }
@@ -143,9 +143,9 @@ describe("nextMessage", () => {
     const progress = step(state, MAX_STALENESS_MS / 4);
 
     expect(quiet).toMatchObject({ kind: "wait" });
-    expect(progress.kind === "say" && progress.message).toMatchObject({ kind: "progress" });
+    expect(progress.kind === "write" && progress.message).toMatchObject({ kind: "progress" });
     expect(
-      progress.kind === "say" && progress.message.kind === "progress"
+      progress.kind === "write" && progress.message.kind === "progress"
         ? progress.message.ranges[4]
         : undefined,
     ).toEqual({ fromExclusive: at(4, 10), through: at(4, 20) });
@@ -162,7 +162,7 @@ describe("nextMessage", () => {
     const expected = [1, 2].map((nowMs) => {
       const next = step(state, nowMs);
       return (
-        next.kind === "say" &&
+        next.kind === "write" &&
         next.message.kind === "batch" &&
         next.message.parts.map(({ through }) => through)
       );
@@ -198,9 +198,9 @@ describe("nextMessage", () => {
     const state = openStream();
     tails.addEvents(0, frame(at(0, 20), "news"));
     const next = nextMessage(state, tails.views, 1);
-    if (next.kind === "say") startWriting(state, next.message, 1);
+    if (next.kind === "write") startWriting(state, next.message, 1);
 
-    expect(next.kind).toBe("say");
+    expect(next.kind).toBe("write");
     expect(step(state, 2)).toEqual({ kind: "wait", untilMs: Infinity, changes: [] });
     closeStream(state, "ended");
     expect(step(state, 3)).toEqual({ kind: "wait", untilMs: Infinity, changes: [] });

@@ -19,7 +19,7 @@ describe("readiness logging", () => {
     health = new HealthService({
       clock,
       log,
-      unservedMs: () => agesMs,
+      storeUnavailableMs: () => agesMs,
       readyWithinMs: 1_000,
       intervalMs: 250,
     });

@@ -15,7 +15,7 @@ import {
   GET_RULES,
   LIST_RULES,
   LOOKUP_RULES,
-  timedRules,
+  clockDependentRules,
   TOUCH_ITEM_RULES,
   TOUCH_RULES,
   UPDATE_RULES,
@@ -42,7 +42,7 @@ import { describe, expect, it } from "vitest";
 
 const NOW_MS = 1_800_000_000_000;
 const SESSION_ID = `0f${"a".repeat(22)}`;
-const timed = timedRules(() => NOW_MS);
+const timed = clockDependentRules(() => NOW_MS);
 const provider = {
   issuer: "i",
   clientId: "c",

@@ -38,13 +38,13 @@ interface LastSeenRevision {
   /** The monotonic time of the last pull. */
   pulledAtMs: number;
   /** The partition's time at the last pull, in ms; undefined before the first. */
-  pulledNowMs: number | undefined;
+  storeTimeAtPullMs: number | undefined;
   /**
    * The last revision seen on the previous Redis, if the current Redis has no trace of that log.
    * The host name may have resolved to the wrong server, so the instance may return to the previous
    * one.
    */
-  previousTimeline: LogPosition | undefined;
+  positionBeforeFailover: LogPosition | undefined;
 }
 
 /**
@@ -55,7 +55,7 @@ interface LastSeenLog extends LogPosition {
   readonly replicationId: string | undefined;
   /** The time since the revision was last seen, in ms. */
   readonly ageMs: number;
-  readonly previousTimeline: LogPosition | undefined;
+  readonly positionBeforeFailover: LogPosition | undefined;
   /** The partition's time at the last pull, in ms. */
   readonly pulled: number | undefined;
 }
@@ -90,7 +90,7 @@ export class PartitionState {
   readonly journalFlushed: (() => Promise<void>) | undefined;
   readonly #clock: Clock;
   readonly #partitions: readonly PartitionView[];
-  readonly #closeCounts: number[] = Array.from({ length: PARTITION_COUNT }, () => 0);
+  readonly #connectionCloseCounts: number[] = Array.from({ length: PARTITION_COUNT }, () => 0);
 
   constructor(
     clock: Clock,
@@ -114,8 +114,8 @@ export class PartitionState {
         replicationId: undefined,
         seenAtMs: 0,
         pulledAtMs: -Infinity,
-        pulledNowMs: undefined,
-        previousTimeline: undefined,
+        storeTimeAtPullMs: undefined,
+        positionBeforeFailover: undefined,
       },
     }));
   }
@@ -124,13 +124,13 @@ export class PartitionState {
    * Returns how often a partition has been closed. A pull that started before the latest closing
    * does not reopen it.
    */
-  closeCount(partition: number): number | undefined {
-    return this.#closeCounts[partition];
+  connectionCloseCount(partition: number): number | undefined {
+    return this.#connectionCloseCounts[partition];
   }
 
   /** Closes a partition on every connection, because its primary or its data may have changed. */
   close(partition: number): void {
-    this.#closeCounts[partition] = (this.#closeCounts[partition] ?? 0) + 1;
+    this.#connectionCloseCounts[partition] = (this.#connectionCloseCounts[partition] ?? 0) + 1;
   }
 
   /**
@@ -149,8 +149,8 @@ export class PartitionState {
     partition: number,
   ): readonly [floorMs: number, generation: number, sequence: number] {
     const { floor, log } = this.#partitionAt(partition);
-    const floorMs = Math.max(0, floor.at(this.#clock.monotonicMs()));
-    return [floorMs, log.generation, log.sequence];
+    const clockFloorMs = Math.max(0, floor.at(this.#clock.monotonicMs()));
+    return [clockFloorMs, log.generation, log.sequence];
   }
 
   /**
@@ -228,8 +228,8 @@ export class PartitionState {
       sequence: log.sequence,
       replicationId: log.replicationId,
       ageMs: Math.floor(this.#clock.monotonicMs() - log.seenAtMs),
-      previousTimeline: log.previousTimeline,
-      pulled: log.pulledNowMs,
+      positionBeforeFailover: log.positionBeforeFailover,
+      pulled: log.storeTimeAtPullMs,
     };
   }
 
@@ -245,15 +245,15 @@ export class PartitionState {
     const { floor, log } = this.#partitionAt(partition);
     if (generation < log.generation) return;
     if (found === "elsewhere") {
-      log.previousTimeline ??= { generation: before.generation, sequence: before.sequence };
+      log.positionBeforeFailover ??= { generation: before.generation, sequence: before.sequence };
     } else if (found === "begun") {
-      log.previousTimeline = { generation: 0, sequence: 0 };
+      log.positionBeforeFailover = { generation: 0, sequence: 0 };
     } else if (found === "returned" || log.replicationId !== replicationId) {
-      log.previousTimeline = undefined;
+      log.positionBeforeFailover = undefined;
     }
     log.replicationId = replicationId;
     log.pulledAtMs = this.#clock.monotonicMs();
-    log.pulledNowMs = floor.at(log.pulledAtMs);
+    log.storeTimeAtPullMs = floor.at(log.pulledAtMs);
   }
 
   #partitionAt(partition: number): PartitionView {

@@ -30,7 +30,7 @@ interface RecentEventsOptions {
   /** The maximum number of events per partition. The oldest are dropped first. */
   readonly capacity: number;
   /** Called for each event that is about to be remembered and is not known yet. */
-  readonly onNew?: (event: RevocationEvent) => void;
+  readonly onNewEvent?: (event: RevocationEvent) => void;
 }
 
 interface PartitionEvents {
@@ -52,23 +52,23 @@ export class RecentEvents {
   readonly #clock: Clock;
   readonly #retentionMs: number;
   readonly #capacity: number;
-  readonly #onNew: RecentEventsOptions["onNew"];
+  readonly #onNewEvent: RecentEventsOptions["onNewEvent"];
   readonly #partitions: readonly PartitionEvents[] = Array.from(
     { length: PARTITION_COUNT },
     () => ({ events: new Map<string, RememberedEvent>(), generation: undefined, staleArrivals: 0 }),
   );
 
-  constructor({ clock, retentionMs, capacity, onNew }: RecentEventsOptions) {
+  constructor({ clock, retentionMs, capacity, onNewEvent }: RecentEventsOptions) {
     this.#clock = clock;
     this.#retentionMs = retentionMs;
     this.#capacity = capacity;
-    this.#onNew = onNew;
+    this.#onNewEvent = onNewEvent;
   }
 
   /**
    * True if the revision's generation is known to contain every remembered event of the partition.
    */
-  areAllIn({ partition, generation }: Revision): boolean {
+  generationHasAllEvents({ partition, generation }: Revision): boolean {
     return this.#partitionAt(partition).generation === generation;
   }
 
@@ -84,7 +84,7 @@ export class RecentEvents {
     const untilMs = nowMs + this.#retentionMs - ageMs;
     if (untilMs <= nowMs || (ageMs > 0 && events.size >= this.#capacity)) return false;
     // Delete first, so that a repeated event moves to the end of the map's insertion order.
-    if (!events.delete(event.eventId)) this.#onNew?.(event);
+    if (!events.delete(event.eventId)) this.#onNewEvent?.(event);
     events.set(event.eventId, { event, effectRevision: event.revision, untilMs });
     for (const [eventId, oldest] of events) {
       if (oldest.untilMs > nowMs && events.size <= this.#capacity) break;
@@ -95,9 +95,9 @@ export class RecentEvents {
 
   /** Records that an event arrived from an outdated generation, so the current one may lack it. */
   recordStaleArrival(partition: number): void {
-    const memory = this.#partitionAt(partition);
-    memory.generation = undefined;
-    memory.staleArrivals += 1;
+    const partitionEvents = this.#partitionAt(partition);
+    partitionEvents.generation = undefined;
+    partitionEvents.staleArrivals += 1;
   }
 
   staleArrivals(partition: number): number {
@@ -128,12 +128,13 @@ export class RecentEvents {
     replayedEvents: readonly RememberedEvent[],
     staleArrivals: number,
   ): void {
-    const memory = this.#partitionAt(effectRevision.partition);
-    if (memory.staleArrivals === staleArrivals) memory.generation = effectRevision.generation;
+    const partitionEvents = this.#partitionAt(effectRevision.partition);
+    if (partitionEvents.staleArrivals === staleArrivals)
+      partitionEvents.generation = effectRevision.generation;
     for (const { event, untilMs } of replayedEvents) {
       // A replayed event was remembered again when it was appended, so keep its later expiry.
-      const existingUntilMs = memory.events.get(event.eventId)?.untilMs ?? untilMs;
-      memory.events.set(event.eventId, {
+      const existingUntilMs = partitionEvents.events.get(event.eventId)?.untilMs ?? untilMs;
+      partitionEvents.events.set(event.eventId, {
         event,
         effectRevision,
         untilMs: Math.max(untilMs, existingUntilMs),
@@ -142,12 +143,12 @@ export class RecentEvents {
   }
 
   #partitionAt(partition: number): PartitionEvents {
-    const memory = this.#partitions[partition];
-    if (memory === undefined) {
+    const partitionEvents = this.#partitions[partition];
+    if (partitionEvents === undefined) {
       throw new RangeError(
         `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
       );
     }
-    return memory;
+    return partitionEvents;
   }
 }

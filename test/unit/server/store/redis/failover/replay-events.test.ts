@@ -46,6 +46,8 @@ describe("replayed events", () => {
 
     const [remembered] = events.latestFirst(PARTITION);
     expect(remembered?.effectRevision.generation).toBe(1);
-    expect(events.areAllIn({ partition: PARTITION, generation: 3, sequence: 0 })).toBe(false);
+    expect(
+      events.generationHasAllEvents({ partition: PARTITION, generation: 3, sequence: 0 }),
+    ).toBe(false);
   });
 });

@@ -134,7 +134,10 @@ describe("the revision at which an instance left a timeline", () => {
     pull(state, "wrong");
     pull(state, "wrong again", "elsewhere");
 
-    expect(state.lastSeen(PARTITION).previousTimeline).toEqual({ generation: 2, sequence: 7 });
+    expect(state.lastSeen(PARTITION).positionBeforeFailover).toEqual({
+      generation: 2,
+      sequence: 7,
+    });
   });
 
   it.each([
@@ -145,7 +148,7 @@ describe("the revision at which an instance left a timeline", () => {
 
     pull(state, replicationId, found);
 
-    expect(state.lastSeen(PARTITION).previousTimeline).toBeUndefined();
+    expect(state.lastSeen(PARTITION).positionBeforeFailover).toBeUndefined();
   });
 });
 

@@ -75,8 +75,8 @@ describe("an instance's recent events", () => {
       effectRevision,
       event(1, 2).revision,
     ]);
-    expect(events.areAllIn(effectRevision)).toBe(true);
-    expect(events.areAllIn({ ...effectRevision, generation: 3 })).toBe(false);
+    expect(events.generationHasAllEvents(effectRevision)).toBe(true);
+    expect(events.generationHasAllEvents({ ...effectRevision, generation: 3 })).toBe(false);
   });
 
   it("get a new retention period when they are replayed", () => {
@@ -99,13 +99,13 @@ describe("an instance's recent events", () => {
     events.recordReplay(effectRevision, [], 0);
 
     events.recordStaleArrival(PARTITION);
-    expect(events.areAllIn(effectRevision)).toBe(false);
+    expect(events.generationHasAllEvents(effectRevision)).toBe(false);
     const staleArrivals = events.staleArrivals(PARTITION);
     events.recordStaleArrival(PARTITION);
     events.recordReplay(effectRevision, [], staleArrivals);
-    expect(events.areAllIn(effectRevision)).toBe(false);
+    expect(events.generationHasAllEvents(effectRevision)).toBe(false);
 
     events.recordReplay(effectRevision, [], events.staleArrivals(PARTITION));
-    expect(events.areAllIn(effectRevision)).toBe(true);
+    expect(events.generationHasAllEvents(effectRevision)).toBe(true);
   });
 });

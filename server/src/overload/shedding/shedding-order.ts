@@ -1,9 +1,11 @@
+import type { SheddingClass } from "../../rpc/auth/method-table.js";
+
 /*
  * Defines the order in which calls are shed under overload. Read-only lookups are shed first.
  * Revocations are shed last, and only at full capacity.
  *
- * Two assignments in method-table.ts need explanation. Syncs are shed after validations because a
- * Sync renews an SDK's lease. Without a lease, the SDK sends every validation to the authority,
+ * rpc/auth/method-table.ts assigns each method to a class. Syncs are shed after validations because
+ * a Sync renews an SDK's lease. Without a lease, the SDK sends every validation to the authority,
  * which worsens the overload. Syncs are still shed before revocations, because any validator can
  * send unlimited Syncs and revocations must get through. Rotations are shed together with
  * validations, because a rejected login leaves a fixated token valid no longer than a login that
@@ -12,8 +14,6 @@
 
 /** The classes of calls, in the order they are shed. */
 export const SHEDDING_CLASSES = ["list", "create", "touch", "validate", "sync", "revoke"] as const;
-
-export type SheddingClass = (typeof SHEDDING_CLASSES)[number];
 
 /**
  * For each class, the load at which shedding starts (`from`) and below which it stops (`until`).
