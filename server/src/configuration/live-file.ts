@@ -31,6 +31,7 @@ interface LiveFileOptions<Settings> {
 export function openLiveFile<Settings>(options: LiveFileOptions<Settings>): Reloadable<Settings> {
   const { path, log, onChange } = options;
   // The text of the last load attempt, and the fingerprints of the other files that it read.
+  // A failed attempt counts too, so that its error is logged only once.
   let lastText = readText(path);
   const dependencies = new Map<string, string>();
 

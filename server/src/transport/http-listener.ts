@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { createServer as createTlsServer, type ServerOptions } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
@@ -48,9 +49,7 @@ export class HttpListener implements Listener {
 
   /** Rejects with Node's error if it cannot bind the address. */
   async listen({ host, port }: ListenAddress): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.server.once("error", reject).listen({ host, port }, resolve);
-    });
+    await once(this.server.listen({ host, port }), "listening");
     this.address = formatAddress({ host, port: (this.server.address() as AddressInfo).port });
   }
 
@@ -73,6 +72,7 @@ function createHttpsServer(limits: ServerOptions, certificates: CertificateFiles
   });
   function applyCertificates(): void {
     const { cert, key, ca } = certificates.current;
+    // This replaces all options, so it must repeat the minimum version.
     server.setSecureContext({ cert, key, ca, minVersion: "TLSv1.2" });
   }
   applyCertificates();

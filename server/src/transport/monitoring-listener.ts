@@ -39,6 +39,9 @@ export async function startMonitoringListener(
   { listen, purpose, setting, connectionsMax, certificates }: MonitoringListenerOptions,
   onRequest: RequestListener,
 ): Promise<Listener> {
+  if (certificates?.isMutual === false) {
+    throw new Error(`Cannot serve ${purpose} over TLS without a client CA`);
+  }
   const listener = new HttpListener({ limits: LIMITS, certificates });
   const { server } = listener;
   const connections = new OpenConnections(connectionsMax);
@@ -55,6 +58,8 @@ export async function startMonitoringListener(
     onRequest(request, response);
     if (!response.writableEnded) response.once("close", connections.protect(request));
   });
+  // A failure to accept a connection must not stop the process that is being monitored.
+  server.on("error", () => undefined);
   await listener.listen(listen).catch((error: unknown) => {
     const { code = "unknown error" } = error as NodeJS.ErrnoException;
     const why = code === "EADDRINUSE" ? "the port is already in use" : "binding the address failed";

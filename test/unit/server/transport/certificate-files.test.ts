@@ -8,12 +8,13 @@ import {
   readCertificates,
   readIdentity,
 } from "#server/transport/certificate-files.js";
+import { startMonitoringListener } from "#server/transport/monitoring-listener.js";
 import { afterAll, describe, expect, it } from "vitest";
 
 import { TestCa } from "../../../kit/tls/certificates.js";
 
 const ca = new TestCa();
-const { cert, key, certPath } = ca.issue({ names: "DNS:localhost" });
+const { cert, key, certPath, keyPath } = ca.issue({ names: "DNS:localhost" });
 
 afterAll(() => {
   ca.remove();
@@ -85,4 +86,13 @@ describe("PEM files", () => {
       /^Cannot use the TLS key file: it cannot be read \((?:ENOENT\): no such file or directory|ENAMETOOLONG\): name too long)$/,
     );
   });
+});
+
+it("a monitoring listener refuses certificates without a client CA", async () => {
+  const certificates = new CertificateFiles({ certPath, keyPath }, silentLog);
+  const options = { listen: { host: "127.0.0.1", port: 0 }, purpose: "metrics", connectionsMax: 1 };
+
+  await expect(
+    startMonitoringListener({ ...options, certificates }, () => undefined),
+  ).rejects.toThrow("without a client CA");
 });
