@@ -21,7 +21,7 @@ Runs the named scenarios, or all of them, and writes results.json, a report and 
 
 Options:
   --quick          only check that the scenarios work; the figures are not meaningful
-  --profile        write a CPU profile and a text summary for each authority instance
+  --profile        write a CPU profile and a text summary for the instances under timed load
   --out DIR        directory for the results (default: bench/results/full, or
                    bench/results/quick with --quick, or bench/results/profiled with --profile)
   --report         regenerate the report and plots from saved results, without running anything

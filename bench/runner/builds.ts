@@ -39,7 +39,7 @@ function compileBaseline(): string {
 
 /** Selects the version of Coatcheck that a process runs. */
 export interface BuildOptions {
-  /** `"release"` is the baseline release of `release.ts`. @default "current" */
+  /** `"release"` is the baseline release. @default "current" */
   readonly build?: keyof typeof COMPILERS | undefined;
 }
 

@@ -19,7 +19,11 @@ export const scenario: Scenario = {
   title: "Redis fsync settings",
   question: "What does `appendfsync always` cost, and how many revocations does `everysec` lose?",
   options: {
-    kills: { type: "string", implied: "20", description: "kills per setting (default: 20)" },
+    kills: {
+      type: "string",
+      implied: "20",
+      description: "also kill Redis this many times per setting (20 without a number)",
+    },
   },
   tables: [
     {
@@ -55,6 +59,9 @@ export const scenario: Scenario = {
       return [...rates, ratio(`${operation}: ratio`, rates)];
     });
 
+    const method = `Throughput is measured on the store layer, without gRPC, in ${ROUNDS} alternating rounds of ${calls.toLocaleString("en-US")} calls per operation, ${CONCURRENCY} at a time. It depends on how fast the disk flushes.`;
+    if (bench.options["kills"] === undefined && !bench.quick) return { figures, notes: [method] };
+
     const violations: string[] = [];
     startDiskLoad(bench);
     for (const setting of ["everysec", "always"]) {
@@ -71,7 +78,6 @@ export const scenario: Scenario = {
         violations.push("`appendfsync always` lost an acknowledged revocation");
       }
     }
-    const method = `Throughput is measured on the store layer, without gRPC, in ${ROUNDS} alternating rounds of ${calls.toLocaleString("en-US")} calls per operation, ${CONCURRENCY} at a time. It depends on how fast the disk flushes.`;
     return { figures, violations, notes: [method, KILL_METHOD] };
   },
 };
