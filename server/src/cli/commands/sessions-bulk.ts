@@ -103,7 +103,7 @@ function addFind(sessions: Command, run: Runner): void {
     .option("--device <device-id>", "include only sessions with this device id", parseNonEmpty, "")
     .option(
       "--address <ip>",
-      "include only sessions whose device has this IP address",
+      "include only sessions with this IP address, written as stored, such as ::ffff:203.0.113.7",
       parseNonEmpty,
       "",
     )
