@@ -23,7 +23,7 @@ import type { Bench, Figure, Findings } from "../../runner/scenario.js";
 import { cost } from "../../runner/statistics.js";
 
 /** The numbers of events in the journal. */
-export const JOURNAL_SIZES = { quick: [1_000], full: [0, 100_000, 1_000_000] };
+export const JOURNAL_SIZES = [0, 100_000, 1_000_000];
 const STARTS = 3;
 const TIMEOUT_MS = 600_000;
 
@@ -33,7 +33,7 @@ const GENERATION = 1_000_000;
 /** Measures an authority instance's startup time and peak memory for each journal size. */
 export async function measureStartup(bench: Bench): Promise<Findings> {
   const figures: Figure[] = [];
-  for (const events of JOURNAL_SIZES[bench.quick ? "quick" : "full"]) {
+  for (const events of bench.quick ? [1_000] : JOURNAL_SIZES) {
     await using deployment = new Deployment();
     const redis = await deployment.startRedis();
     const folder = deployment.folder();

@@ -7,7 +7,6 @@ import { trialCount } from "../../runner/trials.js";
 const CASES = {
   survive: "Instances survive",
   stop: "All instances stop",
-  "survive without journal": "Instances survive, without a journal",
   "stop without journal": "All instances stop, without a journal",
 };
 
@@ -74,7 +73,8 @@ export const scenario: Scenario = {
 };
 
 function caseOf({ hasSurvivors, journalFolder }: RoundOptions): keyof typeof CASES {
-  return `${hasSurvivors ? "survive" : "stop"}${journalFolder === undefined ? " without journal" : ""}`;
+  if (hasSurvivors) return "survive";
+  return journalFolder === undefined ? "stop without journal" : "stop";
 }
 
 function figuresOf(rounds: readonly Round[]): Figure[] {

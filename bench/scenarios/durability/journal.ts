@@ -26,9 +26,7 @@ export const scenario: Scenario = {
     {
       heading: "Events in the journal",
       rows: Object.fromEntries(
-        Object.values(JOURNAL_SIZES)
-          .flat()
-          .map((events) => [events, events.toLocaleString("en-US")]),
+        JOURNAL_SIZES.map((events) => [events, events.toLocaleString("en-US")]),
       ),
       columns: {
         "Startup, none lost": "* events, none lost: time",
