@@ -72,8 +72,12 @@ export class ClientCore {
       },
     });
     const context = { transport: this.#transport, cache: this.#cache, counters: this.#counters };
-    const reporting = { ...context, clock, flushMs: options.touchFlushMs, deadlineMs };
-    this.#touches = new TouchReporter({ ...reporting, randomness, touchesMax: options.touchesMax });
+    const reporting = { ...context, clock, flushIntervalMs: options.touchFlushMs, deadlineMs };
+    this.#touches = new TouchReporter({
+      ...reporting,
+      randomness,
+      pendingTouchesMax: options.touchesMax,
+    });
     this.#refusals = new TenantRefusals(reporting);
     this.#expiryTracker = this.#createExpiryTracker();
     const identity = { clientName, instanceId, sdkVersion: SDK_VERSION };
@@ -83,8 +87,8 @@ export class ClientCore {
       ...context,
       options,
       synchronizer: this.synchronizer,
-      touches: this.#touches,
-      refusals: this.#refusals,
+      touchReporter: this.#touches,
+      refusalReporters: this.#refusals,
       onResponse: (request, reply) => {
         this.#expiryTracker.onResponse(request, reply);
         this.watchers.onResponse(reply);
@@ -134,7 +138,7 @@ export class ClientCore {
         cache: this.#cache,
         synchronizer: this.synchronizer,
         counters: this.#counters,
-        inFlight: this.validator.inFlight,
+        inFlight: this.validator.inFlightCount,
         followers: this.followers.count,
         awaitedEnds: this.#expiryTracker.counts,
       },

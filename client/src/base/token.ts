@@ -3,19 +3,19 @@ import { crc32 } from "node:zlib";
 
 import { wrongValue } from "./invalid-argument.js";
 
-const PREFIX = "cc1_";
-const RECOVERY_PREFIX = "ccr1_";
-const SESSION_ID_START = PREFIX.length;
+const TOKEN_PREFIX = "cc1_";
+const RECOVERY_TOKEN_PREFIX = "ccr1_";
+const SESSION_ID_START = TOKEN_PREFIX.length;
 const SESSION_ID_LENGTH = 24;
 const SECRET_LENGTH = 43;
 const CHECKSUM_LENGTH = 6;
-const CHECKSUM_START = PREFIX.length + SESSION_ID_LENGTH + SECRET_LENGTH;
+const CHECKSUM_START = TOKEN_PREFIX.length + SESSION_ID_LENGTH + SECRET_LENGTH;
 const TOKEN_LENGTH = CHECKSUM_START + CHECKSUM_LENGTH;
 
 const SESSION_ID_SHAPE = /^0[0-9a-f][0-9A-Za-z]{22}$/;
 const BASE62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-const IS_BASE62 = Array.from({ length: 128 }, (_, code) =>
-  BASE62.includes(String.fromCharCode(code)),
+const IS_BASE62_BY_CHAR_CODE = Array.from({ length: 128 }, (_, charCode) =>
+  BASE62.includes(String.fromCharCode(charCode)),
 );
 const PARTITION_DIGITS = "0123456789abcdef";
 /** The ASCII codes of the range boundaries in the base62 alphabet, `0-9A-Za-z`. */
@@ -90,7 +90,7 @@ export type TokenLike = string | Token;
  */
 export function sessionIdOf(token: string): string | undefined {
   const sessionIdSlice = sliceSessionId(token);
-  return sessionIdSlice === undefined ? undefined : copyOf(sessionIdSlice);
+  return sessionIdSlice === undefined ? undefined : copyString(sessionIdSlice);
 }
 
 /**
@@ -99,7 +99,7 @@ export function sessionIdOf(token: string): string | undefined {
  */
 export function sliceSessionId(token: string): string | undefined {
   if (!hasTokenShape(token)) return undefined;
-  if (crc32(token.slice(0, CHECKSUM_START)) !== checksumOf(token)) return undefined;
+  if (crc32(token.slice(0, CHECKSUM_START)) !== decodeChecksum(token)) return undefined;
   return token.slice(SESSION_ID_START, SESSION_ID_START + SESSION_ID_LENGTH);
 }
 
@@ -108,11 +108,13 @@ export function sliceSessionId(token: string): string | undefined {
  * malformed. The authority checks the rest of the token.
  */
 export function sessionIdOfRecoveryToken(recoveryToken: string): string | undefined {
-  const length = TOKEN_LENGTH - PREFIX.length + RECOVERY_PREFIX.length;
-  if (recoveryToken.length !== length || !recoveryToken.startsWith(RECOVERY_PREFIX))
+  const expectedLength = TOKEN_LENGTH - TOKEN_PREFIX.length + RECOVERY_TOKEN_PREFIX.length;
+  if (recoveryToken.length !== expectedLength || !recoveryToken.startsWith(RECOVERY_TOKEN_PREFIX))
     return undefined;
-  const start = RECOVERY_PREFIX.length;
-  const sessionId = copyOf(recoveryToken.slice(start, start + SESSION_ID_LENGTH));
+  const sessionIdStart = RECOVERY_TOKEN_PREFIX.length;
+  const sessionId = copyString(
+    recoveryToken.slice(sessionIdStart, sessionIdStart + SESSION_ID_LENGTH),
+  );
   return isSessionId(sessionId) ? sessionId : undefined;
 }
 
@@ -136,8 +138,8 @@ export function tokenDigest(token: string): string {
  * Computes a token's digest in the form that the cache stores: one character per byte, which is
  * faster to produce than hex and half as long. Returns undefined if the length is not a token's.
  */
-export function compactDigest(text: string): string | undefined {
-  return text.length === TOKEN_LENGTH ? crypto.hash("sha256", text, "binary") : undefined;
+export function binaryTokenDigest(token: string): string | undefined {
+  return token.length === TOKEN_LENGTH ? crypto.hash("sha256", token, "binary") : undefined;
 }
 
 /** Converts a digest from the cache's binary form to the hex form of `tokenDigest`. */
@@ -148,26 +150,26 @@ export function toHexDigest(digest: string): string {
 // This is a loop because V8 retains the last string that a regular expression matched, which would
 // keep a token in the heap (S-20).
 function hasTokenShape(token: string): boolean {
-  if (token.length !== TOKEN_LENGTH || !token.startsWith(`${PREFIX}0`)) return false;
+  if (token.length !== TOKEN_LENGTH || !token.startsWith(`${TOKEN_PREFIX}0`)) return false;
   if (!PARTITION_DIGITS.includes(token.charAt(SESSION_ID_START + 1))) return false;
   for (let index = SESSION_ID_START; index < TOKEN_LENGTH; index += 1) {
-    if (IS_BASE62[token.charCodeAt(index)] !== true) return false;
+    if (IS_BASE62_BY_CHAR_CODE[token.charCodeAt(index)] !== true) return false;
   }
   return true;
 }
 
 /** Decodes the checksum in a token's last six characters. The format must already be checked. */
-function checksumOf(token: string): number {
+function decodeChecksum(token: string): number {
   let checksum = 0;
   for (let index = CHECKSUM_START; index < TOKEN_LENGTH; index += 1) {
-    checksum = checksum * 62 + digitOf(token.charCodeAt(index));
+    checksum = checksum * 62 + base62DigitValue(token.charCodeAt(index));
   }
   return checksum;
 }
 
-function digitOf(code: number): number {
-  if (code <= NINE) return code - ZERO;
-  return code <= UPPER_Z ? code - UPPER_A + 10 : code - LOWER_A + 36;
+function base62DigitValue(charCode: number): number {
+  if (charCode <= NINE) return charCode - ZERO;
+  return charCode <= UPPER_Z ? charCode - UPPER_A + 10 : charCode - LOWER_A + 36;
 }
 
 /**
@@ -175,6 +177,6 @@ function digitOf(code: number): number {
  * string alive, so a session id sliced from a token and stored as a key would keep the token in the
  * heap (S-20).
  */
-function copyOf(text: string): string {
+function copyString(text: string): string {
   return Buffer.from(text, "latin1").toString("latin1");
 }

@@ -19,14 +19,14 @@ interface Cutoff {
   readonly except: ReadonlyMap<string, Revision | undefined>;
   /** The revision of the latest event. A response computed before it is not cached. */
   readonly latest: Revision;
-  readonly end: SessionEnd;
+  readonly sessionEnd: SessionEnd;
 }
 
 export interface CutoffEffect {
   /** True if the event raised a bound or is the first of its scope. */
   readonly isNew: boolean;
   /** True if a session has ended by this event, or by an earlier one of the same scope. */
-  readonly hasEnded: (session: Session, issued: Revision) => boolean;
+  readonly endsSession: (session: Session, issued: Revision) => boolean;
 }
 
 /** A bounded store of cutoffs, keyed by partition and scope. */
@@ -46,7 +46,7 @@ export class Cutoffs {
    */
   apply(event: RevocationEvent): CutoffEffect {
     const scope = scopeOf(event);
-    if (scope === undefined) return { isNew: false, hasEnded: () => false };
+    if (scope === undefined) return { isNew: false, endsSession: () => false };
     const existing = this.#records.get(scope);
     const next = merge(existing, event);
     this.#records.set(scope, next);
@@ -55,7 +55,7 @@ export class Cutoffs {
         existing === undefined ||
         existing.issuedBefore !== next.issuedBefore ||
         existing.createdBeforeMs !== next.createdBeforeMs,
-      hasEnded: (session, issued) =>
+      endsSession: (session, issued) =>
         scopesCovering(session, issued.partition).includes(scope) &&
         isEndedBy(next, session, issued),
     };
@@ -64,7 +64,7 @@ export class Cutoffs {
   /** Returns when and why a cutoff ended the session; undefined if none did. */
   endOf(session: Session, issued: Revision): SessionEnd | undefined {
     for (const cutoff of this.#covering(session, issued.partition)) {
-      if (isEndedBy(cutoff, session, issued)) return cutoff.end;
+      if (isEndedBy(cutoff, session, issued)) return cutoff.sessionEnd;
     }
     return undefined;
   }
@@ -109,7 +109,7 @@ function merge(existing: Cutoff | undefined, event: RevocationEvent): Cutoff {
       ? exemptionsOf(event, existing)
       : applyToExemptions(existing?.except ?? new Map(), event, bound),
     latest: laterRevision(existing?.latest, event.revision),
-    end: {
+    sessionEnd: {
       reason: event.reason,
       atMs: event.revokedAtMs,
       initiatingEntity: event.initiatingEntity,

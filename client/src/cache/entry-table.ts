@@ -26,43 +26,43 @@ export interface CacheEntry {
   /** When the request was sent. The response's age counts from this time. */
   readonly sentAt: Instant;
   /** The request's order relative to this client's own mutations. See `MutationOrder`. */
-  readonly sendOrder: number;
+  readonly sendSequence: number;
   /** The staleness bound that came with the response, in ms. */
-  readonly grantedMs: number;
+  readonly leaseDurationMs: number;
   /** The wall-clock time of the last cache hit; -Infinity if there was none. */
   lastHitWallMs: number;
   /**
    * The table's promotion count when a hit last moved this entry to the newest position; 0 if none
    * has.
    */
-  lastPromotion: number;
+  lastLruPromotion: number;
 }
 
 /**
  * Maps a key to session ids. A single id is stored without a Set, because most subjects have one
  * session.
  */
-type Index<Key> = Map<Key, string | Set<string>>;
+type SessionIdIndex<Key> = Map<Key, string | Set<string>>;
 
 /**
  * The cache entries by session id, with indexes by digest, subject and partition. When the table is
  * full, it evicts an approximately least recently used entry (see `markUsed`).
  */
 export class EntryTable<
-  Item extends Pick<CacheEntry, "snapshot"> & { readonly digest?: string } = CacheEntry,
+  Entry extends Pick<CacheEntry, "snapshot"> & { readonly digest?: string } = CacheEntry,
 > {
-  readonly #entries: BoundedMap<string, Item>;
-  readonly #bySubject: Index<string> = new Map();
-  readonly #byPartition: Index<number> = new Map();
-  readonly #byDigest = new Map<number, Item>();
-  readonly #quarterCapacity: number;
+  readonly #entries: BoundedMap<string, Entry>;
+  readonly #bySubject: SessionIdIndex<string> = new Map();
+  readonly #byPartition: SessionIdIndex<number> = new Map();
+  readonly #byDigest = new Map<number, Entry>();
+  readonly #lruPromotionThreshold: number;
   /** The number of times that any entry was moved to the newest position. */
-  #promotionCount = 0;
+  #lruPromotionCount = 0;
 
-  constructor(capacity: number, onEvict?: (entry: Item) => void) {
-    this.#quarterCapacity = Math.floor(capacity / 4);
+  constructor(capacity: number, onEvict?: (entry: Entry) => void) {
+    this.#lruPromotionThreshold = Math.floor(capacity / 4);
     this.#entries = new BoundedMap(capacity, (entry) => {
-      this.#unindex(entry);
+      this.#removeFromIndexes(entry);
       onEvict?.(entry);
     });
   }
@@ -71,7 +71,7 @@ export class EntryTable<
     return this.#entries.size;
   }
 
-  get(sessionId: string): Item | undefined {
+  get(sessionId: string): Entry | undefined {
     return this.#entries.get(sessionId);
   }
 
@@ -79,31 +79,31 @@ export class EntryTable<
    * Marks an entry as recently used. An entry in the newest quarter of the capacity is not moved:
    * it is far from eviction, and moving it costs more than the lookup.
    */
-  markUsed(entry: Item & Pick<CacheEntry, "lastPromotion">): void {
+  markUsed(entry: Entry & Pick<CacheEntry, "lastLruPromotion">): void {
     if (
-      entry.lastPromotion > 0 &&
-      this.#promotionCount - entry.lastPromotion < this.#quarterCapacity
+      entry.lastLruPromotion > 0 &&
+      this.#lruPromotionCount - entry.lastLruPromotion < this.#lruPromotionThreshold
     )
       return;
-    this.#promotionCount += 1;
-    entry.lastPromotion = this.#promotionCount;
+    this.#lruPromotionCount += 1;
+    entry.lastLruPromotion = this.#lruPromotionCount;
     this.#entries.refresh(entry.snapshot.session.sessionId, entry);
   }
 
-  put(entry: Item): void {
+  put(entry: Entry): void {
     const { session } = entry.snapshot;
-    this.#promotionCount += 1;
+    this.#lruPromotionCount += 1;
     this.drop(session.sessionId);
-    this.#index(entry);
+    this.#addToIndexes(entry);
     this.#entries.set(session.sessionId, entry);
   }
 
   /** Drops the entry of a session, and returns it. */
-  drop(sessionId: string): Item | undefined {
+  drop(sessionId: string): Entry | undefined {
     const entry = this.#entries.get(sessionId);
     if (entry === undefined) return undefined;
     this.#entries.delete(sessionId);
-    this.#unindex(entry);
+    this.#removeFromIndexes(entry);
     return entry;
   }
 
@@ -111,7 +111,7 @@ export class EntryTable<
    * Finds an entry by digest. It can miss if two digests share their first 30 bits, whereas `get`
    * cannot.
    */
-  findByDigest(digest: string): Item | undefined {
+  findByDigest(digest: string): Entry | undefined {
     const entry = this.#byDigest.get(digestPrefix(digest));
     return entry?.digest === digest ? entry : undefined;
   }
@@ -120,8 +120,8 @@ export class EntryTable<
    * Returns a subject's entries as a new array, so that the caller can drop entries while
    * iterating.
    */
-  ofSubject(tenantId: string, subject: string): readonly Item[] {
-    const entries = this.#lookUp(this.#bySubject.get(subject));
+  entriesOfSubject(tenantId: string, subject: string): readonly Entry[] {
+    const entries = this.#entriesByIds(this.#bySubject.get(subject));
     return entries.filter(({ snapshot }) => snapshot.session.tenantId === tenantId);
   }
 
@@ -129,12 +129,12 @@ export class EntryTable<
    * Returns a partition's entries as a new array, so that the caller can drop entries while
    * iterating.
    */
-  ofPartition(partition: number): readonly Item[] {
-    return this.#lookUp(this.#byPartition.get(partition));
+  entriesOfPartition(partition: number): readonly Entry[] {
+    return this.#entriesByIds(this.#byPartition.get(partition));
   }
 
   /** Iterates over all entries, for inspection. */
-  values(): IterableIterator<Item> {
+  values(): IterableIterator<Entry> {
     return this.#entries.values();
   }
 
@@ -145,27 +145,27 @@ export class EntryTable<
     this.#byPartition.clear();
   }
 
-  #lookUp(ids: string | ReadonlySet<string> | undefined): readonly Item[] {
-    const found: Item[] = [];
-    for (const id of typeof ids === "string" ? [ids] : (ids ?? [])) {
+  #entriesByIds(sessionIds: string | ReadonlySet<string> | undefined): readonly Entry[] {
+    const entries: Entry[] = [];
+    for (const id of typeof sessionIds === "string" ? [sessionIds] : (sessionIds ?? [])) {
       const entry = this.#entries.get(id);
-      if (entry !== undefined) found.push(entry);
+      if (entry !== undefined) entries.push(entry);
     }
-    return found;
+    return entries;
   }
 
-  #index(entry: Item): void {
+  #addToIndexes(entry: Entry): void {
     const { sessionId, subject } = entry.snapshot.session;
     if (entry.digest !== undefined) this.#byDigest.set(digestPrefix(entry.digest), entry);
-    add(this.#bySubject, subject, sessionId);
-    add(this.#byPartition, partitionOf(sessionId), sessionId);
+    addToIndex(this.#bySubject, subject, sessionId);
+    addToIndex(this.#byPartition, partitionOf(sessionId), sessionId);
   }
 
-  #unindex(entry: Item): void {
+  #removeFromIndexes(entry: Entry): void {
     const { sessionId, subject } = entry.snapshot.session;
     if (entry.digest !== undefined) this.#byDigest.delete(digestPrefix(entry.digest));
-    remove(this.#bySubject, subject, sessionId);
-    remove(this.#byPartition, partitionOf(sessionId), sessionId);
+    removeFromIndex(this.#bySubject, subject, sessionId);
+    removeFromIndex(this.#byPartition, partitionOf(sessionId), sessionId);
   }
 }
 
@@ -173,19 +173,21 @@ export class EntryTable<
  * Returns the first 30 bits of a digest. A Map looks up a small integer faster than a new string.
  */
 function digestPrefix(digest: string): number {
-  const low = digest.charCodeAt(0) | (digest.charCodeAt(1) << 8) | (digest.charCodeAt(2) << 16);
-  return low | ((digest.charCodeAt(3) & 0x3f) << 24);
+  const low24Bits =
+    digest.charCodeAt(0) | (digest.charCodeAt(1) << 8) | (digest.charCodeAt(2) << 16);
+  return low24Bits | ((digest.charCodeAt(3) & 0x3f) << 24);
 }
 
-function add<Key>(index: Index<Key>, key: Key, sessionId: string): void {
-  const ids = index.get(key);
-  if (ids === undefined) index.set(key, sessionId);
-  else if (typeof ids !== "string") ids.add(sessionId);
-  else index.set(key, new Set([ids, sessionId]));
+function addToIndex<Key>(index: SessionIdIndex<Key>, key: Key, sessionId: string): void {
+  const sessionIds = index.get(key);
+  if (sessionIds === undefined) index.set(key, sessionId);
+  else if (typeof sessionIds !== "string") sessionIds.add(sessionId);
+  else index.set(key, new Set([sessionIds, sessionId]));
 }
 
-function remove<Key>(index: Index<Key>, key: Key, sessionId: string): void {
-  const ids = index.get(key);
-  if (typeof ids === "object") ids.delete(sessionId);
-  if (typeof ids === "object" ? ids.size === 0 : ids === sessionId) index.delete(key);
+function removeFromIndex<Key>(index: SessionIdIndex<Key>, key: Key, sessionId: string): void {
+  const sessionIds = index.get(key);
+  if (typeof sessionIds === "object") sessionIds.delete(sessionId);
+  if (typeof sessionIds === "object" ? sessionIds.size === 0 : sessionIds === sessionId)
+    index.delete(key);
 }

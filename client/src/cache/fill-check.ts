@@ -5,7 +5,7 @@ import type { EntryTable, SessionSnapshot } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
 import type { MutationOrder } from "./mutation-order.js";
 import type { PartitionState } from "./partition-state.js";
-import { isBelow, type FillRefusal, type PendingValidation } from "./verdict.js";
+import { isOlderThan, type FillRefusal, type PendingValidation } from "./verdict.js";
 
 /** The number of tokens whose latest rejection is remembered. */
 const DENIALS_MAX = 1_000;
@@ -15,7 +15,7 @@ const DENIALS_MAX = 1_000;
  */
 interface ResponseOrder {
   readonly asOf: Revision;
-  readonly sendOrder: number;
+  readonly sendSequence: number;
 }
 
 /**
@@ -31,8 +31,8 @@ export class Denials {
   }
 
   /** Records a rejection. A MALFORMED response has no revision and is ignored. */
-  record(digest: string, asOf: Revision | undefined, sendOrder: number): void {
-    if (asOf !== undefined) this.#denials.set(digest, { asOf, sendOrder });
+  record(digest: string, asOf: Revision | undefined, sendSequence: number): void {
+    if (asOf !== undefined) this.#denials.set(digest, { asOf, sendSequence });
   }
 
   clear(): void {
@@ -69,13 +69,13 @@ export function findFillRefusal(
   if (!reply.cacheable) return "not-cacheable";
   if (state.applied === undefined) return "no-position";
   if (asOf.generation !== state.applied.generation) return "other-generation";
-  if (isBelow(asOf, state.floor)) return "below-floor";
-  if (isBelow(asOf, revocations.markOf(session.sessionId))) return "marked";
-  if (isBelow(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
+  if (isOlderThan(asOf, state.floor)) return "below-floor";
+  if (isOlderThan(asOf, revocations.lastChangeRevisionOf(session.sessionId))) return "marked";
+  if (isOlderThan(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
     return "below-cutoff";
-  if (!order.isAfterMutations(request.sessionId, request.sendOrder)) return "own-mutation";
+  if (!order.isAfterMutations(request.sessionId, request.sendSequence)) return "own-mutation";
   const entry = entries.get(session.sessionId);
-  const cached = entry && { asOf: entry.snapshot.asOf, sendOrder: entry.sendOrder };
+  const cached = entry && { asOf: entry.snapshot.asOf, sendSequence: entry.sendSequence };
   const isOld = isNewer(cached, asOf, request) || isNewer(denial, asOf, request);
   return isOld ? "newer-answer" : undefined;
 }
@@ -84,9 +84,9 @@ export function findFillRefusal(
 function isNewer(
   other: ResponseOrder | undefined,
   asOf: Revision,
-  { sendOrder }: PendingValidation,
+  { sendSequence }: PendingValidation,
 ): boolean {
   if (other === undefined) return false;
   const order = compareRevisions(other.asOf, asOf);
-  return order > 0 || (order === 0 && other.sendOrder > sendOrder);
+  return order > 0 || (order === 0 && other.sendSequence > sendSequence);
 }

@@ -9,7 +9,7 @@ import { type CutoffEffect, Cutoffs } from "./cutoffs.js";
  */
 interface Tombstone {
   readonly revision: Revision;
-  readonly end: SessionEnd;
+  readonly sessionEnd: SessionEnd;
   /** The session's tenant, or an empty string if the event did not name it. */
   readonly tenantId: string;
 }
@@ -26,20 +26,20 @@ interface KnownRevocationLimits {
  *
  * Dropping a cache entry is not enough, because a validation that was in flight when the event
  * arrived would put it back. Each event is therefore recorded as a tombstone (one session ended), a
- * mark (responses before this revision are out of date) or a cutoff (a group of sessions ended).
+ * change (responses before its revision are out of date) or a cutoff (a group of sessions ended).
  * When a record is evicted, its revision is passed to `onEvict`, which must prevent any response
  * computed before that revision from being cached.
  */
 export class KnownRevocations {
   readonly #tombstones: BoundedMap<string, Tombstone>;
-  readonly #marks: BoundedMap<string, Revision>;
+  readonly #lastChangeRevisions: BoundedMap<string, Revision>;
   readonly #cutoffs: Cutoffs;
 
   constructor(limits: KnownRevocationLimits, onEvict: (revision: Revision) => void) {
     this.#tombstones = new BoundedMap(limits.tombstonesMax, (tombstone) => {
       onEvict(tombstone.revision);
     });
-    this.#marks = new BoundedMap(limits.marksMax, onEvict);
+    this.#lastChangeRevisions = new BoundedMap(limits.marksMax, onEvict);
     this.#cutoffs = new Cutoffs(limits.cutoffsMax, onEvict);
   }
 
@@ -59,20 +59,23 @@ export class KnownRevocations {
     const existing = this.#tombstones.get(sessionId);
     this.#tombstones.set(sessionId, {
       revision: laterRevision(existing?.revision, tombstone.revision),
-      end: existing?.end ?? tombstone.end,
+      sessionEnd: existing?.sessionEnd ?? tombstone.sessionEnd,
       tenantId: existing?.tenantId ?? tombstone.tenantId,
     });
     return existing === undefined;
   }
 
   /** Records that responses for a session computed before `revision` are out of date. */
-  mark(sessionId: string, revision: Revision): void {
-    this.#marks.set(sessionId, laterRevision(this.#marks.get(sessionId), revision));
+  recordChange(sessionId: string, revision: Revision): void {
+    this.#lastChangeRevisions.set(
+      sessionId,
+      laterRevision(this.#lastChangeRevisions.get(sessionId), revision),
+    );
   }
 
   /** Returns the revision before which responses for a session are out of date. */
-  markOf(sessionId: string): Revision | undefined {
-    return this.#marks.get(sessionId);
+  lastChangeRevisionOf(sessionId: string): Revision | undefined {
+    return this.#lastChangeRevisions.get(sessionId);
   }
 
   addCutoff(event: RevocationEvent): CutoffEffect {
@@ -94,7 +97,7 @@ export class KnownRevocations {
 
   clear(): void {
     this.#tombstones.clear();
-    this.#marks.clear();
+    this.#lastChangeRevisions.clear();
     this.#cutoffs.clear();
   }
 }

@@ -29,9 +29,9 @@ export interface PendingSync {
 }
 
 /** The lease that a Sync response grants, and the time at which it arrived. */
-interface SyncApplyResult {
+interface LeaseGrant {
   /** The lease duration, capped at this client's own staleness bound, in ms. */
-  readonly grantedMs: number;
+  readonly leaseDurationMs: number;
   /** The arrival time. It is used only to detect an already expired lease, never to start one. */
   readonly now: Instant;
 }
@@ -72,16 +72,17 @@ export class LogFollower {
 
   /** Returns the state of a partition. Its number was checked when it was decoded. */
   partition(index: number): PartitionState {
-    const state = this.partitions[index];
-    if (state === undefined) throw new RangeError(`Invalid partition ${index}: expected 0 to 15`);
-    return state;
+    const partitionState = this.partitions[index];
+    if (partitionState === undefined)
+      throw new RangeError(`Invalid partition ${index}: expected 0 to 15`);
+    return partitionState;
   }
 
   /**
    * Returns the client's log position: the last applied revision of each partition that has one.
    */
   position(): readonly Revision[] {
-    return this.partitions.flatMap((state) => state.applied ?? []);
+    return this.partitions.flatMap((partitionState) => partitionState.applied ?? []);
   }
 
   /** Applies a watch stream message. It can advance log positions but never renews a lease. */
@@ -89,7 +90,7 @@ export class LogFollower {
     const changes = noChanges();
     switch (message.kind) {
       case "opened":
-        this.#resetAll({ at: message.position, reason: "unspecified" }, changes);
+        this.#applyReset({ at: message.position, reason: "unspecified" }, changes);
         break;
       case "batch":
         this.#applyRanges(message.ranges, message.events, changes);
@@ -98,7 +99,7 @@ export class LogFollower {
         this.#applyRanges(message.ranges, [], changes);
         break;
       case "reset":
-        this.#resetAll(message.reset, changes);
+        this.#applyReset(message.reset, changes);
         break;
       case "goaway":
         break;
@@ -115,20 +116,21 @@ export class LogFollower {
    * Applies a Sync response, and renews the lease of each partition that has caught up with its
    * head.
    */
-  applySync(request: PendingSync, reply: SyncReply, applyResult: SyncApplyResult): SyncResult {
-    const { grantedMs, now } = applyResult;
+  applySync(request: PendingSync, reply: SyncReply, grant: LeaseGrant): SyncResult {
+    const { leaseDurationMs, now } = grant;
     const changes = noChanges();
-    for (const reset of reply.resets) this.#resetAll(reset, changes);
+    for (const reset of reply.resets) this.#applyReset(reset, changes);
     this.#applyRanges(reply.ranges, reply.events, changes);
     let renewedLeases = 0;
     let hasMore = false;
     for (const head of reply.heads) {
-      const state = this.partition(head.partition);
-      this.#followGeneration(state, head, changes);
-      const isCurrentHead = state.recordHead(head) && isNotBefore(head, request.position);
-      if (isCurrentHead && state.hasReached(head)) {
-        this.#renew(state, { sentAt: request.sentAt, grantedMs });
-        if (leaseHolds({ sentAt: request.sentAt, grantedMs }, now)) renewedLeases += 1;
+      const partitionState = this.partition(head.partition);
+      this.#resetIfNewGeneration(partitionState, head, changes);
+      const isCurrentHead =
+        partitionState.recordHead(head) && isAtOrAfterPosition(head, request.position);
+      if (isCurrentHead && partitionState.hasReached(head)) {
+        this.#renewLease(partitionState, { sentAt: request.sentAt, leaseDurationMs });
+        if (leaseHolds({ sentAt: request.sentAt, leaseDurationMs }, now)) renewedLeases += 1;
       } else if (isCurrentHead) {
         hasMore = true;
       }
@@ -143,27 +145,34 @@ export class LogFollower {
     });
   }
 
-  #renew(state: PartitionState, lease: { sentAt: Instant; grantedMs: number }): void {
-    if (state.lease === undefined || lease.sentAt.monotonicMs >= state.lease.sentAt.monotonicMs) {
-      state.renew(lease);
+  #renewLease(
+    partitionState: PartitionState,
+    lease: { sentAt: Instant; leaseDurationMs: number },
+  ): void {
+    if (
+      partitionState.lease === undefined ||
+      lease.sentAt.monotonicMs >= partitionState.lease.sentAt.monotonicMs
+    ) {
+      partitionState.renew(lease);
     }
   }
 
   /** Resets a partition to `head` if it has no position yet or `head` is in a newer generation. */
-  #followGeneration(state: PartitionState, head: Revision, changes: Changes): void {
-    const { applied } = state;
-    if (applied !== undefined && head.generation <= applied.generation) return;
-    if (state.reset(head)) {
-      const cause = applied === undefined ? "first" : "new-generation";
+  #resetIfNewGeneration(partitionState: PartitionState, head: Revision, changes: Changes): void {
+    const { applied: appliedRevision } = partitionState;
+    if (appliedRevision !== undefined && head.generation <= appliedRevision.generation) return;
+    if (partitionState.reset(head)) {
+      const cause = appliedRevision === undefined ? "first" : "new-generation";
       changes.resets.push({ partition: head.partition, cause });
     }
   }
 
-  #resetAll(reset: Reset, changes: Changes): void {
-    for (const at of reset.at) {
-      const state = this.partition(at.partition);
-      const cause = resetCause(reset, state.applied, at);
-      if (state.reset(at)) changes.resets.push({ partition: at.partition, cause });
+  #applyReset(reset: Reset, changes: Changes): void {
+    for (const resetRevision of reset.at) {
+      const partitionState = this.partition(resetRevision.partition);
+      const cause = resetCause(reset, partitionState.applied, resetRevision);
+      if (partitionState.reset(resetRevision))
+        changes.resets.push({ partition: resetRevision.partition, cause });
     }
   }
 
@@ -180,29 +189,32 @@ export class LogFollower {
   }
 
   #applyRange(range: RevisionRange, events: readonly RevocationEvent[], changes: Changes): void {
-    const state = this.partition(range.through.partition);
-    const { applied } = state;
-    if (applied !== undefined && compareRevisions(range.through, applied) <= 0) return;
+    const partitionState = this.partition(range.through.partition);
+    const { applied: appliedRevision } = partitionState;
+    if (appliedRevision !== undefined && compareRevisions(range.through, appliedRevision) <= 0)
+      return;
     // Events after a gap are still true, and applying them can only reject sessions sooner.
     for (const event of events) {
-      const isNew = applied === undefined || compareRevisions(event.revision, applied) > 0;
-      if (isNew && contains(range, event.revision) && this.#applyEvent(event)) {
+      const isNew =
+        appliedRevision === undefined || compareRevisions(event.revision, appliedRevision) > 0;
+      if (isNew && rangeContains(range, event.revision) && this.#applyEvent(event)) {
         changes.events.push(event);
       }
     }
-    const isGapless = applied !== undefined && compareRevisions(range.fromExclusive, applied) <= 0;
-    if (isGapless && range.through.generation === applied.generation) {
-      state.advance(range.through);
+    const isGapless =
+      appliedRevision !== undefined && compareRevisions(range.fromExclusive, appliedRevision) <= 0;
+    if (isGapless && range.through.generation === appliedRevision.generation) {
+      partitionState.advance(range.through);
       return;
     }
-    const cause = applied === undefined ? "first" : isGapless ? "new-generation" : "gap";
-    if (state.reset(range.through)) {
+    const cause = appliedRevision === undefined ? "first" : isGapless ? "new-generation" : "gap";
+    if (partitionState.reset(range.through)) {
       changes.resets.push({ partition: range.through.partition, cause });
     }
   }
 }
 
-function contains(range: RevisionRange, revision: Revision): boolean {
+function rangeContains(range: RevisionRange, revision: Revision): boolean {
   return (
     compareRevisions(revision, range.fromExclusive) > 0 &&
     compareRevisions(revision, range.through) <= 0
@@ -210,13 +222,17 @@ function contains(range: RevisionRange, revision: Revision): boolean {
 }
 
 /** True if a head is not older than the position that the client had when it sent the Sync. */
-function isNotBefore(head: Revision, position: readonly Revision[]): boolean {
+function isAtOrAfterPosition(head: Revision, position: readonly Revision[]): boolean {
   const appliedRevisionAtSend = position.find((revision) => revision.partition === head.partition);
   return appliedRevisionAtSend === undefined || compareRevisions(head, appliedRevisionAtSend) >= 0;
 }
 
-function resetCause(reset: Reset, applied: Revision | undefined, at: Revision): ResetCause {
+function resetCause(
+  reset: Reset,
+  appliedRevision: Revision | undefined,
+  resetRevision: Revision,
+): ResetCause {
   if (reset.reason !== "unspecified") return reset.reason;
-  if (applied === undefined) return "first";
-  return at.generation === applied.generation ? "gap" : "new-generation";
+  if (appliedRevision === undefined) return "first";
+  return resetRevision.generation === appliedRevision.generation ? "gap" : "new-generation";
 }

@@ -11,7 +11,7 @@ interface MutationApplierContext {
   readonly revocations: KnownRevocations;
   readonly events: EventApplier;
   readonly order: MutationOrder;
-  readonly raiseFloor: (revision: Revision) => void;
+  readonly raiseMinCacheableRevision: (revision: Revision) => void;
 }
 
 /**
@@ -37,7 +37,7 @@ export class MutationApplier {
         return this.#applyEvent(toEvent(mutation));
       case "changed":
         order.recordCompletion(mutation.sessionId);
-        revocations.mark(mutation.sessionId, mutation.revision);
+        revocations.recordChange(mutation.sessionId, mutation.revision);
         entries.drop(mutation.sessionId);
         return undefined;
       case "uncertain":
@@ -63,17 +63,17 @@ export class MutationApplier {
   }
 
   #dropSubject(mutation: Extract<OwnMutation, { kind: "subject-uncertain" }>): void {
-    const { entries, raiseFloor } = this.#context;
+    const { entries, raiseMinCacheableRevision } = this.#context;
     const { tenantId, subject, revision } = mutation;
-    if (revision !== undefined) raiseFloor(revision);
-    for (const { snapshot } of entries.ofSubject(tenantId, subject)) {
+    if (revision !== undefined) raiseMinCacheableRevision(revision);
+    for (const { snapshot } of entries.entriesOfSubject(tenantId, subject)) {
       entries.drop(snapshot.session.sessionId);
     }
   }
 
   #dropTenant(mutation: Extract<OwnMutation, { kind: "tenant-uncertain" }>): void {
-    const { entries, raiseFloor } = this.#context;
-    for (const revision of mutation.revisions) raiseFloor(revision);
+    const { entries, raiseMinCacheableRevision } = this.#context;
+    for (const revision of mutation.revisions) raiseMinCacheableRevision(revision);
     for (const { snapshot } of [...entries.values()]) {
       if (snapshot.session.tenantId === mutation.tenantId) entries.drop(snapshot.session.sessionId);
     }
@@ -81,7 +81,7 @@ export class MutationApplier {
 }
 
 function toEvent(mutation: Extract<OwnMutation, { kind: "revoked" }>): RevocationEvent {
-  const { sessionId, revision, end, tenantId = "" } = mutation;
+  const { sessionId, revision, sessionEnd, tenantId = "" } = mutation;
   return {
     revision,
     eventId: "",
@@ -90,9 +90,9 @@ function toEvent(mutation: Extract<OwnMutation, { kind: "revoked" }>): Revocatio
     target: { kind: "session", sessionId },
     cutoff: undefined,
     tenantId,
-    reason: end.reason,
-    initiatingEntity: end.initiatingEntity,
-    revokedAtMs: end.atMs,
+    reason: sessionEnd.reason,
+    initiatingEntity: sessionEnd.initiatingEntity,
+    revokedAtMs: sessionEnd.atMs,
   };
 }
 
@@ -106,7 +106,7 @@ export type OwnMutation =
       readonly kind: "revoked";
       readonly sessionId: string;
       readonly revision: Revision;
-      readonly end: SessionEnd;
+      readonly sessionEnd: SessionEnd;
       /** The tenant that the call was for. */
       readonly tenantId?: string;
     }

@@ -2,23 +2,23 @@ import { ageMs, type Instant } from "../base/instant.js";
 import { compareRevisions, laterRevision, type Revision } from "../base/revision.js";
 
 /**
- * Permission to use the cache until `grantedMs` after the request that obtained the lease was sent.
+ * Permission to use the cache until `leaseDurationMs` after the request for it was sent.
  */
 export interface Lease {
   readonly sentAt: Instant;
   /** The authority's staleness bound L, or this client's own bound if that is smaller, in ms. */
-  readonly grantedMs: number;
+  readonly leaseDurationMs: number;
 }
 
 /** True if a lease is valid at `now`. A lease of 0 ms is never valid. */
 export function leaseHolds(lease: Lease, now: Instant): boolean {
-  return lease.grantedMs > 0 && ageMs(lease.sentAt, now) <= lease.grantedMs;
+  return lease.leaseDurationMs > 0 && ageMs(lease.sentAt, now) <= lease.leaseDurationMs;
 }
 
 /**
  * The client's position in one partition's log. There is none until the first reset.
  *
- * - `applied`: every event up to this revision was either applied or skipped by a reset.
+ * - `appliedRevision`: every event up to this revision was either applied or skipped by a reset.
  * - `resetFloor`: the revision of the last reset. An entry computed before it may have missed
  *   events, so it can use only its own lease and not the partition's.
  * - `lease`: the last Sync's proof that the client had applied all events. It is undefined from a
@@ -37,14 +37,14 @@ type Position =
  * The cache's state for one partition: its log position, and two bounds that apply even without a
  * position.
  *
- * - `floor`: a response computed before this revision is not cached. It is at least the revision of
- *   the last reset, and rises when a tombstone, mark or cutoff is evicted.
+ * - `minCacheableRevision` (the protocol's floor): an older response is not cached. It is at least
+ *   the revision of the last reset, and rises when a tombstone, change or cutoff is evicted.
  * - `highestHead`: the newest head seen. An older head comes from an authority instance that is
  *   behind, and cannot renew the lease.
  */
 export class PartitionState {
   #position: Position = { state: "none" };
-  #floor: Revision | undefined;
+  #minCacheableRevision: Revision | undefined;
   #highestHead: Revision | undefined;
 
   get applied(): Revision | undefined {
@@ -56,11 +56,11 @@ export class PartitionState {
   }
 
   get floor(): Revision | undefined {
-    return this.#floor;
+    return this.#minCacheableRevision;
   }
 
   /**
-   * Advances the position to `through`, which must follow `applied` without a gap in the same
+   * Advances the position to `through`, which must follow `appliedRevision` without a gap in the same
    * generation.
    */
   advance(through: Revision): void {
@@ -69,21 +69,19 @@ export class PartitionState {
 
   /**
    * Moves the position to `at`, although events in between may have been missed. Returns false and
-   * changes nothing if `at` is not after `applied`. It takes O(1) and drops no entries: each stays
+   * changes nothing if `at` is not after `appliedRevision`. It takes O(1) and drops no entries: each stays
    * usable until its own lease expires, and is then revalidated individually.
    */
   reset(at: Revision): boolean {
     if (this.applied !== undefined && compareRevisions(at, this.applied) <= 0) return false;
     this.#position = { state: "reached", applied: at, resetFloor: at, lease: undefined };
-    this.#floor = laterRevision(this.#floor, at);
+    this.#minCacheableRevision = laterRevision(this.#minCacheableRevision, at);
     return true;
   }
 
-  /**
-   * Raises the floor, so that no response computed before `at` is cached. The floor never falls.
-   */
-  raiseFloor(at: Revision): void {
-    this.#floor = laterRevision(this.#floor, at);
+  /** Ensures that no response computed before `at` is cached. The minimum never falls. */
+  raiseMinCacheableRevision(at: Revision): void {
+    this.#minCacheableRevision = laterRevision(this.#minCacheableRevision, at);
   }
 
   /**

@@ -21,17 +21,17 @@
  * An entry from before a reset may have missed events and can use only its own lease. A reset
  * therefore takes O(1), and entries are revalidated one by one instead of all at once.
  *
- * 3. A revocation event can overtake a "valid" response for the same session. Tombstones, marks and
- * cutoffs keep such a response out of the cache. Their number is bounded, and evicting one raises
- * the partition's floor: a response computed before the floor is returned to its caller but not
- * cached.
+ * 3. A revocation event can overtake a "valid" response for the same session. Tombstones, recorded
+ * changes (the protocol's marks) and cutoffs keep such a response out of the cache. Their number is
+ * bounded, and evicting one raises the partition's `minCacheableRevision`: an older response is
+ * returned to its caller but not cached.
  */
 import type { SyncReply, WatchMessage } from "../base/event.js";
 import { ageMs, type Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
 import { type CacheEntry, EntryTable } from "./entry-table.js";
-import { EventApplier, type LateAccepts } from "./event-applier.js";
+import { EventApplier, type HitsAfterRevocation } from "./event-applier.js";
 import { Denials, findFillRefusal } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
 import { LogFollower, type Changes, type PendingSync, type SyncResult } from "./log-follower.js";
@@ -40,8 +40,8 @@ import { MutationOrder } from "./mutation-order.js";
 import { type Lease, leaseHolds, type PartitionState } from "./partition-state.js";
 import {
   type FillRefusal,
-  isBehind,
-  isBelow,
+  isReplyOutdated,
+  isOlderThan,
   type LookupResult,
   type PendingValidation,
   snapshotOf,
@@ -71,32 +71,36 @@ export class ValidationCache {
   readonly #limits: CacheLimits;
   readonly #entries: EntryTable;
   readonly #revocations: KnownRevocations;
-  readonly #applier: EventApplier;
-  readonly #order: MutationOrder;
-  readonly #mutations: MutationApplier;
-  readonly #denials = new Denials();
-  #log: LogFollower;
+  readonly #eventApplier: EventApplier;
+  readonly #mutationOrder: MutationOrder;
+  readonly #mutationApplier: MutationApplier;
+  readonly #deniedTokens = new Denials();
+  #logFollower: LogFollower;
   /** Responses to requests from before the last `clear` are discarded. */
-  #clearCount = 0;
+  #cacheClearCount = 0;
   #lastContactAt: Instant | undefined;
 
   constructor(limits: CacheLimits) {
     this.#limits = limits;
     this.#entries = new EntryTable(limits.entriesMax);
-    const raiseFloor = (revision: Revision): void => {
-      this.#log.partition(revision.partition).raiseFloor(revision);
+    const raiseMinCacheableRevision = (revision: Revision): void => {
+      this.#logFollower.partition(revision.partition).raiseMinCacheableRevision(revision);
     };
-    this.#revocations = new KnownRevocations(limits, raiseFloor);
-    this.#applier = new EventApplier(this.#entries, this.#revocations, raiseFloor);
-    this.#order = new MutationOrder(limits.ownMutationsMax);
-    this.#mutations = new MutationApplier({
+    this.#revocations = new KnownRevocations(limits, raiseMinCacheableRevision);
+    this.#eventApplier = new EventApplier(
+      this.#entries,
+      this.#revocations,
+      raiseMinCacheableRevision,
+    );
+    this.#mutationOrder = new MutationOrder(limits.ownMutationsMax);
+    this.#mutationApplier = new MutationApplier({
       entries: this.#entries,
       revocations: this.#revocations,
-      events: this.#applier,
-      order: this.#order,
-      raiseFloor,
+      events: this.#eventApplier,
+      order: this.#mutationOrder,
+      raiseMinCacheableRevision,
     });
-    this.#log = this.#createLogFollower();
+    this.#logFollower = this.#createLogFollower();
   }
 
   get size(): number {
@@ -107,12 +111,12 @@ export class ValidationCache {
     return this.#revocations.tombstoneCount;
   }
 
-  get lateAccepts(): LateAccepts {
-    return this.#applier.lateAccepts;
+  get lateAccepts(): HitsAfterRevocation {
+    return this.#eventApplier.lateAccepts;
   }
 
   get partitions(): readonly PartitionState[] {
-    return this.#log.partitions;
+    return this.#logFollower.partitions;
   }
 
   /** When the last stream message or Sync response arrived. It is for monitoring only. */
@@ -136,28 +140,33 @@ export class ValidationCache {
    * Returns the client's log position: the last applied revision of each partition that has one.
    */
   position(): readonly Revision[] {
-    return this.#log.position();
+    return this.#logFollower.position();
   }
 
   /** True if every partition's lease holds at `now`. */
   isFresh(now: Instant): boolean {
-    return this.#log.isFresh(now);
+    return this.#logFollower.isFresh(now);
   }
 
   /** Looks up a token at `now`, and returns a hit, a denial or a miss. */
   lookup(token: TokenLookup, now: Instant): LookupResult {
-    const denial = this.#denialOf(token.sessionId);
+    const denial = this.#tombstoneDenialOf(token.sessionId);
     if (denial !== undefined) return denial;
     const entry = this.#entryOf(token, now);
     if (entry === undefined) return { kind: "miss" };
-    const state = this.#log.partition(partitionOf(token.sessionId));
+    const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
-    if (minRevision !== undefined && !meetsMinRevision(entry, state, minRevision))
+    if (minRevision !== undefined && !meetsMinRevision(entry, partitionState, minRevision))
       return { kind: "miss" };
-    const lease = leaseOf(entry, state, now);
+    const lease = leaseOf(entry, partitionState, now);
     if (!leaseHolds(lease, now)) return { kind: "miss" };
     this.#recordHit(entry, now);
-    return { kind: "hit", entry, ageMs: ageMs(lease.sentAt, now), grantedMs: lease.grantedMs };
+    return {
+      kind: "hit",
+      entry,
+      ageMs: ageMs(lease.sentAt, now),
+      leaseDurationMs: lease.leaseDurationMs,
+    };
   }
 
   /**
@@ -169,16 +178,17 @@ export class ValidationCache {
     token: TokenLookup & { readonly staleMaxMs: number },
     now: Instant,
   ): { readonly entry: CacheEntry; readonly ageMs: number } | undefined {
-    if (this.#denialOf(token.sessionId) !== undefined) return undefined;
+    if (this.#tombstoneDenialOf(token.sessionId) !== undefined) return undefined;
     const entry = this.#entryOf(token, now);
     if (entry === undefined) return undefined;
-    const state = this.#log.partition(partitionOf(token.sessionId));
+    const partitionState = this.#logFollower.partition(partitionOf(token.sessionId));
     const { minRevision } = token;
-    if (minRevision !== undefined && !meetsMinRevision(entry, state, minRevision)) return undefined;
-    const age = ageMs(leaseOf(entry, state, now).sentAt, now);
-    if (age > token.staleMaxMs) return undefined;
+    if (minRevision !== undefined && !meetsMinRevision(entry, partitionState, minRevision))
+      return undefined;
+    const leaseAgeMs = ageMs(leaseOf(entry, partitionState, now).sentAt, now);
+    if (leaseAgeMs > token.staleMaxMs) return undefined;
     this.#recordHit(entry, now);
-    return { entry, ageMs: age };
+    return { entry, ageMs: leaseAgeMs };
   }
 
   /** Returns the tenant in a session's tombstone; an empty string if there is none. */
@@ -188,35 +198,48 @@ export class ValidationCache {
 
   /** Starts a validation that is sent at `now`. */
   beginValidation(sessionId: string, now: Instant): PendingValidation {
-    const { applied, floor } = this.#log.partition(partitionOf(sessionId));
+    const { applied: appliedRevision, floor: minCacheableRevision } = this.#logFollower.partition(
+      partitionOf(sessionId),
+    );
     return {
       sessionId,
       sentAt: now,
-      sendOrder: this.#order.nextTick(),
-      appliedRevisionAtSend: applied,
-      minRevisionAtSend: floor,
-      clearCount: this.#clearCount,
+      sendSequence: this.#mutationOrder.nextSequence(),
+      appliedRevisionAtSend: appliedRevision,
+      minCacheableRevisionAtSend: minCacheableRevision,
+      cacheClearCount: this.#cacheClearCount,
     };
   }
 
   /** True if a new caller may share the response to this request in flight. */
   isJoinable(request: PendingValidation): boolean {
-    const { sessionId, sendOrder, clearCount, appliedRevisionAtSend, minRevisionAtSend } = request;
-    if (clearCount !== this.#clearCount || !this.#order.isAfterMutations(sessionId, sendOrder))
+    const {
+      sessionId,
+      sendSequence,
+      cacheClearCount,
+      appliedRevisionAtSend,
+      minCacheableRevisionAtSend,
+    } = request;
+    if (
+      cacheClearCount !== this.#cacheClearCount ||
+      !this.#mutationOrder.isAfterMutations(sessionId, sendSequence)
+    )
       return false;
     // The response may miss a change that arrived after the request was sent (I10). A change to a
-    // group of sessions raises the floor, and a change to one session sets its mark.
-    const { floor } = this.#log.partition(partitionOf(sessionId));
+    // group of sessions raises the minimum, and a change to one session is recorded for it.
+    const { floor: minCacheableRevision } = this.#logFollower.partition(partitionOf(sessionId));
     if (
-      floor !== undefined &&
-      (minRevisionAtSend === undefined || isBelow(minRevisionAtSend, floor))
+      minCacheableRevision !== undefined &&
+      (minCacheableRevisionAtSend === undefined ||
+        isOlderThan(minCacheableRevisionAtSend, minCacheableRevision))
     ) {
       return false;
     }
-    const lastChangeRevision = this.#revocations.markOf(sessionId);
+    const lastChangeRevision = this.#revocations.lastChangeRevisionOf(sessionId);
     return (
       lastChangeRevision === undefined ||
-      (appliedRevisionAtSend !== undefined && !isBelow(appliedRevisionAtSend, lastChangeRevision))
+      (appliedRevisionAtSend !== undefined &&
+        !isOlderThan(appliedRevisionAtSend, lastChangeRevision))
     );
   }
 
@@ -224,9 +247,9 @@ export class ValidationCache {
    * Decides at `now` whether to accept, deny or discard a response. It does not change the cache.
    */
   checkResponse(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
-    const age = ageMs(request.sentAt, now);
-    if (age > this.#maxResponseAgeMs(reply)) return { kind: "discard", cause: "too-old" };
-    if (request.clearCount !== this.#clearCount || isBehind(request, reply)) {
+    const responseAgeMs = ageMs(request.sentAt, now);
+    if (responseAgeMs > this.#maxResponseAgeMs(reply)) return { kind: "discard", cause: "too-old" };
+    if (request.cacheClearCount !== this.#cacheClearCount || isReplyOutdated(request, reply)) {
       return { kind: "discard", cause: "behind" };
     }
     if (reply.outcome !== "valid") {
@@ -236,16 +259,16 @@ export class ValidationCache {
     if (snapshot?.session.sessionId !== request.sessionId) {
       return { kind: "discard", cause: "unusable" };
     }
-    const denial = this.#denialOf(request.sessionId);
+    const denial = this.#tombstoneDenialOf(request.sessionId);
     if (denial !== undefined) return { ...denial, kind: "deny" };
-    const ended = this.#revocations.cutoffEndOf(snapshot.session, snapshot.issued);
-    if (ended !== undefined) return { kind: "deny", outcome: "revoked", ended };
-    if (age >= snapshot.validForMs) return { kind: "discard", cause: "too-old" };
+    const sessionEnd = this.#revocations.cutoffEndOf(snapshot.session, snapshot.issued);
+    if (sessionEnd !== undefined) return { kind: "deny", outcome: "revoked", ended: sessionEnd };
+    if (responseAgeMs >= snapshot.validForMs) return { kind: "discard", cause: "too-old" };
     return {
       kind: "accept",
       snapshot,
-      ageMs: age,
-      grantedMs: this.#grantedMs(reply.maxStalenessMs),
+      ageMs: responseAgeMs,
+      leaseDurationMs: this.#leaseDurationMs(reply.maxStalenessMs),
     };
   }
 
@@ -262,29 +285,29 @@ export class ValidationCache {
     const verdict = this.checkResponse(request, reply, now);
     if (verdict.kind === "deny") {
       if (this.#entries.get(request.sessionId)?.digest === digest) this.drop(request.sessionId);
-      this.#denials.record(digest, reply.asOf, request.sendOrder);
+      this.#deniedTokens.record(digest, reply.asOf, request.sendSequence);
     }
     if (verdict.kind !== "accept") return undefined;
     const { snapshot } = verdict;
-    const refusal = findFillRefusal(
+    const notCachedReason = findFillRefusal(
       { request, snapshot, reply },
       {
-        state: this.#log.partition(snapshot.asOf.partition),
+        state: this.#logFollower.partition(snapshot.asOf.partition),
         entries: this.#entries,
         revocations: this.#revocations,
-        order: this.#order,
-        denial: this.#denials.get(digest),
+        order: this.#mutationOrder,
+        denial: this.#deniedTokens.get(digest),
       },
     );
-    if (refusal !== undefined) return refusal;
+    if (notCachedReason !== undefined) return notCachedReason;
     this.#entries.put({
       digest,
       snapshot,
       sentAt: request.sentAt,
-      sendOrder: request.sendOrder,
-      grantedMs: verdict.grantedMs,
+      sendSequence: request.sendSequence,
+      leaseDurationMs: verdict.leaseDurationMs,
       lastHitWallMs: Number.NEGATIVE_INFINITY,
-      lastPromotion: 0,
+      lastLruPromotion: 0,
     });
     return undefined;
   }
@@ -292,24 +315,24 @@ export class ValidationCache {
   /** Applies a message of the stream, which arrived at `now`. It renews no lease. */
   applyMessage(message: WatchMessage, now: Instant): Changes {
     this.#lastContactAt = now;
-    return this.#log.applyMessage(message);
+    return this.#logFollower.applyMessage(message);
   }
 
   /** Starts a Sync that is sent at `now`. */
   beginSync(now: Instant): PendingSync {
-    return this.#log.beginSync(now);
+    return this.#logFollower.beginSync(now);
   }
 
   /** Applies the reply to a Sync, which arrived at `now`. The lease counts from the request. */
   applySync(request: PendingSync, reply: SyncReply, now: Instant): SyncResult {
     this.#lastContactAt = now;
-    const grantedMs = this.#grantedMs(reply.maxStalenessMs);
-    return this.#log.applySync(request, reply, { grantedMs, now });
+    const leaseDurationMs = this.#leaseDurationMs(reply.maxStalenessMs);
+    return this.#logFollower.applySync(request, reply, { leaseDurationMs, now });
   }
 
   /** Applies the effect of one of this client's own calls, before its promise resolves. */
   applyOwnMutation(mutation: OwnMutation): Changes {
-    const event = this.#mutations.apply(mutation);
+    const event = this.#mutationApplier.apply(mutation);
     return { events: event === undefined ? [] : [event], resets: [] };
   }
 
@@ -323,25 +346,25 @@ export class ValidationCache {
    * with the known ones. Responses to requests in flight will be discarded.
    */
   clear(): void {
-    this.#clearCount += 1;
+    this.#cacheClearCount += 1;
     this.#entries.clear();
     this.#revocations.clear();
-    this.#denials.clear();
-    this.#order.recordCompletionForAll();
-    this.#log = this.#createLogFollower();
+    this.#deniedTokens.clear();
+    this.#mutationOrder.recordCompletionForAll();
+    this.#logFollower = this.#createLogFollower();
   }
 
   #createLogFollower(): LogFollower {
-    return new LogFollower((event) => this.#applier.apply(event));
+    return new LogFollower((event) => this.#eventApplier.apply(event));
   }
 
-  #denialOf(sessionId: string): Extract<LookupResult, { kind: "denied" }> | undefined {
+  #tombstoneDenialOf(sessionId: string): Extract<LookupResult, { kind: "denied" }> | undefined {
     const tombstone = this.#revocations.tombstoneOf(sessionId);
     if (tombstone === undefined) return undefined;
     // Report a replaced session as `rotated`, so that a request racing with a login does not log
     // the user out.
-    const outcome = tombstone.end.reason === "replaced" ? "rotated" : "revoked";
-    return { kind: "denied", outcome, ended: tombstone.end };
+    const outcome = tombstone.sessionEnd.reason === "replaced" ? "rotated" : "revoked";
+    return { kind: "denied", outcome, ended: tombstone.sessionEnd };
   }
 
   #entryOf(token: { sessionId: string; digest: string }, now: Instant): CacheEntry | undefined {
@@ -355,7 +378,7 @@ export class ValidationCache {
     this.#entries.markUsed(entry);
   }
 
-  #grantedMs(maxStalenessMs: number): number {
+  #leaseDurationMs(maxStalenessMs: number): number {
     return Math.min(maxStalenessMs, this.#limits.maxStalenessMs);
   }
 
@@ -364,8 +387,10 @@ export class ValidationCache {
    * usable briefly.
    */
   #maxResponseAgeMs(reply: ValidationReply): number {
-    const grantedMs = this.#grantedMs(reply.maxStalenessMs);
-    return grantedMs > 0 ? grantedMs : this.#grantedMs(UNCACHED_RESPONSE_AGE_MAX_MS);
+    const leaseDurationMs = this.#leaseDurationMs(reply.maxStalenessMs);
+    return leaseDurationMs > 0
+      ? leaseDurationMs
+      : this.#leaseDurationMs(UNCACHED_RESPONSE_AGE_MAX_MS);
   }
 }
 
@@ -373,25 +398,27 @@ export class ValidationCache {
  * Returns the newer of an entry's own lease and the partition's Sync lease, if that covers the
  * entry.
  */
-function leaseOf(entry: CacheEntry, state: PartitionState, now: Instant): Lease {
+function leaseOf(entry: CacheEntry, partitionState: PartitionState, now: Instant): Lease {
   const entryLease: Lease = entry;
-  const { lease } = state;
-  if (lease === undefined || !state.covers(entry.snapshot.asOf)) return entryLease;
+  const { lease } = partitionState;
+  if (lease === undefined || !partitionState.covers(entry.snapshot.asOf)) return entryLease;
   return ageMs(lease.sentAt, now) < ageMs(entry.sentAt, now) ? lease : entryLease;
 }
 
 /** True if both the entry and the client's log position are at or after `minRevision`. */
 function meetsMinRevision(
   entry: CacheEntry,
-  state: PartitionState,
+  partitionState: PartitionState,
   minRevision: Revision,
 ): boolean {
   const { asOf } = entry.snapshot;
   // Revisions of different partitions are not comparable. Miss, and let the authority reject it.
   if (asOf.partition !== minRevision.partition) return false;
-  return !isBelow(asOf, minRevision) && hasApplied(state, minRevision);
+  return !isOlderThan(asOf, minRevision) && hasApplied(partitionState, minRevision);
 }
 
-function hasApplied(state: PartitionState, revision: Revision): boolean {
-  return state.applied !== undefined && compareRevisions(state.applied, revision) >= 0;
+function hasApplied(partitionState: PartitionState, revision: Revision): boolean {
+  return (
+    partitionState.applied !== undefined && compareRevisions(partitionState.applied, revision) >= 0
+  );
 }

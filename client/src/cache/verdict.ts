@@ -18,19 +18,19 @@ export interface PendingValidation {
    */
   readonly sentAt: Instant;
   /** The request's order relative to this client's own mutations. See `MutationOrder`. */
-  readonly sendOrder: number;
+  readonly sendSequence: number;
   /**
    * The client's log position when the request was sent. An older response is discarded as
    * `behind`.
    */
   readonly appliedRevisionAtSend: Revision | undefined;
   /**
-   * The partition's floor when the request was sent. If it has risen, the response may miss a
-   * change.
+   * The partition's `minCacheableRevision` when the request was sent. If it has risen, the response
+   * may miss a change.
    */
-  readonly minRevisionAtSend: Revision | undefined;
+  readonly minCacheableRevisionAtSend: Revision | undefined;
   /** The response is discarded if the cache has been cleared since. */
-  readonly clearCount: number;
+  readonly cacheClearCount: number;
 }
 
 export type LookupResult =
@@ -38,7 +38,7 @@ export type LookupResult =
       readonly kind: "hit";
       readonly entry: CacheEntry;
       readonly ageMs: number;
-      readonly grantedMs: number;
+      readonly leaseDurationMs: number;
     }
   | {
       readonly kind: "denied";
@@ -53,7 +53,7 @@ export type Verdict =
       readonly kind: "accept";
       readonly snapshot: SessionSnapshot;
       readonly ageMs: number;
-      readonly grantedMs: number;
+      readonly leaseDurationMs: number;
     }
   | {
       readonly kind: "deny";
@@ -75,13 +75,13 @@ export type FillRefusal =
   | "newer-answer";
 
 /** True if a revision is before `bound`; false if `bound` is undefined. */
-export function isBelow(revision: Revision, bound: Revision | undefined): boolean {
-  return bound !== undefined && compareRevisions(revision, bound) < 0;
+export function isOlderThan(revision: Revision, minRevision: Revision | undefined): boolean {
+  return minRevision !== undefined && compareRevisions(revision, minRevision) < 0;
 }
 
 /** True if a response is older than the client's log position when the request was sent (I10). */
-export function isBehind(request: PendingValidation, reply: ValidationReply): boolean {
-  return reply.asOf !== undefined && isBelow(reply.asOf, request.appliedRevisionAtSend);
+export function isReplyOutdated(request: PendingValidation, reply: ValidationReply): boolean {
+  return reply.asOf !== undefined && isOlderThan(reply.asOf, request.appliedRevisionAtSend);
 }
 
 /**

@@ -6,10 +6,10 @@ import { ageMs, instantOf } from "../base/instant.js";
 import type { Session, SessionEnd, ValidationReply } from "../base/session.js";
 import { Cutoffs } from "../cache/cutoffs.js";
 import { EntryTable, type SessionSnapshot } from "../cache/entry-table.js";
-import { endOf } from "../cache/event-applier.js";
+import { sessionEndOf } from "../cache/event-applier.js";
 import type { Changes } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { isBelow, type PendingValidation, type Verdict } from "../cache/verdict.js";
+import { isOlderThan, type PendingValidation, type Verdict } from "../cache/verdict.js";
 import type { FollowTarget } from "../validation/validation-input.js";
 import type { SourceEntry } from "../validation/validation.js";
 import { mayAffect } from "./followers.js";
@@ -111,7 +111,8 @@ export class ExpiryTracker {
     if (this.#sessions.size === 0) return;
     for (const event of events) this.#onEvent(event);
     for (const { partition } of resets) {
-      for (const tracked of this.#sessions.ofPartition(partition)) this.#pollQueue.add(tracked);
+      for (const tracked of this.#sessions.entriesOfPartition(partition))
+        this.#pollQueue.add(tracked);
     }
   }
 
@@ -119,20 +120,21 @@ export class ExpiryTracker {
     const { kind, target, tenantId, revision } = event;
     if (target.kind === "session") {
       const tracked = this.#sessions.get(target.sessionId);
-      if (tracked !== undefined && kind === "revoked") this.#end(tracked, "revoked", endOf(event));
+      if (tracked !== undefined && kind === "revoked")
+        this.#end(tracked, "revoked", sessionEndOf(event));
       // An update may have shortened the idle timeout. A rotation moves no deadline.
       else if (tracked !== undefined && event.trigger === undefined) this.#pollQueue.add(tracked);
       return;
     }
-    const { hasEnded } = new Cutoffs(0, () => undefined).apply(event);
+    const { endsSession } = new Cutoffs(0, () => undefined).apply(event);
     const affected =
       target.kind === "subject"
-        ? this.#sessions.ofSubject(tenantId, target.subject)
-        : this.#sessions.ofPartition(revision.partition);
+        ? this.#sessions.entriesOfSubject(tenantId, target.subject)
+        : this.#sessions.entriesOfPartition(revision.partition);
     for (const tracked of affected.filter(({ snapshot }) => mayAffect(event, snapshot.session))) {
       const { session, issued } = tracked.snapshot;
       if (kind === "changed") this.#pollQueue.add(tracked);
-      else if (hasEnded(session, issued)) this.#end(tracked, "revoked", endOf(event));
+      else if (endsSession(session, issued)) this.#end(tracked, "revoked", sessionEndOf(event));
     }
   }
 
@@ -176,7 +178,10 @@ export class ExpiryTracker {
     const { cache, clock } = this.#options;
     // A response from before the floor may predate an event that this client missed, so poll
     // immediately.
-    const isBelowFloor = isBelow(snapshot.asOf, cache.partitions[snapshot.asOf.partition]?.floor);
+    const isBelowFloor = isOlderThan(
+      snapshot.asOf,
+      cache.partitions[snapshot.asOf.partition]?.floor,
+    );
     tracked.retryMs = RETRY_MIN_MS;
     this.#schedulePoll(
       tracked,

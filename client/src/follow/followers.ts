@@ -268,8 +268,8 @@ export class Followers {
     follower.session = session;
     follower.tokenFamily = sourceEntry?.snapshot.tokenFamily;
     if (sourceEntry !== undefined && hasSessionData && !superseded) {
-      const { sentAt: at, snapshot } = sourceEntry;
-      follower.authorityTime = { ms: deadlineMs(session) - snapshot.validForMs, at };
+      const { sentAt, snapshot } = sourceEntry;
+      follower.authorityTime = { ms: deadlineMs(session) - snapshot.validForMs, at: sentAt };
     }
     // The token is still valid, so no defensive rotation has replaced it.
     if (follower.rotation === "defensive") follower.rotation = "none";

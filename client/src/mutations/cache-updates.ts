@@ -32,7 +32,7 @@ export function afterCreate(
     sessionId,
     // The evictions were logged at or before the creation's revision.
     revision,
-    end: endedBecause("limit-exceeded"),
+    sessionEnd: sessionEndFor("limit-exceeded"),
   }));
 }
 
@@ -40,11 +40,11 @@ export function afterCreate(
 export function afterRotate(sessionId: string, reply: RotateReply): readonly OwnMutation[] {
   const { revision, replacedRevision, ended } = reply;
   if (replacedRevision !== undefined) {
-    const end = endedBecause("replaced");
-    return [{ kind: "revoked", sessionId, revision: replacedRevision, end }];
+    const sessionEnd = sessionEndFor("replaced");
+    return [{ kind: "revoked", sessionId, revision: replacedRevision, sessionEnd }];
   }
   if (revision !== undefined && ended?.reason === "token-reuse") {
-    return [{ kind: "revoked", sessionId, revision, end: ended }];
+    return [{ kind: "revoked", sessionId, revision, sessionEnd: ended }];
   }
   // After a login, `revision` belongs to the new session and does not apply to the old one.
   const isSameSession = reply.session?.sessionId === sessionId;
@@ -58,8 +58,8 @@ export function afterRotate(sessionId: string, reply: RotateReply): readonly Own
 export function afterRecover(sessionId: string, reply: RecoverReply): readonly OwnMutation[] {
   const { outcome, revision } = reply;
   if (outcome !== "valid" || revision === undefined) return [{ kind: "uncertain", sessionId }];
-  const end = endedBecause("replaced");
-  return [{ kind: "revoked", sessionId, revision, end }, ...afterCreate(reply)];
+  const sessionEnd = sessionEndFor("replaced");
+  return [{ kind: "revoked", sessionId, revision, sessionEnd }, ...afterCreate(reply)];
 }
 
 /**
@@ -69,24 +69,24 @@ export function afterRecover(sessionId: string, reply: RecoverReply): readonly O
  * has no record of the session.
  */
 export function afterRevoke(
-  requestedId: string,
+  requestedSessionId: string,
   reply: RevokeReply,
-  end: SessionEnd,
+  sessionEnd: SessionEnd,
 ): readonly OwnMutation[] {
-  const { revision, recoveredAs: sessionId = requestedId } = reply;
+  const { revision, recoveredAs: sessionId = requestedSessionId } = reply;
   if (!isSessionId(sessionId)) return [];
   if (revision === undefined) return reply.found ? [{ kind: "uncertain", sessionId }] : [];
   if (reply.alreadyRevoked || !reply.found) return [{ kind: "changed", sessionId, revision }];
-  return [{ kind: "revoked", sessionId, revision, end }];
+  return [{ kind: "revoked", sessionId, revision, sessionEnd }];
 }
 
 /** Returns the cache update for revoking an imported session by its old id. */
-export function afterRevokeImported(
-  requestedId: string,
+export function updatesAfterRevokeImported(
+  requestedSessionId: string,
   reply: RevokeReply,
 ): readonly OwnMutation[] {
-  return afterRevoke(requestedId, reply, {
-    ...endedBecause("user-logout"),
+  return afterRevoke(requestedSessionId, reply, {
+    ...sessionEndFor("user-logout"),
     initiatingEntity: "user",
   });
 }
@@ -95,8 +95,10 @@ export function afterRevokeImported(
  * Returns the cache updates for a provider's logout. Some sessions may have been revoked earlier
  * for another reason, so the entries are invalidated without a tombstone.
  */
-export function afterRevokeProvider(revoked: readonly RevokedSession[]): readonly OwnMutation[] {
-  return revoked
+export function updatesAfterRevokeProvider(
+  revokedSessions: readonly RevokedSession[],
+): readonly OwnMutation[] {
+  return revokedSessions
     .filter(({ sessionId }) => isSessionId(sessionId))
     .map(({ sessionId, revision }) =>
       revision === undefined
@@ -119,7 +121,7 @@ export function afterRevokeSubject(
   if (revision === undefined || scope.kind === "device") {
     return [{ kind: "subject-uncertain", tenantId, subject, revision }];
   }
-  const except = scope.kind === "except" ? [scope.sessionId] : [];
+  const exemptSessionIds = scope.kind === "except" ? [scope.sessionId] : [];
   return [
     {
       kind: "cutoff",
@@ -128,7 +130,7 @@ export function afterRevokeSubject(
         eventId: "",
         kind: "revoked",
         trigger: undefined,
-        target: { kind: "subject", subject, except },
+        target: { kind: "subject", subject, except: exemptSessionIds },
         cutoff: revision,
         tenantId,
         reason: call.reason,
@@ -168,6 +170,6 @@ export function afterRevokeTenant(
   }));
 }
 
-function endedBecause(reason: SessionEnd["reason"]): SessionEnd {
+function sessionEndFor(reason: SessionEnd["reason"]): SessionEnd {
   return { reason, atMs: undefined, initiatingEntity: "system", reasonUser: "" };
 }

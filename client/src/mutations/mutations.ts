@@ -13,7 +13,12 @@ import type {
   LifetimeCall,
   RecoverReply,
 } from "../transport/transport.js";
-import { afterCreate, afterRecover, afterRevokeImported, afterRotate } from "./cache-updates.js";
+import {
+  afterCreate,
+  afterRecover,
+  updatesAfterRevokeImported,
+  afterRotate,
+} from "./cache-updates.js";
 import type {
   CreateOptions,
   ExchangeOptions,
@@ -72,9 +77,9 @@ export class Mutations {
     this.#calls = calls;
   }
 
-  async create(input: WithMaps<CreateOptions>): Promise<CreatedSession> {
-    const options = readOptions(input, CREATE);
-    const call = this.#createCall(options);
+  async create(rawOptions: WithMaps<CreateOptions>): Promise<CreatedSession> {
+    const options = readOptions(rawOptions, CREATE);
+    const call = this.#buildCreateCall(options);
     const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
     this.#calls.apply(afterCreate(reply));
     const { privateAttributes = new Map(), provider } = call;
@@ -82,39 +87,42 @@ export class Mutations {
       findIgnored({ privateAttributes, provider }, reply),
       reply.token,
     );
-    return createdSession(reply);
+    return toCreatedSession(reply);
   }
 
-  async importSession(id: string, input: WithMaps<ImportOptions>): Promise<ImportOutcome> {
-    const foreignId = readForeignId(id);
-    const options = readOptions(input, IMPORT);
+  async importSession(
+    rawForeignId: string,
+    rawOptions: WithMaps<ImportOptions>,
+  ): Promise<ImportOutcome> {
+    const foreignId = readForeignId(rawForeignId);
+    const options = readOptions(rawOptions, IMPORT);
     const { transport } = this.#calls;
     if (transport.importSession === undefined) throw unsupported("importSession");
-    const call = { ...this.#createCall(options), foreignId };
+    const call = { ...this.#buildCreateCall(options), foreignId };
     return await transport.importSession(call, this.#calls.callOptions(options));
   }
 
-  async get(id: string, input: GetOptions): Promise<Session> {
-    const [call, options] = this.#getCall(id, input);
+  async get(id: string, rawOptions: GetOptions): Promise<Session> {
+    const [call, options] = this.#buildGetCall(id, rawOptions);
     const session = await this.#calls.transport.get(call, options);
     // An older authority ignores the owner condition, so check it here too.
     if (!hasExpectedOwner(session, call)) throw sessionNotFound(call.sessionId);
     return session;
   }
 
-  async history(id: string, input: GetOptions): Promise<readonly AttributeVersion[]> {
-    return await this.#calls.transport.history(...this.#getCall(id, input));
+  async history(id: string, rawOptions: GetOptions): Promise<readonly AttributeVersion[]> {
+    return await this.#calls.transport.history(...this.#buildGetCall(id, rawOptions));
   }
 
-  async getPrivate(id: string, input: GetOptions): Promise<ReadonlyMap<string, string>> {
+  async getPrivate(id: string, rawOptions: GetOptions): Promise<ReadonlyMap<string, string>> {
     const { transport } = this.#calls;
     if (transport.getPrivate === undefined) throw unsupported("getPrivate");
-    return await transport.getPrivate(...this.#getCall(id, input));
+    return await transport.getPrivate(...this.#buildGetCall(id, rawOptions));
   }
 
-  async list(subjectInput: string, input: ListOptions): Promise<SessionPage> {
-    const subject = readSubject(subjectInput);
-    const options = readOptions(input, LIST);
+  async list(rawSubject: string, rawOptions: ListOptions): Promise<SessionPage> {
+    const subject = readSubject(rawSubject);
+    const options = readOptions(rawOptions, LIST);
     const { deviceId } = options;
     const { sessions, nextPageToken } = await this.#calls.transport.list(
       {
@@ -133,25 +141,25 @@ export class Mutations {
     };
   }
 
-  async lookup(name: string, input: LookupOptions): Promise<SessionLookup> {
+  async lookup(rawLabel: string, rawOptions: LookupOptions): Promise<SessionLookup> {
     const call = {
       tenantId: this.#calls.options.tenantId,
-      label: readArgument(name, "label", label),
+      label: readArgument(rawLabel, "label", label),
     };
-    const options = readOptions(input, LOOKUP);
+    const options = readOptions(rawOptions, LOOKUP);
     const { clientId = "" } = options;
     const { transport } = this.#calls;
     if (transport.lookup === undefined) throw unsupported("lookup");
     return await transport.lookup({ ...call, clientId }, this.#calls.callOptions(options));
   }
 
-  async update(id: string, input: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
-    const options = readOptions(input, UPDATE);
+  async update(id: string, rawOptions: WithMaps<UpdateOptions>): Promise<UpdatedSession> {
+    const options = readOptions(rawOptions, UPDATE);
     const sessionId = readSessionId(id);
     this.#calls.warnIfUndefined(options, "expectedVersion");
     const setPrivate = toMap(options.setPrivate);
     const { removePrivate = [] } = options;
-    const call = this.#calls.transport.update(
+    const pendingReply = this.#calls.transport.update(
       {
         ...this.#calls.owner(options),
         sessionId,
@@ -166,7 +174,10 @@ export class Mutations {
       },
       this.#calls.callOptions(options),
     );
-    const reply = await this.#calls.invalidateIfUncertain(call, { kind: "uncertain", sessionId });
+    const reply = await this.#calls.invalidateIfUncertain(pendingReply, {
+      kind: "uncertain",
+      sessionId,
+    });
     const { session, revision, idleTimeoutMs } = reply;
     this.#calls.apply([
       revision === undefined
@@ -179,16 +190,19 @@ export class Mutations {
     return { session, revision, ...(idleTimeoutMs !== undefined && { idleTimeoutMs }) };
   }
 
-  async rotate(token: TokenLike, input: RotateOptions): Promise<Rotation> {
-    const text = readToken(token);
-    const options = readRotation(input);
-    const sessionId = sessionIdOf(text);
+  async rotate(token: TokenLike, rawOptions: RotateOptions): Promise<Rotation> {
+    const tokenString = readToken(token);
+    const options = readRotation(rawOptions);
+    const sessionId = sessionIdOf(tokenString);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
-    const data = { ...readSessionData(options), removeAttributes: options.removeAttributes ?? [] };
-    const call = this.#calls.transport.rotate(
+    const sessionData = {
+      ...readSessionData(options),
+      removeAttributes: options.removeAttributes ?? [],
+    };
+    const pendingReply = this.#calls.transport.rotate(
       {
         tenantId: this.#calls.options.tenantId,
-        token: text,
+        token: tokenString,
         trigger: options.trigger,
         bindSubject: options.bindSubject ?? "",
         aal: options.aal ?? 0,
@@ -197,19 +211,22 @@ export class Mutations {
         requestId: this.#calls.requestId(options),
         policy: options.policy ?? "",
         device: options.device && readDevice(options.device),
-        ...data,
+        ...sessionData,
         ...lifetimeOf(options),
       },
       this.#calls.callOptions(options),
     );
-    const reply = await this.#calls.invalidateIfUncertain(call, { kind: "uncertain", sessionId });
+    const reply = await this.#calls.invalidateIfUncertain(pendingReply, {
+      kind: "uncertain",
+      sessionId,
+    });
     this.#calls.apply(afterRotate(sessionId, reply));
     const { outcome, session, ended } = reply;
     if (outcome !== "valid") {
       return { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) };
     }
     if (session === undefined) return { kind: "invalid", outcome: "not-found" };
-    await this.#revokeIfOptionIgnored(findIgnored(data, { ...reply, session }), reply.token);
+    await this.#revokeIfOptionIgnored(findIgnored(sessionData, { ...reply, session }), reply.token);
     return {
       kind: "rotated",
       session,
@@ -220,9 +237,9 @@ export class Mutations {
     };
   }
 
-  async recover(token: TokenLike, input: RecoverOptions): Promise<Recovery> {
+  async recover(token: TokenLike, rawOptions: RecoverOptions): Promise<Recovery> {
     const recoveryToken = readToken(token);
-    const options = readOptions(input, RECOVER);
+    const options = readOptions(rawOptions, RECOVER);
     const sessionId = sessionIdOfRecoveryToken(recoveryToken);
     if (sessionId === undefined) return { kind: "invalid", outcome: "malformed" };
     const { tenantId } = this.#calls.options;
@@ -234,12 +251,16 @@ export class Mutations {
     };
     let reply: RecoverReply;
     try {
-      const pending = this.#calls.transport.recover(call, this.#calls.callOptions(options));
-      reply = await this.#calls.invalidateIfUncertain(pending, { kind: "uncertain", sessionId });
+      const pendingReply = this.#calls.transport.recover(call, this.#calls.callOptions(options));
+      reply = await this.#calls.invalidateIfUncertain(pendingReply, {
+        kind: "uncertain",
+        sessionId,
+      });
     } catch (thrown) {
       // This is not an error: a browser may have lost the token of a session that is still live.
-      const isLive = thrown instanceof SessionAuthorityError && thrown.reason === STILL_LIVE_REASON;
-      if (isLive) return { kind: "live" };
+      const isSessionStillLive =
+        thrown instanceof SessionAuthorityError && thrown.reason === STILL_LIVE_REASON;
+      if (isSessionStillLive) return { kind: "live" };
       throw thrown;
     }
     this.#calls.apply(afterRecover(sessionId, reply));
@@ -249,13 +270,20 @@ export class Mutations {
     }
     if (session === undefined) return { kind: "invalid", outcome: "not-found" };
     const { restoredVersion } = reply;
-    const restored = restoredVersion === undefined ? {} : { restoredVersion };
-    return { kind: "recovered", ...restored, ...createdSession({ ...reply, session }) };
+    const restoredVersionField = restoredVersion === undefined ? {} : { restoredVersion };
+    return {
+      kind: "recovered",
+      ...restoredVersionField,
+      ...toCreatedSession({ ...reply, session }),
+    };
   }
 
-  async exchange(id: string, input: ExchangeOptions): Promise<Exchange> {
-    const call = this.#importedSessionCall(readForeignId(id), readOptions(input, EXCHANGE));
-    const reply = await this.#calls.transport.exchange(...call);
+  async exchange(foreignId: string, rawOptions: ExchangeOptions): Promise<Exchange> {
+    const callArguments = this.#buildImportedSessionCall(
+      readForeignId(foreignId),
+      readOptions(rawOptions, EXCHANGE),
+    );
+    const reply = await this.#calls.transport.exchange(...callArguments);
     if (reply === undefined) return { kind: "invalid", outcome: "not-found" };
     this.#calls.apply(afterRotate(reply.sessionId, reply));
     const { session, ended } = reply;
@@ -267,24 +295,30 @@ export class Mutations {
     return { kind: "exchanged", session, token: new Token(reply.token), recoveryToken };
   }
 
-  async revokeImported(id: string, input: RequestOptions): Promise<{ found: boolean }> {
-    const call = this.#importedSessionCall(readForeignId(id), readOptions(input, REVOKE_IMPORTED));
-    const reply = await this.#calls.transport.revokeImported(...call);
-    if (reply !== undefined) this.#calls.apply(afterRevokeImported(reply.sessionId, reply));
+  async revokeImported(foreignId: string, rawOptions: RequestOptions): Promise<{ found: boolean }> {
+    const callArguments = this.#buildImportedSessionCall(
+      readForeignId(foreignId),
+      readOptions(rawOptions, REVOKE_IMPORTED),
+    );
+    const reply = await this.#calls.transport.revokeImported(...callArguments);
+    if (reply !== undefined) this.#calls.apply(updatesAfterRevokeImported(reply.sessionId, reply));
     return { found: reply?.found ?? false };
   }
 
   /** Ends a new session that lacks some of its data, so that no user is logged in without it. */
-  async #revokeIfOptionIgnored(option: string | undefined, token: string): Promise<void> {
-    if (option === undefined) return;
+  async #revokeIfOptionIgnored(
+    ignoredOptionName: string | undefined,
+    token: string,
+  ): Promise<void> {
+    if (ignoredOptionName === undefined) return;
     // This only frees the session early. Its token is never returned, so it cannot be used.
     await Promise.allSettled([
       new Revocations(this.#calls, { effectiveWithinMs: 0 }).revoke({ token }, {}),
     ]);
-    throw ignoredOption(option, "the new session was discarded");
+    throw ignoredOption(ignoredOptionName, "the new session was discarded");
   }
 
-  #createCall(options: WithMaps<CreateOptions>): CreateCall {
+  #buildCreateCall(options: WithMaps<CreateOptions>): CreateCall {
     const { tenantId, clientName, instanceId, randomness } = this.#calls.options;
     return {
       tenantId,
@@ -304,14 +338,17 @@ export class Mutations {
     };
   }
 
-  #getCall(id: string, input: GetOptions): [GetCall, CallOptions] {
-    const options = readOptions(input, GET);
+  #buildGetCall(id: string, rawOptions: GetOptions): [GetCall, CallOptions] {
+    const options = readOptions(rawOptions, GET);
     const { keys, prefix } = options;
     const call = { sessionId: readSessionId(id), ...this.#calls.owner(options), keys, prefix };
     return [call, this.#calls.callOptions(options)];
   }
 
-  #importedSessionCall(foreignId: string, options: ExchangeOptions): [ForeignCall, CallOptions] {
+  #buildImportedSessionCall(
+    foreignId: string,
+    options: ExchangeOptions,
+  ): [ForeignCall, CallOptions] {
     const { tenantId } = this.#calls.options;
     const requestId = this.#calls.requestId(options);
     const harmlessIfLateField = options.harmlessIfLate === true && { harmlessIfLate: true };
@@ -332,7 +369,7 @@ function lifetimeOf({
   return { idleTimeoutMs, maxIdleTimeoutMs, absoluteTimeoutMs, notAfterMs };
 }
 
-function createdSession(reply: CreateReply): CreatedSession {
+function toCreatedSession(reply: CreateReply): CreatedSession {
   return {
     session: reply.session,
     token: new Token(reply.token),
@@ -342,6 +379,6 @@ function createdSession(reply: CreateReply): CreatedSession {
   };
 }
 
-function optionalToken(text: string): Token | undefined {
-  return text === "" ? undefined : new Token(text);
+function optionalToken(tokenString: string): Token | undefined {
+  return tokenString === "" ? undefined : new Token(tokenString);
 }

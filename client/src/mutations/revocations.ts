@@ -5,7 +5,7 @@ import { NOTHING_FOUND } from "../transport/owned-session.js";
 import type { CallOptions, RevocationWords } from "../transport/transport.js";
 import {
   afterRevoke,
-  afterRevokeProvider,
+  updatesAfterRevokeProvider,
   afterRevokeSubject,
   afterRevokeTenant,
 } from "./cache-updates.js";
@@ -114,7 +114,7 @@ export class Revocations {
     const call = { tenantId, logout, ...this.#commonFields(options) };
     // If the outcome is unknown, so are the sessions. Their events arrive through the log.
     const revoked = await transport.revokeProvider(call, this.#callOptions(options));
-    this.#calls.apply(afterRevokeProvider(revoked));
+    this.#calls.apply(updatesAfterRevokeProvider(revoked));
     return { sessionIds: revoked.map(({ sessionId }) => sessionId) };
   }
 
@@ -146,9 +146,9 @@ export class Revocations {
     const { clock } = this.#calls.options;
     const sentMs = clock.monotonicMs();
     const reply = await call;
-    const { effectiveWithinMs: leftMs } = reply;
-    if (leftMs > 0 && Number.isFinite(leftMs)) {
-      const withinMs = clock.monotonicMs() - sentMs + leftMs;
+    const { effectiveWithinMs } = reply;
+    if (effectiveWithinMs > 0 && Number.isFinite(effectiveWithinMs)) {
+      const withinMs = clock.monotonicMs() - sentMs + effectiveWithinMs;
       this.#observed.effectiveWithinMs = Math.max(withinMs, this.#observed.effectiveWithinMs);
     }
     return reply;

@@ -68,7 +68,7 @@ export class CacheSynchronizer {
   #deploymentId = "";
   #boundMs: number;
   #lifecycle: "idle" | "running" | "closed" = "idle";
-  #staleReport: StaleAcceptReport = { isAllowed: false, staleAcceptCount: 0 };
+  #staleReport: StaleAcceptReport = { allowsStaleResults: false, staleAcceptCount: 0 };
   #isCachingStopped = false;
   #lastState: Freshness = "cold";
 
@@ -81,10 +81,10 @@ export class CacheSynchronizer {
     this.#stream = new StreamLoop(context);
     this.#sync = new SyncLoop(context, {
       takeStaleReport: () => this.#takeStaleReport(),
-      returnStaleReport: ({ staleAcceptCount: accepts }) => {
-        this.#addStaleAccepts(accepts);
+      restoreStaleReport: ({ staleAcceptCount }) => {
+        this.#addStaleAccepts(staleAcceptCount);
       },
-      onSettled: () => {
+      onSyncFinished: () => {
         this.#reportState();
         options.onSynced();
       },
@@ -167,7 +167,8 @@ export class CacheSynchronizer {
 
   /** Records that a caller accepts stale results. The next Sync reports this to the authority. */
   recordStaleAllowed(): void {
-    if (!this.#staleReport.isAllowed) this.#staleReport = { ...this.#staleReport, isAllowed: true };
+    if (!this.#staleReport.allowsStaleResults)
+      this.#staleReport = { ...this.#staleReport, allowsStaleResults: true };
   }
 
   /** Counts a stale result, for the next Sync to report. */

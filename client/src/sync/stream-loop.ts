@@ -12,8 +12,8 @@ type AttemptState =
   | { readonly state: "open"; readonly openedAtMs: number }
   | { readonly state: "ended" };
 
-interface Attempt {
-  readonly hasPosition: boolean;
+interface StreamAttempt {
+  readonly hasLogPosition: boolean;
   /** The stream, once `transport.watch` has returned it. */
   stream: WatchStream | undefined;
   phase: AttemptState;
@@ -30,10 +30,10 @@ export class StreamLoop {
   readonly #context: SyncContext;
   readonly #backoff: Backoff;
   /** The latest attempt. */
-  #current: Attempt | undefined;
+  #currentAttempt: StreamAttempt | undefined;
   /** The previous stream, which stays open until a newer one has opened. */
-  #previous: Attempt | undefined;
-  #timer: Timer | undefined;
+  #previousAttempt: StreamAttempt | undefined;
+  #reopenTimer: Timer | undefined;
   #isClosed = false;
 
   constructor(context: SyncContext) {
@@ -42,39 +42,41 @@ export class StreamLoop {
   }
 
   get isOpen(): boolean {
-    return this.#current?.phase.state === "open" || this.#previous?.phase.state === "open";
+    return (
+      this.#currentAttempt?.phase.state === "open" || this.#previousAttempt?.phase.state === "open"
+    );
   }
 
   start(): void {
-    this.#open();
+    this.#openStream();
   }
 
   /** Closes all streams and, after a delay, opens a new one without a log position. */
   restart(): void {
-    this.#endAll();
-    this.#schedule(startOverPauseMs(this.#context.randomness));
+    this.#endAllAttempts();
+    this.#scheduleReopen(startOverPauseMs(this.#context.randomness));
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#timer?.cancel();
-    this.#endAll();
+    this.#reopenTimer?.cancel();
+    this.#endAllAttempts();
   }
 
-  #open(): void {
+  #openStream(): void {
     if (this.#isClosed) return;
     // Keep the previous stream if the latest attempt failed, because it may still deliver events.
-    if (this.#current !== undefined) {
-      this.#end(this.#previous);
-      this.#previous = this.#current;
+    if (this.#currentAttempt !== undefined) {
+      this.#endAttempt(this.#previousAttempt);
+      this.#previousAttempt = this.#currentAttempt;
     }
     const call = this.#context.watchCall();
-    const attempt: Attempt = {
-      hasPosition: call.position.length > 0,
+    const attempt: StreamAttempt = {
+      hasLogPosition: call.position.length > 0,
       stream: undefined,
       phase: { state: "opening" },
     };
-    this.#current = attempt;
+    this.#currentAttempt = attempt;
     attempt.stream = this.#context.transport.watch(call, {
       onMessage: (message) => {
         if (attempt.phase.state !== "ended") this.#onMessage(attempt, message);
@@ -84,10 +86,10 @@ export class StreamLoop {
       },
     });
     // The attempt may have ended or been abandoned before `watch` returned.
-    if (this.#current !== attempt) attempt.stream.cancel();
+    if (this.#currentAttempt !== attempt) attempt.stream.cancel();
   }
 
-  #onMessage(attempt: Attempt, message: WatchMessage): void {
+  #onMessage(attempt: StreamAttempt, message: WatchMessage): void {
     const { cache, clock, randomness } = this.#context;
     if (message.kind === "opened") {
       if (!this.#context.checkSource(message)) return;
@@ -95,27 +97,27 @@ export class StreamLoop {
       this.#context.counters.streamsOpened += 1;
       this.#context.failures.recordSuccess("stream");
       this.#context.updateBound(message.maxStalenessMs);
-      if (attempt === this.#current) {
-        this.#end(this.#previous);
-        this.#previous = undefined;
+      if (attempt === this.#currentAttempt) {
+        this.#endAttempt(this.#previousAttempt);
+        this.#previousAttempt = undefined;
       }
     }
-    if (message.kind === "goaway" && attempt === this.#current) {
-      this.#schedule(randomness.fraction() * message.reconnectWithinMs);
+    if (message.kind === "goaway" && attempt === this.#currentAttempt) {
+      this.#scheduleReopen(randomness.fraction() * message.reconnectWithinMs);
     }
     this.#context.report(cache.applyMessage(message, instantOf(clock)));
   }
 
-  #onEnd(attempt: Attempt, error: SessionAuthorityError): void {
+  #onEnd(attempt: StreamAttempt, error: SessionAuthorityError): void {
     const { clock, counters, failures } = this.#context;
     const { phase } = attempt;
     if (phase.state === "ended") return;
     attempt.phase = { state: "ended" };
-    if (attempt === this.#previous) this.#previous = undefined;
-    if (attempt !== this.#current) return;
-    this.#current = undefined;
+    if (attempt === this.#previousAttempt) this.#previousAttempt = undefined;
+    if (attempt !== this.#currentAttempt) return;
+    this.#currentAttempt = undefined;
     counters.streamsEnded += 1;
-    if (attempt.hasPosition && isPositionRefused(error)) {
+    if (attempt.hasLogPosition && isPositionRefused(error)) {
       this.#context.startOver(error.reason);
       return;
     }
@@ -124,25 +126,25 @@ export class StreamLoop {
       this.#backoff.reset();
     }
     // Add backoff to the requested delay, because all rejected clients received the same delay.
-    this.#schedule(retryAfterMsOf(error) + this.#backoff.nextMs());
+    this.#scheduleReopen(retryAfterMsOf(error) + this.#backoff.nextMs());
   }
 
-  #schedule(delayMs: number): void {
+  #scheduleReopen(delayMs: number): void {
     if (this.#isClosed) return;
-    this.#timer?.cancel();
-    this.#timer = this.#context.clock.setTimer(delayMs, () => {
-      this.#open();
+    this.#reopenTimer?.cancel();
+    this.#reopenTimer = this.#context.clock.setTimer(delayMs, () => {
+      this.#openStream();
     });
   }
 
-  #endAll(): void {
-    this.#end(this.#current);
-    this.#end(this.#previous);
-    this.#current = undefined;
-    this.#previous = undefined;
+  #endAllAttempts(): void {
+    this.#endAttempt(this.#currentAttempt);
+    this.#endAttempt(this.#previousAttempt);
+    this.#currentAttempt = undefined;
+    this.#previousAttempt = undefined;
   }
 
-  #end(attempt: Attempt | undefined): void {
+  #endAttempt(attempt: StreamAttempt | undefined): void {
     if (attempt === undefined || attempt.phase.state === "ended") return;
     attempt.phase = { state: "ended" };
     attempt.stream?.cancel();

@@ -7,13 +7,13 @@ import type { PendingSync } from "../cache/log-follower.js";
 import { Backoff, startOverPauseMs } from "./backoff.js";
 import { isPositionRefused, type SyncContext } from "./sync-context.js";
 
-const JITTER = 0.1;
+const INTERVAL_JITTER_FRACTION = 0.1;
 const DEADLINE_MIN_MS = 200;
 
 /** The use of stale results, as reported with each Sync. */
 export interface StaleAcceptReport {
   /** True if any caller has passed `maxStaleOnErrorMs`. */
-  readonly isAllowed: boolean;
+  readonly allowsStaleResults: boolean;
   /** The number of stale results since the last report. */
   readonly staleAcceptCount: number;
 }
@@ -23,9 +23,9 @@ interface SyncLoopHooks {
   /** Returns the stale report and resets its count. */
   takeStaleReport(): StaleAcceptReport;
   /** Restores a report whose Sync failed, so that the next Sync includes it. */
-  returnStaleReport(report: StaleAcceptReport): void;
+  restoreStaleReport(report: StaleAcceptReport): void;
   /** Called when a Sync was applied or failed. */
-  onSettled(): void;
+  onSyncFinished(): void;
 }
 
 /** A Sync's response is ignored if a restart or close has replaced the state object meanwhile. */
@@ -53,12 +53,12 @@ export class SyncLoop {
   }
 
   start(): void {
-    this.#schedule(0);
+    this.#scheduleSync(0);
   }
 
   /** Ignores any Sync in flight, and sends the next one after a delay. */
   restart(): void {
-    this.#schedule(startOverPauseMs(this.#context.randomness));
+    this.#scheduleSync(startOverPauseMs(this.#context.randomness));
   }
 
   close(): void {
@@ -66,12 +66,12 @@ export class SyncLoop {
     this.#state = { state: "closed" };
   }
 
-  #schedule(delayMs: number): void {
+  #scheduleSync(delayMs: number): void {
     if (this.#state.state === "closed") return;
     this.#cancelTimer();
     const timer = this.#context.clock.setTimer(Math.max(0, delayMs), () => {
       this.#sync().catch((thrown: unknown) => {
-        this.#recover(thrown);
+        this.#rescheduleAfterError(thrown);
       });
     });
     this.#state = { state: "waiting", timer };
@@ -82,28 +82,28 @@ export class SyncLoop {
   }
 
   async #sync(): Promise<void> {
-    const inFlight = { state: "in-flight" } as const;
-    this.#state = inFlight;
+    const inFlightState = { state: "in-flight" } as const;
+    this.#state = inFlightState;
     const request = this.#context.cache.beginSync(instantOf(this.#context.clock));
-    const stale = this.#hooks.takeStaleReport();
+    const staleReport = this.#hooks.takeStaleReport();
     this.#context.counters.syncs += 1;
-    const response = await this.#send(request, stale);
-    if (response instanceof SessionAuthorityError) this.#hooks.returnStaleReport(stale);
-    if (this.#state !== inFlight) return;
-    if (response instanceof SessionAuthorityError) this.#fail(request, response);
-    else this.#apply(request, response);
-    this.#hooks.onSettled();
+    const response = await this.#send(request, staleReport);
+    if (response instanceof SessionAuthorityError) this.#hooks.restoreStaleReport(staleReport);
+    if (this.#state !== inFlightState) return;
+    if (response instanceof SessionAuthorityError) this.#onSyncFailure(request, response);
+    else this.#applyReply(request, response);
+    this.#hooks.onSyncFinished();
   }
 
   async #send(
     request: PendingSync,
-    stale: StaleAcceptReport,
+    staleReport: StaleAcceptReport,
   ): Promise<SyncReply | SessionAuthorityError> {
     const call = {
       ...this.#context.watchCall(),
       position: request.position,
-      staleAllowed: stale.isAllowed,
-      staleAccepts: stale.staleAcceptCount,
+      staleAllowed: staleReport.allowsStaleResults,
+      staleAccepts: staleReport.staleAcceptCount,
     };
     try {
       return await this.#context.transport.sync(call, { deadlineMs: this.#deadlineMs() });
@@ -112,22 +112,22 @@ export class SyncLoop {
     }
   }
 
-  #apply(request: PendingSync, reply: SyncReply): void {
+  #applyReply(request: PendingSync, reply: SyncReply): void {
     const { cache, clock } = this.#context;
     if (!this.#context.checkSource(reply)) return;
     this.#context.failures.recordSuccess("sync");
-    const before = cache.position();
-    const { changes, hasMore } = cache.applySync(request, reply, instantOf(clock));
+    const previousPosition = cache.position();
+    const { changes, hasMore: hasMoreEvents } = cache.applySync(request, reply, instantOf(clock));
     this.#context.updateBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);
     // Fetch the remaining events immediately, but only if this Sync made progress.
-    const isCatchingUp = hasMore && !isSamePosition(before, cache.position());
+    const isCatchingUp = hasMoreEvents && !isSamePosition(previousPosition, cache.position());
     const elapsedMs = clock.monotonicMs() - request.sentAt.monotonicMs;
-    this.#schedule(isCatchingUp ? 0 : this.#intervalMs() - elapsedMs);
+    this.#scheduleSync(isCatchingUp ? 0 : this.#intervalMs() - elapsedMs);
   }
 
-  #fail(request: PendingSync, error: SessionAuthorityError): void {
+  #onSyncFailure(request: PendingSync, error: SessionAuthorityError): void {
     this.#context.counters.syncFailures += 1;
     if (request.position.length > 0 && isPositionRefused(error)) {
       this.#context.startOver(error.reason);
@@ -139,31 +139,32 @@ export class SyncLoop {
     const elapsedMs = this.#context.clock.monotonicMs() - request.sentAt.monotonicMs;
     if (elapsedMs >= 0.9 * this.#deadlineMs()) this.#backoff.reset();
     // Cap the backoff at the normal Sync interval, since retrying at that rate adds no load.
-    const pauseMs = Math.min(this.#backoff.nextMs(), this.#intervalMs());
-    this.#schedule(Math.max(pauseMs, retryAfterMsOf(error)));
+    const backoffMs = Math.min(this.#backoff.nextMs(), this.#intervalMs());
+    this.#scheduleSync(Math.max(backoffMs, retryAfterMsOf(error)));
   }
 
   /**
    * Reschedules after an unexpected error. The loop must never stop, because the lease depends on
    * it.
    */
-  #recover(thrown: unknown): void {
+  #rescheduleAfterError(thrown: unknown): void {
     const { reason } = toSessionAuthorityError(thrown);
     this.#context.logger?.warn(
       "unexpected error while processing a Sync response; the client will send another Sync",
       { reason },
     );
-    this.#schedule(this.#backoff.nextMs());
+    this.#scheduleSync(this.#backoff.nextMs());
   }
 
   #intervalMs(): number {
-    const jitter = 1 + JITTER * (2 * this.#context.randomness.fraction() - 1);
-    return (this.#context.boundMs() / 3) * jitter;
+    const jitterFactor =
+      1 + INTERVAL_JITTER_FRACTION * (2 * this.#context.randomness.fraction() - 1);
+    return (this.#context.boundMs() / 3) * jitterFactor;
   }
 
   #deadlineMs(): number {
-    const boundMs = this.#context.boundMs();
-    return Math.min(Math.max(DEADLINE_MIN_MS, boundMs / 4), boundMs / 2);
+    const stalenessBoundMs = this.#context.boundMs();
+    return Math.min(Math.max(DEADLINE_MIN_MS, stalenessBoundMs / 4), stalenessBoundMs / 2);
   }
 }
 

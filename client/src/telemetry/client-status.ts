@@ -180,7 +180,7 @@ export function readStatus(context: StatusContext, now: Instant): ClientStatus {
       ...synchronizer.counters,
       resets: { ...synchronizer.counters.resets },
       lateAccepts: lateAccepts.count,
-      lateAcceptAgeMaxMs: lateAccepts.ageMaxMs,
+      lateAcceptAgeMaxMs: lateAccepts.maxMsAfterRevocation,
     },
   };
 }

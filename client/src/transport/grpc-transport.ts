@@ -35,7 +35,7 @@ import {
   toCreateRequest,
   toImportRequest,
   toRecoverRequest,
-  toReportRequest,
+  toReportRefusalsRequest,
   toRevokeProviderRequest,
   toRevokeRequest,
   toRevokeSubjectRequest,
@@ -105,7 +105,7 @@ function sessionCalls(
     reportRefusals: async (call, options) => {
       await callWithRetries(context, options, {
         method: "ReportRefusals",
-        send: (client, ...rest) => client.reportRefusals(toReportRequest(call), ...rest),
+        send: (client, ...rest) => client.reportRefusals(toReportRefusalsRequest(call), ...rest),
         read: () => undefined,
       });
     },

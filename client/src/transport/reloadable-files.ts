@@ -136,12 +136,12 @@ export class ReloadableFiles<Value> {
       this.#loggedProblem = undefined;
       if (hasChanged) logger?.info("reloaded the credentials for the authority", { options });
     } catch (error) {
-      const { message: why } = error as InvalidArgumentError;
-      if (why === this.#loggedProblem) return;
-      this.#loggedProblem = why;
+      const { message } = error as InvalidArgumentError;
+      if (message === this.#loggedProblem) return;
+      this.#loggedProblem = message;
       logger?.warn(
         "could not reload the credentials for the authority; the previous ones stay in use until the files are fixed",
-        { why },
+        { why: message },
       );
     }
   }

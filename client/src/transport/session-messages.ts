@@ -91,13 +91,13 @@ export function fromValidateResponse(
 ): ValidationReply {
   const outcome = fromOutcome(response.outcome);
   const hasSession = outcome === "valid" && call.followed === undefined;
-  const issued = fromOptionalRevision(response.issued);
-  const family = fromOptionalRevision(response.tokenFamily);
+  const issuedRevision = fromOptionalRevision(response.issued);
+  const tokenFamily = fromOptionalRevision(response.tokenFamily);
   return {
     outcome,
     session: hasSession ? fromSession(response.session) : undefined,
     asOf: fromOptionalRevision(response.asOf),
-    issued,
+    issued: issuedRevision,
     validForMs: fromDuration(response.validFor, 0),
     superseded: response.superseded,
     authenticationAgeMs:
@@ -107,7 +107,7 @@ export function fromValidateResponse(
     cacheable: response.cacheable,
     maxStalenessMs: fromDuration(response.maxStaleness, 0),
     // Most sessions still have their first token family, so share one object to save cache memory.
-    tokenFamily: isSameRevision(family, issued) ? issued : family,
+    tokenFamily: isSameRevision(tokenFamily, issuedRevision) ? issuedRevision : tokenFamily,
     recoverableForMs: response.recoverableFor && fromDuration(response.recoverableFor, 0),
     ended: fromSessionEnd(response.ended),
   };
@@ -124,7 +124,7 @@ export function toTouchRequest(touches: readonly SessionUse[]): wire.TouchSessio
   };
 }
 
-export function toReportRequest(call: ReportCall): wire.ReportRefusalsRequest {
+export function toReportRefusalsRequest(call: ReportCall): wire.ReportRefusalsRequest {
   return {
     tenantId: call.tenantId,
     items: call.refusals.map(({ sessionId, count, bindingFields }) => ({
@@ -169,8 +169,13 @@ export function fromCreateResponse(response: wire.CreateSessionResponse): Create
 }
 
 export function toImportRequest(call: CreateCall, foreignId: string): wire.ImportSessionsRequest {
-  const session = { ...toCreateRequest(call), tenantId: "", requestId: "", retrySecret: NO_BYTES };
-  const items = [{ foreignId, session, idleExpiresAt: undefined }];
+  const createRequest = {
+    ...toCreateRequest(call),
+    tenantId: "",
+    requestId: "",
+    retrySecret: NO_BYTES,
+  };
+  const items = [{ foreignId, session: createRequest, idleExpiresAt: undefined }];
   return { tenantId: call.tenantId, items, dryRun: false };
 }
 

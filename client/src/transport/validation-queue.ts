@@ -22,22 +22,22 @@ const ATTEMPTS_MAX = 3;
 const BACKOFF_STEP_MS = 20;
 
 /** The failure reasons of an older authority, or of a proxy with a method allowlist. */
-const UNSUPPORTED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
+const STREAM_UNSUPPORTED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>([
   "not-implemented",
   "caller-not-allowed",
   "invalid-field",
 ]);
 
 /** How long unary calls are used after a stream was refused as unsupported, or otherwise, in ms. */
-const UNSUPPORTED_PAUSE_MS = 60_000;
-const REFUSED_PAUSE_MS = 2_000;
+const STREAM_UNSUPPORTED_FALLBACK_MS = 60_000;
+const STREAM_REFUSED_FALLBACK_MS = 2_000;
 
 /**
  * A check for expired items visits all items. To bound its share of the CPU, the next check waits
  * 1 ms for each so many queued items, up to a maximum in ms.
  */
-const ITEMS_PER_SLACK_MS = 50;
-const EXPIRY_SLACK_MAX_MS = 10;
+const ITEMS_PER_MS_OF_EXPIRY_DELAY = 50;
+const EXPIRY_DELAY_MAX_MS = 10;
 
 /** Makes one attempt at a unary validation call. */
 type ValidateUnary = (call: ValidateCall, options: CallOptions) => Promise<ValidationReply>;
@@ -48,25 +48,25 @@ type ValidateUnary = (call: ValidateCall, options: CallOptions) => Promise<Valid
  */
 export class ValidationQueue {
   readonly #context: CallContext<SessionServiceClient>;
-  readonly #unary: ValidateUnary;
+  readonly #validateUnary: ValidateUnary;
   readonly #clock: Clock;
   readonly #backlog = new ValidationBacklog();
   /** The current stream, and the retired ones that have not ended yet. */
   readonly #streams = new Set<ValidationStream>();
-  #current: ValidationStream | undefined;
+  #currentStream: ValidationStream | undefined;
   /** The items that wait for a retry, by the timer that starts it. */
-  readonly #retries = new Map<Timer, readonly PendingItem[]>();
+  readonly #itemsByRetryTimer = new Map<Timer, readonly PendingItem[]>();
   #expiryTimer: Timer | undefined;
-  #expiryAtMs = Infinity;
-  #isFlushDue = false;
+  #nextExpiryCheckAtMs = Infinity;
+  #isFlushScheduled = false;
   /** Unary calls are used until this time on the monotonic clock. */
-  #unaryUntilMs = -Infinity;
+  #unaryFallbackUntilMs = -Infinity;
   /** True if the last stream that ended reached a peer but got no response. */
   #lastStreamWasUnanswered = false;
 
-  constructor(context: CallContext<SessionServiceClient>, unary: ValidateUnary) {
+  constructor(context: CallContext<SessionServiceClient>, validateUnary: ValidateUnary) {
     this.#context = context;
-    this.#unary = unary;
+    this.#validateUnary = validateUnary;
     this.#clock = context.retries.clock;
     context.open.add(() => {
       this.#close();
@@ -74,21 +74,21 @@ export class ValidationQueue {
   }
 
   /** Sends one validation. Rejects with a `SessionAuthorityError`. */
-  send(outgoing: OutgoingValidation): Promise<ValidationReply> {
+  send(validation: OutgoingValidation): Promise<ValidationReply> {
     const nowMs = this.#clock.monotonicMs();
-    const endsAtMs = nowMs + outgoing.deadlineMs;
+    const deadlineAtMs = nowMs + validation.deadlineMs;
     const parentSpans = this.#context.tracer && activeSpans();
     return new Promise((resolve, reject) => {
-      const item = {
-        outgoing,
-        endsAtMs,
+      const item: PendingItem = {
+        outgoing: validation,
+        endsAtMs: deadlineAtMs,
         parents: parentSpans,
         resolve,
         reject,
         failures: 0,
         mayHaveApplied: false,
       };
-      if (nowMs < this.#unaryUntilMs || this.#context.open.isClosed) this.#sendUnary(item);
+      if (nowMs < this.#unaryFallbackUntilMs || this.#context.open.isClosed) this.#sendUnary(item);
       else this.#enqueue(item);
     });
   }
@@ -101,13 +101,13 @@ export class ValidationQueue {
 
   /** Sends the backlog at the end of this turn of the event loop. */
   #flushSoon(): void {
-    if (this.#isFlushDue || this.#backlog.size === 0) return;
-    this.#isFlushDue = true;
+    if (this.#isFlushScheduled || this.#backlog.size === 0) return;
+    this.#isFlushScheduled = true;
     inBackground(() => setImmediate(this.#flush));
   }
 
   readonly #flush = (): void => {
-    this.#isFlushDue = false;
+    this.#isFlushScheduled = false;
     if (this.#backlog.size === 0) return;
     try {
       if (this.#usableStream().write(this.#backlog)) this.#flushSoon();
@@ -119,8 +119,8 @@ export class ValidationQueue {
   };
 
   #usableStream(): ValidationStream {
-    if (this.#current?.isUsable === true) return this.#current;
-    this.#current?.retire();
+    if (this.#currentStream?.isUsable === true) return this.#currentStream;
+    this.#currentStream?.retire();
     const stream: ValidationStream = new ValidationStream(
       this.#context,
       {
@@ -135,79 +135,80 @@ export class ValidationQueue {
         },
         onResponse: () => {
           this.#lastStreamWasUnanswered = false;
-          this.#unaryUntilMs = -Infinity;
+          this.#unaryFallbackUntilMs = -Infinity;
           this.#flushSoon();
         },
-        onEnd: (ended, end) => {
-          this.#onStreamEnd(ended, end);
+        onEnd: (endedStream, streamEnd) => {
+          this.#onStreamEnd(endedStream, streamEnd);
         },
       },
-      this.#current,
+      this.#currentStream,
     );
     this.#streams.add(stream);
-    this.#current = stream;
+    this.#currentStream = stream;
     return stream;
   }
 
   #scheduleExpiry(atMs: number): void {
-    if (atMs >= this.#expiryAtMs) return;
+    if (atMs >= this.#nextExpiryCheckAtMs) return;
     this.#expiryTimer?.cancel();
-    this.#expiryAtMs = atMs;
+    this.#nextExpiryCheckAtMs = atMs;
     // The stream's call keeps the process alive.
     this.#expiryTimer = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), () => {
       // Timers run before I/O. In a busy process, the results may have arrived but still be unread.
-      setImmediate(this.#expire);
+      setImmediate(this.#expireOverdueItems);
     });
   }
 
-  readonly #expire = (): void => {
+  readonly #expireOverdueItems = (): void => {
     const nowMs = this.#clock.monotonicMs();
-    this.#expiryAtMs = Infinity;
+    this.#nextExpiryCheckAtMs = Infinity;
     for (const item of this.#backlog.removeDue(nowMs)) item.reject(expiredInQueue(item));
-    let nextMs = this.#backlog.nextDeadlineMs();
-    for (const stream of this.#streams) nextMs = Math.min(nextMs, stream.expire(nowMs));
-    const slackMs = Math.min(
-      Math.floor(this.#backlog.size / ITEMS_PER_SLACK_MS),
-      EXPIRY_SLACK_MAX_MS,
+    let nextDeadlineMs = this.#backlog.nextDeadlineMs();
+    for (const stream of this.#streams)
+      nextDeadlineMs = Math.min(nextDeadlineMs, stream.expireOverdueItems(nowMs));
+    const expiryDelayMs = Math.min(
+      Math.floor(this.#backlog.size / ITEMS_PER_MS_OF_EXPIRY_DELAY),
+      EXPIRY_DELAY_MAX_MS,
     );
-    this.#scheduleExpiry(Math.max(nextMs, nowMs + slackMs));
+    this.#scheduleExpiry(Math.max(nextDeadlineMs, nowMs + expiryDelayMs));
     // The expired items may have made the stream unusable.
     this.#flushSoon();
   };
 
-  #onStreamEnd(stream: ValidationStream, { error, items, wasAccepted }: StreamEnd): void {
+  #onStreamEnd(stream: ValidationStream, { error, items, hadResponse }: StreamEnd): void {
     this.#streams.delete(stream);
-    const isCurrent = stream === this.#current;
-    if (isCurrent) this.#current = undefined;
+    const isCurrent = stream === this.#currentStream;
+    if (isCurrent) this.#currentStream = undefined;
     // If a stream cannot be opened, the queued items would fail in the same way.
-    if (isCurrent && !wasAccepted) items = [...items, ...this.#backlog.removeDue(Infinity)];
+    if (isCurrent && !hadResponse) items = [...items, ...this.#backlog.removeDue(Infinity)];
     this.#flushSoon();
-    const pauseMs = wasAccepted ? 0 : this.#pauseMsAfter(error);
-    if (pauseMs > 0) {
-      if (this.#unaryUntilMs === -Infinity) {
+    const unaryFallbackMs = hadResponse ? 0 : this.#unaryFallbackMsAfter(error);
+    if (unaryFallbackMs > 0) {
+      if (this.#unaryFallbackUntilMs === -Infinity) {
         this.#context.logger?.info(
           "the validation stream was refused; cache misses use unary calls until it is accepted",
           { reason: error.reason },
         );
       }
-      this.#unaryUntilMs = this.#clock.monotonicMs() + pauseMs;
+      this.#unaryFallbackUntilMs = this.#clock.monotonicMs() + unaryFallbackMs;
       for (const item of items) this.#sendUnary(item);
     } else if (items.length > 0) {
-      this.#retry(items, wasAccepted ? asRetryable(error) : error);
+      this.#retry(items, hadResponse ? asRetryable(error) : error);
     }
   }
 
   /** Returns how long to use unary calls after a stream ended without a response (P-117). */
-  #pauseMsAfter(error: SessionAuthorityError): number {
-    if (UNSUPPORTED_REASONS.has(error.reason)) return UNSUPPORTED_PAUSE_MS;
+  #unaryFallbackMsAfter(error: SessionAuthorityError): number {
+    if (STREAM_UNSUPPORTED_REASONS.has(error.reason)) return STREAM_UNSUPPORTED_FALLBACK_MS;
     // If the authority is shedding load, unary calls would only add to it.
     if (isShed(error) || error.reason === "closed") return 0;
-    if (!error.retryable) return Math.max(REFUSED_PAUSE_MS, retryAfterMsOf(error));
+    if (!error.retryable) return Math.max(STREAM_REFUSED_FALLBACK_MS, retryAfterMsOf(error));
     if (error.reason !== "unreachable" || error.applied === "no") return 0;
     // One such failure is a lost connection. Two in a row suggest a proxy that cannot carry streams.
-    const isRepeated = this.#lastStreamWasUnanswered;
+    const isRepeatedFailure = this.#lastStreamWasUnanswered;
     this.#lastStreamWasUnanswered = true;
-    return isRepeated ? REFUSED_PAUSE_MS : 0;
+    return isRepeatedFailure ? STREAM_REFUSED_FALLBACK_MS : 0;
   }
 
   /**
@@ -217,11 +218,11 @@ export class ValidationQueue {
   #retry(items: readonly PendingItem[], error: SessionAuthorityError): void {
     const { budget, randomness } = this.#context.retries;
     // The authority has not processed the items of a stream that it refused or drained.
-    const bypassesBudget = error.reason === "overloaded" || error.reason === "draining";
+    const bypassesRetryBudget = error.reason === "overloaded" || error.reason === "draining";
     const mayRetry =
-      error.retryable && !this.#context.open.isClosed && (bypassesBudget || budget.spend());
-    const stepMs = BACKOFF_STEP_MS * (1 + (items[0]?.failures ?? 0));
-    const backoffMs = Math.max(randomness.fraction() * stepMs, retryAfterMsOf(error));
+      error.retryable && !this.#context.open.isClosed && (bypassesRetryBudget || budget.spend());
+    const backoffCeilingMs = BACKOFF_STEP_MS * (1 + (items[0]?.failures ?? 0));
+    const backoffMs = Math.max(randomness.fraction() * backoffCeilingMs, retryAfterMsOf(error));
     const retryAtMs = this.#clock.monotonicMs() + backoffMs;
     const retryItems: PendingItem[] = [];
     for (const item of items) {
@@ -235,12 +236,12 @@ export class ValidationQueue {
     const timer = this.#clock.setTimer(
       backoffMs,
       () => {
-        this.#retries.delete(timer);
+        this.#itemsByRetryTimer.delete(timer);
         for (const item of retryItems) this.#enqueue(item);
       },
       "keeps-alive",
     );
-    this.#retries.set(timer, retryItems);
+    this.#itemsByRetryTimer.set(timer, retryItems);
   }
 
   /**
@@ -248,7 +249,7 @@ export class ValidationQueue {
    * the first attempt. Unlike a stream, a unary retry goes to the next authority instance (P-113).
    */
   #sendUnary(item: PendingItem, failure?: SessionAuthorityError): void {
-    const { outgoing, parents: parentSpans } = item;
+    const { outgoing: validation, parents: parentSpans } = item;
     const remainingMs = item.endsAtMs - this.#clock.monotonicMs();
     if (remainingMs <= 0) {
       item.reject(failure ?? expiredInQueue(item));
@@ -259,8 +260,8 @@ export class ValidationQueue {
       const streamFailure = firstFailure;
       firstFailure = undefined;
       if (streamFailure !== undefined) throw streamFailure;
-      outgoing.onSend();
-      return await this.#unary(outgoing.call, { deadlineMs, parents: parentSpans });
+      validation.onSend();
+      return await this.#validateUnary(validation.call, { deadlineMs, parents: parentSpans });
     }).then(item.resolve, (thrown: unknown) => {
       item.reject(withAppliedUnknown(toSessionAuthorityError(thrown), item.mayHaveApplied));
     });
@@ -272,7 +273,7 @@ export class ValidationQueue {
     this.#expiryTimer?.cancel();
     for (const item of this.#backlog.removeDue(Infinity)) item.reject(error);
     for (const stream of this.#streams) stream.end(error, Code.CANCELLED);
-    for (const [timer, items] of this.#retries) {
+    for (const [timer, items] of this.#itemsByRetryTimer) {
       timer.cancel();
       for (const item of items) item.reject(error);
     }

@@ -23,8 +23,8 @@ const METHOD = "StreamValidations";
 const SPAN_NAME = "coatcheck.v1.SessionService/ValidateSession";
 
 /** The credit of a stream until its first response, and the most that the API allows. */
-const INITIAL_CREDIT = 16;
-const CREDIT_MAX = 256;
+const INITIAL_FLOW_CREDIT = 16;
+const FLOW_CREDIT_MAX = 256;
 
 /** The size at which a message is full. It is well below the smallest `receive_bytes_max`. */
 const MESSAGE_BYTES_MAX = 65_536;
@@ -39,7 +39,7 @@ const STREAM_BYTES_MAX = 524_288;
 const STREAM_LIFETIME_MIN_MS = 4_000;
 
 /** How often the age is checked, in ms. A stream that sent nothing since the last check retires. */
-const CHECK_INTERVAL_MS = 2_000;
+const AGE_CHECK_INTERVAL_MS = 2_000;
 
 type ChannelCall = ReturnType<CallContext<SessionServiceClient>["channel"]["call"]>;
 
@@ -57,7 +57,7 @@ export interface StreamEnd {
   /** The items that got no result and have not expired. */
   readonly items: PendingItem[];
   /** True if the authority had responded on the stream. */
-  readonly wasAccepted: boolean;
+  readonly hadResponse: boolean;
 }
 
 /** The callbacks of a stream. None is called after `onEnd`. */
@@ -66,7 +66,7 @@ interface StreamListener {
   onFailure(item: PendingItem, error: SessionAuthorityError, isChannelReplaced: boolean): void;
   /** Called after each response, which may have freed credit. */
   onResponse(): void;
-  onEnd(stream: ValidationStream, end: StreamEnd): void;
+  onEnd(stream: ValidationStream, streamEnd: StreamEnd): void;
 }
 
 /**
@@ -76,33 +76,36 @@ interface StreamListener {
 export class ValidationStream {
   readonly #context: CallContext<SessionServiceClient>;
   readonly #listener: StreamListener;
-  readonly #openingCall: ChannelCall;
+  readonly #initialChannelCall: ChannelCall;
   readonly #call: ClientDuplexStream<Buffer, StreamValidationsResponse>;
-  readonly #outstanding = new Map<number, SentItem>();
+  readonly #outstandingItems = new Map<number, SentItem>();
   readonly #outstandingByPartition = new Uint16Array(PARTITION_COUNT);
   readonly #retiresAtMs: number;
   #state: "open" | "retired" | "ended" = "open";
-  #credit: number;
-  #lastId = 0;
+  #flowCredit: number;
+  #lastItemId = 0;
   #expiredCount = 0;
   #sentBytes = 0;
   #lastResponseAtMs = -Infinity;
-  #peer: string | undefined;
-  #ageTimer: Timer;
+  #peerAddress: string | undefined;
+  #ageCheckTimer: Timer;
 
   constructor(
     context: CallContext<SessionServiceClient>,
     listener: StreamListener,
-    replaced: ValidationStream | undefined,
+    previousStream: ValidationStream | undefined,
   ) {
     const { clock, randomness } = context.retries;
     // If the authority has lowered the credit under load, a routine replacement must not raise it.
-    this.#credit = Math.min(INITIAL_CREDIT, replaced ? replaced.#credit : Infinity);
+    this.#flowCredit = Math.min(
+      INITIAL_FLOW_CREDIT,
+      previousStream ? previousStream.#flowCredit : Infinity,
+    );
     this.#context = context;
     this.#listener = listener;
-    this.#openingCall = context.channel.call();
+    this.#initialChannelCall = context.channel.call();
     this.#retiresAtMs = clock.monotonicMs() + STREAM_LIFETIME_MIN_MS * (1 + randomness.fraction());
-    this.#call = this.#openingCall.client.makeBidiStreamRequest(
+    this.#call = this.#initialChannelCall.client.makeBidiStreamRequest(
       SessionServiceService.streamValidations.path,
       (message: Buffer) => message,
       (message) => StreamValidationsResponse.decode(message),
@@ -117,12 +120,12 @@ export class ValidationStream {
     this.#call.on("end", () => {
       this.end(connectionLost(METHOD, "the authority closed the stream"), Code.UNAVAILABLE);
     });
-    this.#ageTimer = this.#scheduleAgeCheck();
+    this.#ageCheckTimer = this.#scheduleAgeCheck();
   }
 
   /** The address of the authority instance, or the channel's target until there is a connection. */
   get #address(): string {
-    return this.#peer ?? this.#call.getPeer();
+    return this.#peerAddress ?? this.#call.getPeer();
   }
 
   /**
@@ -131,12 +134,14 @@ export class ValidationStream {
    */
   get isUsable(): boolean {
     return (
-      this.#state === "open" && !this.#isChannelReplaced && 2 * this.#expiredCount < this.#credit
+      this.#state === "open" &&
+      !this.#isChannelReplaced &&
+      2 * this.#expiredCount < this.#flowCredit
     );
   }
 
   get #isChannelReplaced(): boolean {
-    return this.#openingCall.client !== this.#context.channel.client;
+    return this.#initialChannelCall.client !== this.#context.channel.client;
   }
 
   /**
@@ -146,7 +151,10 @@ export class ValidationStream {
    * @public Called through an interface in validation-backlog.ts.
    */
   hasCapacityFor(partition: number): boolean {
-    return (this.#outstandingByPartition[partition] ?? 0) < this.#credit - this.#outstanding.size;
+    return (
+      (this.#outstandingByPartition[partition] ?? 0) <
+      this.#flowCredit - this.#outstandingItems.size
+    );
   }
 
   /** Writes one message with as many items as fit. Returns true if more could be written now. */
@@ -154,8 +162,8 @@ export class ValidationStream {
     const nowMs = this.#context.retries.clock.monotonicMs();
     const items: StreamValidationsRequest["items"] = [];
     let channelCall: ChannelCall | undefined;
-    let bytes = 0;
-    while (bytes < MESSAGE_BYTES_MAX) {
+    let messageBytes = 0;
+    while (messageBytes < MESSAGE_BYTES_MAX) {
       const item = backlog.take(this, nowMs);
       if (item === undefined) break;
       if (item.endsAtMs <= nowMs || !item.outgoing.isNeeded()) {
@@ -163,26 +171,26 @@ export class ValidationStream {
         continue;
       }
       channelCall ??= this.#context.channel.call();
-      items.push(this.#send(item, channelCall, nowMs));
-      bytes += maxEncodedBytes(item.outgoing.call);
+      items.push(this.#registerItem(item, channelCall, nowMs));
+      messageBytes += maxEncodedBytes(item.outgoing.call);
     }
     if (items.length === 0) return false;
     const message = Buffer.from(StreamValidationsRequest.encode({ items }).finish());
     this.#call.write(message);
     this.#sentBytes += message.length + 5;
     if (this.#sentBytes >= STREAM_BYTES_MAX) this.retire();
-    return bytes >= MESSAGE_BYTES_MAX || this.#state !== "open";
+    return messageBytes >= MESSAGE_BYTES_MAX || this.#state !== "open";
   }
 
   /** Fails the items whose deadline has passed. Returns the next deadline, or infinity. */
-  expire(nowMs: number): number {
-    let nextMs = Infinity;
-    for (const sent of this.#outstanding.values()) {
-      if (sent.isExpired) continue;
-      if (sent.item.endsAtMs <= nowMs) this.#timeOut(sent);
-      else nextMs = Math.min(nextMs, sent.item.endsAtMs);
+  expireOverdueItems(nowMs: number): number {
+    let nextDeadlineMs = Infinity;
+    for (const sentItem of this.#outstandingItems.values()) {
+      if (sentItem.isExpired) continue;
+      if (sentItem.item.endsAtMs <= nowMs) this.#timeOutItem(sentItem);
+      else nextDeadlineMs = Math.min(nextDeadlineMs, sentItem.item.endsAtMs);
     }
-    return nextMs;
+    return nextDeadlineMs;
   }
 
   /** Half-closes the stream. The outstanding items still get their results. */
@@ -196,62 +204,67 @@ export class ValidationStream {
   end(error: SessionAuthorityError, code: Code): void {
     if (this.#state === "ended") return;
     this.#state = "ended";
-    this.#ageTimer.cancel();
+    this.#ageCheckTimer.cancel();
     this.#call.cancel();
-    const live = [...this.#outstanding.values()].filter(({ isExpired }) => !isExpired);
-    this.#outstanding.clear();
-    for (const { span } of live) span?.end(Code[code]);
-    const items = live.map(({ item }) => item);
-    this.#listener.onEnd(this, { error, items, wasAccepted: this.#peer !== undefined });
+    const unexpiredItems = [...this.#outstandingItems.values()].filter(
+      ({ isExpired }) => !isExpired,
+    );
+    this.#outstandingItems.clear();
+    for (const { span } of unexpiredItems) span?.end(Code[code]);
+    const items = unexpiredItems.map(({ item }) => item);
+    this.#listener.onEnd(this, { error, items, hadResponse: this.#peerAddress !== undefined });
   }
 
-  #send(
+  #registerItem(
     item: PendingItem,
     channelCall: ChannelCall,
     sentAtMs: number,
   ): StreamValidationsRequest["items"][number] {
     const { tracer } = this.#context;
-    const { outgoing, parents } = item;
-    const span = tracer && parents && startCallSpan(tracer, SPAN_NAME, parents);
-    const id = ++this.#lastId;
-    this.#outstanding.set(id, { item, channelCall, sentAtMs, span, isExpired: false });
-    this.#addOutstanding(item, 1);
-    outgoing.onSend();
+    const { outgoing: validation, parents: parentSpans } = item;
+    const span = tracer && parentSpans && startCallSpan(tracer, SPAN_NAME, parentSpans);
+    const id = ++this.#lastItemId;
+    this.#outstandingItems.set(id, { item, channelCall, sentAtMs, span, isExpired: false });
+    this.#adjustOutstandingCount(item, 1);
+    validation.onSend();
     return {
       id,
-      request: toValidateRequest(outgoing.call),
+      request: toValidateRequest(validation.call),
       timeoutMs: Math.ceil(item.endsAtMs - sentAtMs),
       traceparent: span?.traceparent ?? "",
     };
   }
 
   #receive({ items, credit, retiring }: StreamValidationsResponse): void {
-    this.#peer ??= this.#call.getPeer();
+    this.#peerAddress ??= this.#call.getPeer();
     this.#lastResponseAtMs = this.#context.retries.clock.monotonicMs();
-    this.#credit = Math.min(Math.max(1, credit), CREDIT_MAX);
+    this.#flowCredit = Math.min(Math.max(1, credit), FLOW_CREDIT_MAX);
     if (retiring) this.retire();
     for (const { id, result } of items) {
-      const sent = this.#outstanding.get(id);
-      if (sent === undefined) {
+      const sentItem = this.#outstandingItems.get(id);
+      if (sentItem === undefined) {
         // The peer has lost track of the ids, so its other results cannot be trusted either.
         this.end(unusableReply(`no validation with the id ${id} is outstanding`), Code.INTERNAL);
         return;
       }
-      this.#outstanding.delete(id);
-      this.#addOutstanding(sent.item, -1);
-      if (sent.isExpired) this.#expiredCount -= 1;
-      this.#complete(sent, result);
+      this.#outstandingItems.delete(id);
+      this.#adjustOutstandingCount(sentItem.item, -1);
+      if (sentItem.isExpired) this.#expiredCount -= 1;
+      this.#completeItem(sentItem, result);
     }
     this.#listener.onResponse();
   }
 
-  #complete(sent: SentItem, result: StreamValidationsResponse["items"][number]["result"]): void {
-    const { item, channelCall, span } = sent;
+  #completeItem(
+    sentItem: SentItem,
+    result: StreamValidationsResponse["items"][number]["result"],
+  ): void {
+    const { item, channelCall, span } = sentItem;
     // Even an error proves that the connection works.
     channelCall.recordEnd(this.#address, null);
     const reply = decodeResult(result, item.outgoing.call);
     const isFailure = reply instanceof SessionAuthorityError;
-    if (sent.isExpired) {
+    if (sentItem.isExpired) {
       if (!isFailure) item.outgoing.onLate(reply);
       return;
     }
@@ -264,22 +277,22 @@ export class ValidationStream {
     item.resolve(reply);
   }
 
-  #timeOut(sent: SentItem): void {
-    const { item, sentAtMs } = sent;
+  #timeOutItem(sentItem: SentItem): void {
+    const { item, sentAtMs } = sentItem;
     const { deadlineMs } = item.outgoing;
-    sent.isExpired = true;
+    sentItem.isExpired = true;
     this.#expiredCount += 1;
-    sent.span?.end(Code[Code.DEADLINE_EXCEEDED]);
+    sentItem.span?.end(Code[Code.DEADLINE_EXCEEDED]);
     // A timeout says nothing about the connection if the peer has responded since the item was
     // written, or if the item spent most of its deadline in the queue (P-116).
-    const isSilent =
+    const isPeerUnresponsive =
       this.#lastResponseAtMs <= sentAtMs && item.endsAtMs - sentAtMs >= deadlineMs / 2;
-    if (isSilent) {
-      sent.channelCall.recordTimeout(this.#address);
+    if (isPeerUnresponsive) {
+      sentItem.channelCall.recordTimeout(this.#address);
       // The next stream goes to the next authority instance.
       this.retire();
     }
-    const isConnected = this.#address !== this.#openingCall.client.getChannel().getTarget();
+    const isConnected = this.#address !== this.#initialChannelCall.client.getChannel().getTarget();
     item.reject(
       isConnected || item.mayHaveApplied
         ? new SessionAuthorityError({
@@ -292,14 +305,14 @@ export class ValidationStream {
   }
 
   #fail(error: ServiceError): void {
-    const { client } = this.#openingCall;
-    if (this.#peer === undefined) this.#openingCall.recordEnd(this.#address, error);
+    const { client } = this.#initialChannelCall;
+    if (this.#peerAddress === undefined) this.#initialChannelCall.recordEnd(this.#address, error);
     this.end(toCallError(METHOD, error, { client, call: this.#call }), error.code);
   }
 
-  #addOutstanding({ outgoing: { partition } }: PendingItem, change: number): void {
+  #adjustOutstandingCount({ outgoing: { partition } }: PendingItem, delta: number): void {
     this.#outstandingByPartition[partition] =
-      (this.#outstandingByPartition[partition] ?? 0) + change;
+      (this.#outstandingByPartition[partition] ?? 0) + delta;
   }
 
   /**
@@ -308,14 +321,15 @@ export class ValidationStream {
    */
   #scheduleAgeCheck(): Timer {
     const { clock } = this.#context.retries;
-    const lastId = this.#lastId;
-    return clock.setTimer(CHECK_INTERVAL_MS, () => {
-      if (this.#state === "retired" && this.#outstanding.size === this.#expiredCount) {
+    const lastItemId = this.#lastItemId;
+    return clock.setTimer(AGE_CHECK_INTERVAL_MS, () => {
+      if (this.#state === "retired" && this.#outstandingItems.size === this.#expiredCount) {
         this.end(connectionLost(METHOD, "the authority did not end the stream"), Code.CANCELLED);
         return;
       }
-      if (lastId === this.#lastId || clock.monotonicMs() >= this.#retiresAtMs) this.retire();
-      this.#ageTimer = this.#scheduleAgeCheck();
+      if (lastItemId === this.#lastItemId || clock.monotonicMs() >= this.#retiresAtMs)
+        this.retire();
+      this.#ageCheckTimer = this.#scheduleAgeCheck();
     });
   }
 }

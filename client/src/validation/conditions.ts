@@ -68,14 +68,24 @@ function compareBinding(
   { session }: SessionSnapshot,
   presented: ResolvedConditions["binding"],
 ): { readonly mismatches: readonly BindingField[]; readonly warnings: readonly BindingField[] } {
-  const { bindingPolicy: policy, device } = session;
+  const { bindingPolicy, device } = session;
   const isOff =
-    policy.ipAddress === "off" && policy.userAgent === "off" && policy.deviceId === "off";
+    bindingPolicy.ipAddress === "off" &&
+    bindingPolicy.userAgent === "off" &&
+    bindingPolicy.deviceId === "off";
   if (presented === undefined || isOff) return { mismatches: NO_FIELDS, warnings: NO_FIELDS };
   const fields: readonly (readonly [BindingField, BindingMode, () => boolean])[] = [
-    ["ip_address", policy.ipAddress, () => isSameClientAddress(presented.ipAddress, session)],
-    ["user_agent", policy.userAgent, () => isSameString(presented.userAgent, device.userAgent)],
-    ["device_id", policy.deviceId, () => isSameString(presented.deviceId, device.id)],
+    [
+      "ip_address",
+      bindingPolicy.ipAddress,
+      () => isSameClientAddress(presented.ipAddress, session),
+    ],
+    [
+      "user_agent",
+      bindingPolicy.userAgent,
+      () => isSameString(presented.userAgent, device.userAgent),
+    ],
+    ["device_id", bindingPolicy.deviceId, () => isSameString(presented.deviceId, device.id)],
   ];
   const differing = fields.filter(([, mode, isSame]) => mode !== "off" && !isSame());
   return {

@@ -31,7 +31,7 @@ export interface RefusalReporterOptions {
   readonly clock: Clock;
   readonly counters: ValidationCounters;
   readonly tenantId: string;
-  readonly flushMs: number;
+  readonly flushIntervalMs: number;
   readonly deadlineMs: number;
 }
 
@@ -106,8 +106,8 @@ export class RefusalReporter {
 
   #schedule(): void {
     if (this.#isClosed || this.#timer !== undefined) return;
-    const { clock, flushMs } = this.#options;
-    const delayMs = Math.max(flushMs, this.#notBeforeMs - clock.monotonicMs());
+    const { clock, flushIntervalMs } = this.#options;
+    const delayMs = Math.max(flushIntervalMs, this.#notBeforeMs - clock.monotonicMs());
     this.#timer = clock.setTimer(delayMs, () => {
       this.#timer = undefined;
       this.#flush().catch(() => {

@@ -8,7 +8,7 @@ export interface SendState {
   /** Undefined while the validation is queued. */
   request: PendingValidation | undefined;
   /** True if the request was withdrawn from the queue, because it had become a cache hit. */
-  isWithdrawn: boolean;
+  wasCancelledByCacheHit: boolean;
 }
 
 /** A response from the authority, with the request that it belongs to. */
@@ -21,10 +21,10 @@ export interface RequestAndReply {
 export type FlightOutcome = RequestAndReply | { readonly error: SessionAuthorityError };
 
 /** A validation in flight, which other callers with the same token may join. */
-export interface Flight {
+export interface InFlightValidation {
   readonly sendState: SendState;
   /** True if the request counts as activity. If not, callers report their activity separately. */
-  readonly touch: boolean;
+  readonly countsAsTouch: boolean;
   /** Never rejects, because under overload an exception for each failure would be costly. */
   readonly outcome: Promise<FlightOutcome>;
 }
@@ -35,33 +35,36 @@ export interface Flight {
  * tenant, which a cache hit also compares (S-18).
  */
 export class SingleFlight {
-  readonly #flights = new Map<string, Flight>();
-  #count = 0;
+  readonly #flights = new Map<string, InFlightValidation>();
+  #inFlightCount = 0;
 
   /** The number of validations in flight, including those that can no longer be joined. */
   get count(): number {
-    return this.#count;
+    return this.#inFlightCount;
   }
 
-  /** Returns the flight for a key if its request is still unsent or `isJoinable` accepts it. */
-  find(key: string, isJoinable: (request: PendingValidation) => boolean): Flight | undefined {
+  /** Returns the flight for a key if its request is unsent or `canShareResponse` accepts it. */
+  find(
+    key: string,
+    canShareResponse: (request: PendingValidation) => boolean,
+  ): InFlightValidation | undefined {
     const flight = this.#flights.get(key);
     const request = flight?.sendState.request;
-    return request === undefined || isJoinable(request) ? flight : undefined;
+    return request === undefined || canShareResponse(request) ? flight : undefined;
   }
 
   /** Registers a flight for others to join. It replaces any earlier flight with the same key. */
-  add(flight: Flight): void {
+  add(flight: InFlightValidation): void {
     this.#flights.set(flight.sendState.key, flight);
   }
 
   recordStart(): void {
-    this.#count += 1;
+    this.#inFlightCount += 1;
   }
 
   recordEnd(sendState: SendState): void {
     const { key } = sendState;
-    this.#count -= 1;
+    this.#inFlightCount -= 1;
     if (this.#flights.get(key)?.sendState === sendState) this.#flights.delete(key);
   }
 }
@@ -70,7 +73,7 @@ export class SingleFlight {
  * Waits for an outcome until this caller's signal aborts. The shared request itself is not
  * cancelled.
  */
-export async function unlessAborted(
+export async function waitUnlessAborted(
   outcome: Promise<FlightOutcome>,
   signal: AbortSignal,
 ): Promise<FlightOutcome> {
@@ -89,17 +92,17 @@ export async function unlessAborted(
 }
 
 /** Creates the error for a validation whose responses all had to be discarded. */
-export function unusableResponsesError(requests: number): SessionAuthorityError {
-  return failure(
+export function unusableResponsesError(requestCount: number): SessionAuthorityError {
+  return authorityError(
     "unusable-reply",
-    `Cannot validate the token: all ${requests} responses were out of date or malformed`,
+    `Cannot validate the token: all ${requestCount} responses were out of date or malformed`,
   );
 }
 
 function abortedError(): SessionAuthorityError {
-  return failure("cancelled", "The validation was cancelled by its AbortSignal");
+  return authorityError("cancelled", "The validation was cancelled by its AbortSignal");
 }
 
-function failure(reason: FailureReason, message: string): SessionAuthorityError {
+function authorityError(reason: FailureReason, message: string): SessionAuthorityError {
   return new SessionAuthorityError({ reason, applied: "unknown", message });
 }

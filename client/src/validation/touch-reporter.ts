@@ -30,20 +30,20 @@ interface TouchReporterOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly counters: ValidationCounters;
-  readonly flushMs: number;
+  readonly flushIntervalMs: number;
   readonly deadlineMs: number;
   /**
    * The number of pending touches. Beyond that the oldest is dropped, and its session may expire
    * early.
    */
-  readonly touchesMax: number;
+  readonly pendingTouchesMax: number;
 }
 
 /** A session's latest activity that has not been reported yet. */
 interface PendingTouch {
   readonly tenantId: string;
   readonly digest: string;
-  readonly at: MutableInstant;
+  readonly usedAt: MutableInstant;
 }
 
 /**
@@ -55,29 +55,29 @@ interface PendingTouch {
 export class TouchReporter {
   readonly #options: TouchReporterOptions;
   #pending = new Map<string, PendingTouch>();
-  #timer: Timer | undefined;
-  #nextDelayMs: number;
+  #flushTimer: Timer | undefined;
+  #nextFlushDelayMs: number;
   /** The end of the retry delay that the authority requested, on the monotonic clock. */
-  #notBeforeMs = Number.NEGATIVE_INFINITY;
+  #earliestRetryAtMs = Number.NEGATIVE_INFINITY;
   readonly #flushesInFlight = new Set<Promise<void>>();
   #isClosed = false;
 
   constructor(options: TouchReporterOptions) {
     this.#options = options;
     // As with the SDK's other jitter, a random value of 0.5 means none.
-    const deviation = Math.abs(2 * options.randomness.fraction() - 1);
-    this.#nextDelayMs = options.flushMs * (1 - FIRST_FLUSH_JITTER * deviation);
+    const jitterFraction = Math.abs(2 * options.randomness.fraction() - 1);
+    this.#nextFlushDelayMs = options.flushIntervalMs * (1 - FIRST_FLUSH_JITTER * jitterFraction);
   }
 
   /** Records activity. The session id is stored, so it must not be a slice of a token. */
-  record({ sessionId, tenantId }: Session, digest: string, at: Instant): void {
+  record({ sessionId, tenantId }: Session, digest: string, usedAt: Instant): void {
     if (this.#isClosed) return;
     const existing = this.#pending.get(sessionId);
     if (existing?.digest === digest) {
-      overwriteInstant(existing.at, at);
+      overwriteInstant(existing.usedAt, usedAt);
       return;
     }
-    this.#pending.set(sessionId, { tenantId, digest, at: copyInstant(at) });
+    this.#pending.set(sessionId, { tenantId, digest, usedAt: copyInstant(usedAt) });
     this.#dropOldest();
     this.#flushLater();
   }
@@ -88,21 +88,26 @@ export class TouchReporter {
    * deadline per thousand touches.
    */
   async flush(): Promise<void> {
-    const flushing = inBackground(() => this.#flushAll());
-    this.#flushesInFlight.add(flushing);
-    await flushing;
-    this.#flushesInFlight.delete(flushing);
+    const flushPromise = inBackground(() => this.#flushAll());
+    this.#flushesInFlight.add(flushPromise);
+    await flushPromise;
+    this.#flushesInFlight.delete(flushPromise);
   }
 
   async #flushAll(): Promise<void> {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    const pending = [...this.#pending];
+    this.#flushTimer?.cancel();
+    this.#flushTimer = undefined;
+    const pendingTouches = [...this.#pending];
     this.#pending = new Map();
-    for (let start = 0; start < pending.length; start += TOUCHES_PER_CALL_MAX) {
-      const touches = pending.slice(start, start + TOUCHES_PER_CALL_MAX);
-      if (!(await this.#report(touches))) {
-        for (const [sessionId, touch] of pending.slice(start)) this.#requeue(sessionId, touch);
+    for (
+      let batchStart = 0;
+      batchStart < pendingTouches.length;
+      batchStart += TOUCHES_PER_CALL_MAX
+    ) {
+      const touches = pendingTouches.slice(batchStart, batchStart + TOUCHES_PER_CALL_MAX);
+      if (!(await this.#sendBatch(touches))) {
+        for (const [sessionId, touch] of pendingTouches.slice(batchStart))
+          this.#requeue(sessionId, touch);
         return;
       }
     }
@@ -111,10 +116,10 @@ export class TouchReporter {
   /** Reports the pending touches now, or after the retry delay that the authority requested. */
   flushSoon(): void {
     const { clock } = this.#options;
-    const leftMs = this.#notBeforeMs - clock.monotonicMs();
-    if (leftMs > 0) {
-      this.#timer?.cancel();
-      this.#timer = clock.setTimer(leftMs, () => {
+    const retryDelayMs = this.#earliestRetryAtMs - clock.monotonicMs();
+    if (retryDelayMs > 0) {
+      this.#flushTimer?.cancel();
+      this.#flushTimer = clock.setTimer(retryDelayMs, () => {
         this.flushSoon();
       });
       return;
@@ -134,29 +139,30 @@ export class TouchReporter {
   }
 
   /** Sends one report. Returns true if it arrived. */
-  async #report(touches: readonly (readonly [string, PendingTouch])[]): Promise<boolean> {
+  async #sendBatch(touches: readonly (readonly [string, PendingTouch])[]): Promise<boolean> {
     const { transport, clock, counters, deadlineMs } = this.#options;
     const now = instantOf(clock);
     const items = touches.map(([sessionId, touch]): SessionUse => {
       const { tenantId } = touch;
-      const age = ageMs(touch.at, now);
+      const touchAgeMs = ageMs(touch.usedAt, now);
       // If a clock jump made the age unknown, report 0. The error is at most one interval.
-      const idleForMs = Number.isFinite(age) ? age : 0;
+      const idleForMs = Number.isFinite(touchAgeMs) ? touchAgeMs : 0;
       return { tenantId, sessionId, digest: toHexDigest(touch.digest), idleForMs };
     });
     try {
       const outcomes = await transport.touch(items, { deadlineMs });
       counters.touchesReported += items.length;
-      this.#dropEnded(items, outcomes);
+      this.#evictEndedSessions(items, outcomes);
       return true;
     } catch (thrown) {
-      this.#notBeforeMs = clock.monotonicMs() + retryAfterMsOf(toSessionAuthorityError(thrown));
+      this.#earliestRetryAtMs =
+        clock.monotonicMs() + retryAfterMsOf(toSessionAuthorityError(thrown));
       return false;
     }
   }
 
   /** Evicts the cache entries of sessions that the authority did not report as valid. */
-  #dropEnded(items: readonly SessionUse[], outcomes: readonly string[]): void {
+  #evictEndedSessions(items: readonly SessionUse[], outcomes: readonly string[]): void {
     for (const [index, { sessionId }] of items.entries()) {
       if (outcomes[index] !== "valid") this.#options.cache.drop(sessionId);
     }
@@ -174,15 +180,15 @@ export class TouchReporter {
   }
 
   #flushLater(): void {
-    if (this.#timer !== undefined) return;
-    this.#timer = this.#options.clock.setTimer(this.#nextDelayMs, () => {
+    if (this.#flushTimer !== undefined) return;
+    this.#flushTimer = this.#options.clock.setTimer(this.#nextFlushDelayMs, () => {
       this.flushSoon();
     });
-    this.#nextDelayMs = this.#options.flushMs;
+    this.#nextFlushDelayMs = this.#options.flushIntervalMs;
   }
 
   #dropOldest(): void {
-    if (this.#pending.size <= this.#options.touchesMax) return;
+    if (this.#pending.size <= this.#options.pendingTouchesMax) return;
     for (const sessionId of this.#pending.keys()) {
       this.#pending.delete(sessionId);
       this.#options.counters.touchesDropped += 1;

@@ -1,7 +1,7 @@
 import { storableAddress, storableUserAgent } from "../base/device-limits.js";
 import type { Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
-import { compactDigest, sliceSessionId, Token } from "../base/token.js";
+import { binaryTokenDigest, sliceSessionId, Token } from "../base/token.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { readOptions } from "../options/read-options.js";
 import { chooseTenant } from "../options/tenant-choice.js";
@@ -63,7 +63,7 @@ export function parseValidationInput(
   if (token === undefined || token === null) return { kind: "invalid", outcome: "no-token" };
   const text = Token.charactersOf(token);
   if (text === "") return { kind: "invalid", outcome: "no-token" };
-  const digest = text === undefined ? undefined : compactDigest(text);
+  const digest = text === undefined ? undefined : binaryTokenDigest(text);
   if (text === undefined || digest === undefined) return { kind: "invalid", outcome: "malformed" };
   // A string with a cached digest is that entry's token, so its format and checksum need no check.
   const entry = cache.findByDigest(digest);

@@ -20,11 +20,11 @@ import { checkConditions, type ConditionVerdict } from "./conditions.js";
 import { RetryAfterGate } from "./retry-after-gate.js";
 import {
   type RequestAndReply,
-  type Flight,
+  type InFlightValidation,
   type FlightOutcome,
   type SendState,
   SingleFlight,
-  unlessAborted,
+  waitUnlessAborted,
   unusableResponsesError,
 } from "./single-flight.js";
 import type { TenantRefusals } from "./tenant-refusals.js";
@@ -41,7 +41,7 @@ import {
   type TenantScope,
 } from "./validation-input.js";
 import type { ValidationResult } from "./validation.js";
-import { Rereader } from "./version-hint.js";
+import { VersionHintValidator } from "./version-hint.js";
 
 /** The maximum number of requests for one validation whose responses keep being discarded. */
 const REQUESTS_PER_VALIDATION_MAX = 3;
@@ -61,7 +61,7 @@ const STALE_ALLOWED_REASONS: ReadonlySet<FailureReason> = new Set<FailureReason>
 ]);
 
 /** The verdict for another tenant's session, which is treated as if it did not exist. */
-const OTHER_TENANT = { kind: "refused", outcome: "not-found" } as const;
+const OTHER_TENANT_VERDICT = { kind: "refused", outcome: "not-found" } as const;
 
 /** The failure of a validation that would exceed `inFlightMax`. */
 const TOO_MANY_CALLS = { reason: "too-many-calls", retryAfterMs: undefined } as const;
@@ -71,8 +71,8 @@ interface ValidatorContext {
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly synchronizer: CacheSynchronizer;
-  readonly touches: TouchReporter;
-  readonly refusals: TenantRefusals;
+  readonly touchReporter: TouchReporter;
+  readonly refusalReporters: TenantRefusals;
   readonly counters: ValidationCounters;
   /** Called with each of the authority's responses for a token. */
   readonly onResponse: (request: PendingValidation, reply: ValidationReply) => void;
@@ -85,26 +85,26 @@ export class Validator {
   readonly #context: ValidatorContext;
   readonly #clock: Clock;
   readonly #flights = new SingleFlight();
-  readonly #retryAfter: RetryAfterGate;
-  readonly #rereader: Rereader;
-  readonly #sender: SendValidation;
+  readonly #retryAfterGate: RetryAfterGate;
+  readonly #versionHintValidator: VersionHintValidator;
+  readonly #sendValidation: SendValidation;
 
   constructor(context: ValidatorContext) {
     this.#context = context;
     this.#clock = context.options.clock;
-    this.#retryAfter = new RetryAfterGate(this.#clock);
-    this.#rereader = new Rereader({
+    this.#retryAfterGate = new RetryAfterGate(this.#clock);
+    this.#versionHintValidator = new VersionHintValidator({
       clock: this.#clock,
       flights: this.#flights,
       boundMs: () => context.synchronizer.boundMs,
       fromCache: (input) => this.#fromCache(input, instantOf(this.#clock)),
       validate: (input) => this.#validate(input),
     });
-    this.#sender = validationSender(context.transport, context.options);
+    this.#sendValidation = validationSender(context.transport, context.options);
   }
 
   /** The number of requests in flight to the authority. */
-  get inFlight(): number {
+  get inFlightCount(): number {
     return this.#flights.count;
   }
 
@@ -128,25 +128,27 @@ export class Validator {
     const input = parseValidationInput(token, options, { scope, cache: this.#context.cache });
     if (input.kind !== "input") return { validation: input };
     if (input.staleMaxMs > 0) this.#context.synchronizer.recordStaleAllowed();
-    return input.versionHint > 0 ? this.#rereader.validate({ ...input }) : this.#validate(input);
+    return input.versionHint > 0
+      ? this.#versionHintValidator.validate({ ...input })
+      : this.#validate(input);
   }
 
   /** Checks that a followed session is still live and still has the same token family. */
   async validateFollowed(
-    followed: FollowTarget,
+    followTarget: FollowTarget,
     minRevision: Revision | undefined,
   ): Promise<ValidationResult> {
-    return await this.#validate(followedInput(followed, minRevision));
+    return await this.#validate(followedInput(followTarget, minRevision));
   }
 
   #validate(input: ValidationInput): ValidationResult | Promise<ValidationResult> {
     // Copy the input on a miss. If the objects from `parseValidationInput` survived garbage
     // collections while the cache fills, V8 would allocate all later ones in the old generation,
     // including those for hits.
-    return this.#fromCache(input, instantOf(this.#clock)) ?? this.#miss({ ...input });
+    return this.#fromCache(input, instantOf(this.#clock)) ?? this.#onCacheMiss({ ...input });
   }
 
-  #miss(input: ValidationInput): Promise<ValidationResult> {
+  #onCacheMiss(input: ValidationInput): Promise<ValidationResult> {
     this.#context.counters.misses += 1;
     const { tracer } = this.#context.options;
     if (tracer !== undefined) return traceMiss(tracer, () => this.#fromAuthority(input));
@@ -155,31 +157,34 @@ export class Validator {
 
   #fromCache(input: ValidationInput, now: Instant): ValidationResult | undefined {
     const { cache, counters } = this.#context;
-    const hit = cache.lookup(input, now);
-    if (hit.kind === "denied") return this.#deny(input, hit);
-    if (hit.kind === "miss" || input.skipsCache) return undefined;
-    const { snapshot } = hit.entry;
-    const elapsedMs = ageMs(hit.entry.sentAt, now);
+    const lookup = cache.lookup(input, now);
+    if (lookup.kind === "denied") return this.#denyEndedSession(input, lookup);
+    if (lookup.kind === "miss" || input.skipsCache) return undefined;
+    const { snapshot } = lookup.entry;
+    const elapsedMs = ageMs(lookup.entry.sentAt, now);
     // Near the idle deadline a background touch could arrive too late, so ask the authority
     // directly.
     if (input.touch && this.#isNearIdleExpiry(snapshot, elapsedMs)) return undefined;
     counters.hits += 1;
     if (isOtherTenant(input, snapshot.session.tenantId))
-      return this.#refuse(snapshot, OTHER_TENANT);
+      return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
     const verdict = checkConditions(snapshot, input.conditions, elapsedMs);
-    if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
-    if (input.touch) this.#context.touches.record(snapshot.session, input.digest, now);
+    if (verdict.kind === "refused") return this.#refuseLiveSession(snapshot, verdict);
+    if (input.touch) this.#context.touchReporter.record(snapshot.session, input.digest, now);
     return {
       validation: {
         kind: "valid",
         session: snapshot.session,
         source: "cache",
-        ageMs: hit.ageMs,
-        holdsForMs: Math.min(hit.grantedMs - hit.ageMs, snapshot.validForMs - elapsedMs),
+        ageMs: lookup.ageMs,
+        holdsForMs: Math.min(
+          lookup.leaseDurationMs - lookup.ageMs,
+          snapshot.validForMs - elapsedMs,
+        ),
         superseded: snapshot.superseded,
         bindingWarnings: verdict.bindingWarnings,
       },
-      sourceEntry: hit.entry,
+      sourceEntry: lookup.entry,
     };
   }
 
@@ -187,31 +192,33 @@ export class Validator {
    * Rejects a session that has a tombstone. Another tenant gets `not-found` and learns nothing
    * about it.
    */
-  #deny(
+  #denyEndedSession(
     input: ValidationInput,
     { outcome, ended }: Extract<LookupResult, { kind: "denied" }>,
   ): ValidationResult {
-    const { cache, counters, refusals } = this.#context;
-    const owner = cache.tombstoneTenant(input.sessionId);
+    const { cache, counters, refusalReporters } = this.#context;
+    const ownerTenantId = cache.tombstoneTenant(input.sessionId);
     counters.deniedFromMemory += 1;
-    if (owner !== "" && isOtherTenant(input, owner)) {
-      refusals.of(owner)?.recordRoutine("not-found");
+    if (ownerTenantId !== "" && isOtherTenant(input, ownerTenantId)) {
+      refusalReporters.of(ownerTenantId)?.recordRoutine("not-found");
       return { validation: { kind: "invalid", outcome: "not-found" } };
     }
-    refusals.of(owner === "" ? input.tenantId : owner)?.recordRoutine(outcome);
+    refusalReporters
+      .of(ownerTenantId === "" ? input.tenantId : ownerTenantId)
+      ?.recordRoutine(outcome);
     return { validation: { kind: "invalid", outcome, ended } };
   }
 
   async #fromAuthority(input: ValidationInput): Promise<ValidationResult> {
-    const key = keyOf(input);
-    for (let requests = 1; ; requests += 1) {
-      const rejection = this.#retryAfter.find(key);
-      if (rejection !== undefined) return this.#onFailure(input, rejection);
-      const flight = this.#joinOrStart(input, key);
+    const flightKey = keyOf(input);
+    for (let requestCount = 1; ; requestCount += 1) {
+      const retryAfterError = this.#retryAfterGate.find(flightKey);
+      if (retryAfterError !== undefined) return this.#onFailure(input, retryAfterError);
+      const flight = this.#joinOrStartFlight(input, flightKey);
       if (flight === undefined) return this.#onFailure(input, TOO_MANY_CALLS);
       const { signal } = input;
-      const outcome = await (signal ? unlessAborted(flight.outcome, signal) : flight.outcome);
-      if ("error" in outcome && !flight.sendState.isWithdrawn) {
+      const outcome = await (signal ? waitUnlessAborted(flight.outcome, signal) : flight.outcome);
+      if ("error" in outcome && !flight.sendState.wasCancelledByCacheHit) {
         return this.#onFailure(input, outcome.error);
       }
       const result =
@@ -219,18 +226,18 @@ export class Validator {
           ? (this.#fromCache(input, instantOf(this.#clock)) ?? "retry")
           : this.#checkResponse(input, flight, outcome);
       if (result !== "retry") return result;
-      if (requests >= REQUESTS_PER_VALIDATION_MAX)
-        return this.#onFailure(input, unusableResponsesError(requests));
+      if (requestCount >= REQUESTS_PER_VALIDATION_MAX)
+        return this.#onFailure(input, unusableResponsesError(requestCount));
     }
   }
 
   /** Checks a response on behalf of one caller, which either sent the request or joined it. */
   #checkResponse(
     input: ValidationInput,
-    flight: Flight,
+    flight: InFlightValidation,
     { request, reply }: RequestAndReply,
   ): ValidationResult | "retry" {
-    const { cache, counters, touches } = this.#context;
+    const { cache, counters, touchReporter } = this.#context;
     const now = instantOf(this.#clock);
     const verdict = cache.checkResponse(request, reply, now);
     if (verdict.kind === "discard") {
@@ -248,13 +255,16 @@ export class Validator {
     if (minRevision !== undefined && compareRevisions(snapshot.asOf, minRevision) < 0) {
       return "retry";
     }
-    const conditions = checkConditions(snapshot, input.conditions, verdict.ageMs);
-    if (conditions.kind === "refused") return this.#refuse(snapshot, conditions);
-    if (input.touch && !flight.touch) {
-      touches.record(snapshot.session, input.digest, now);
-      if (this.#isNearIdleExpiry(snapshot, verdict.ageMs)) touches.flushSoon();
+    const conditionVerdict = checkConditions(snapshot, input.conditions, verdict.ageMs);
+    if (conditionVerdict.kind === "refused")
+      return this.#refuseLiveSession(snapshot, conditionVerdict);
+    if (input.touch && !flight.countsAsTouch) {
+      touchReporter.record(snapshot.session, input.digest, now);
+      if (this.#isNearIdleExpiry(snapshot, verdict.ageMs)) touchReporter.flushSoon();
     }
-    const cacheableMs = reply.cacheable ? Math.min(verdict.grantedMs, snapshot.validForMs) : 0;
+    const cacheableMs = reply.cacheable
+      ? Math.min(verdict.leaseDurationMs, snapshot.validForMs)
+      : 0;
     return {
       validation: {
         kind: "valid",
@@ -263,38 +273,57 @@ export class Validator {
         ageMs: verdict.ageMs,
         holdsForMs: Math.max(0, cacheableMs - verdict.ageMs),
         superseded: snapshot.superseded,
-        bindingWarnings: conditions.bindingWarnings,
+        bindingWarnings: conditionVerdict.bindingWarnings,
       },
       sourceEntry: { snapshot, sentAt: request.sentAt },
     };
   }
 
   /** Joins the token's request in flight, or starts one; undefined if `inFlightMax` is reached. */
-  #joinOrStart(input: ValidationInput, key: string): Flight | undefined {
+  #joinOrStartFlight(input: ValidationInput, flightKey: string): InFlightValidation | undefined {
     const { cache, options } = this.#context;
-    const inFlight = this.#flights.find(key, (request) => cache.isJoinable(request));
-    if (inFlight !== undefined && input.minRevision === undefined) return inFlight;
+    const existingFlight = this.#flights.find(flightKey, (request) => cache.isJoinable(request));
+    if (existingFlight !== undefined && input.minRevision === undefined) return existingFlight;
     if (this.#flights.count >= options.inFlightMax) return undefined;
-    const sendState: SendState = { key, request: undefined, isWithdrawn: false };
+    const sendState: SendState = {
+      key: flightKey,
+      request: undefined,
+      wasCancelledByCacheHit: false,
+    };
     // A call with conditions counts as activity only after the conditions have passed.
-    const touch = input.touch && input.conditions === undefined;
-    const flight = { sendState, touch, outcome: this.#send(input, sendState, touch) };
+    const countsAsTouch = input.touch && input.conditions === undefined;
+    const flight = {
+      sendState,
+      countsAsTouch,
+      outcome: this.#send(input, sendState, countsAsTouch),
+    };
     this.#flights.add(flight);
     return flight;
   }
 
-  #send(input: ValidationInput, sendState: SendState, touch: boolean): Promise<FlightOutcome> {
+  #send(
+    input: ValidationInput,
+    sendState: SendState,
+    countsAsTouch: boolean,
+  ): Promise<FlightOutcome> {
     const { cache, options, synchronizer } = this.#context;
     const { tenantId = "", token, minRevision } = input;
-    const anyTenant = tenantId === "" ? options.tenantIds : undefined;
+    const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
     this.#flights.recordStart();
-    return this.#sender({
-      call: { tenantId, anyTenant, token, followed: followedSessionOf(input), touch, minRevision },
+    return this.#sendValidation({
+      call: {
+        tenantId,
+        anyTenant: allowedTenantIds,
+        token,
+        followed: followedSessionOf(input),
+        touch: countsAsTouch,
+        minRevision,
+      },
       partition: partitionOf(input.sessionId),
       deadlineMs: Math.min(options.deadlineMs, synchronizer.boundMs / 2),
       isNeeded: () => {
-        sendState.isWithdrawn = this.#isHit(input);
-        return !sendState.isWithdrawn;
+        sendState.wasCancelledByCacheHit = this.#isCacheHit(input);
+        return !sendState.wasCancelledByCacheHit;
       },
       onSend: () => {
         sendState.request = cache.beginValidation(input.sessionId, instantOf(this.#clock));
@@ -314,19 +343,20 @@ export class Validator {
       (thrown: unknown) => {
         const error = toSessionAuthorityError(thrown);
         this.#flights.recordEnd(sendState);
-        this.#retryAfter.record(sendState.key, error);
+        this.#retryAfterGate.record(sendState.key, error);
         return { error };
       },
     );
   }
 
   /** After an outage, a renewed lease turns most of the queued validations into cache hits. */
-  #isHit(input: ValidationInput): boolean {
+  #isCacheHit(input: ValidationInput): boolean {
     const now = instantOf(this.#clock);
-    const hit = this.#context.cache.lookup(input, now);
-    if (hit.kind !== "hit" || input.skipsCache) return false;
+    const lookup = this.#context.cache.lookup(input, now);
+    if (lookup.kind !== "hit" || input.skipsCache) return false;
     return (
-      !input.touch || !this.#isNearIdleExpiry(hit.entry.snapshot, ageMs(hit.entry.sentAt, now))
+      !input.touch ||
+      !this.#isNearIdleExpiry(lookup.entry.snapshot, ageMs(lookup.entry.sentAt, now))
     );
   }
 
@@ -338,13 +368,15 @@ export class Validator {
   ): RequestAndReply {
     const { cache, counters, options } = this.#context;
     const { tenantId = "", digest, followed } = input;
-    const anyTenant = tenantId === "" ? options.tenantIds : undefined;
+    const allowedTenantIds = tenantId === "" ? options.tenantIds : undefined;
     if (request === undefined)
       throw new Error("Internal error: a validation response arrived before its request was sent");
     if (followed !== undefined) return { request, reply: withSession(response, followed) };
-    const reply = this.#restrictToCoverage(restrictToTenants(response, anyTenant ?? [tenantId]));
-    const rejection = cache.fill(request, { digest, reply }, instantOf(this.#clock));
-    if (rejection !== undefined) countOne(counters.fillsRefused, rejection);
+    const reply = this.#uncacheableIfTenantUnwatched(
+      restrictToTenants(response, allowedTenantIds ?? [tenantId]),
+    );
+    const notCachedReason = cache.fill(request, { digest, reply }, instantOf(this.#clock));
+    if (notCachedReason !== undefined) countOne(counters.fillsRefused, notCachedReason);
     this.#context.onResponse(request, reply);
     return { request, reply };
   }
@@ -352,9 +384,11 @@ export class Validator {
   /**
    * Marks a response as not cacheable if this client may not receive its tenant's events (P-62).
    */
-  #restrictToCoverage(reply: ValidationReply): ValidationReply {
-    const isCovered = this.#context.synchronizer.coverage.includes(reply.session?.tenantId ?? "");
-    return isCovered ? reply : { ...reply, cacheable: false };
+  #uncacheableIfTenantUnwatched(reply: ValidationReply): ValidationReply {
+    const isTenantWatched = this.#context.synchronizer.coverage.includes(
+      reply.session?.tenantId ?? "",
+    );
+    return isTenantWatched ? reply : { ...reply, cacheable: false };
   }
 
   /**
@@ -367,10 +401,10 @@ export class Validator {
   ): ValidationResult {
     const { cache, counters } = this.#context;
     const now = instantOf(this.#clock);
-    const mayBeStale = STALE_ALLOWED_REASONS.has(error.reason) && input.staleMaxMs > 0;
-    const stale = mayBeStale ? cache.lookupStale(input, now) : undefined;
-    if (stale !== undefined) {
-      return this.#fromStale(input, stale.entry, { ageMs: stale.ageMs, now });
+    const allowsStaleResult = STALE_ALLOWED_REASONS.has(error.reason) && input.staleMaxMs > 0;
+    const staleHit = allowsStaleResult ? cache.lookupStale(input, now) : undefined;
+    if (staleHit !== undefined) {
+      return this.#fromStaleEntry(input, staleHit.entry, { ageMs: staleHit.ageMs, now });
     }
     counters.unavailable += 1;
     const { reason, retryAfterMs } = error;
@@ -383,30 +417,30 @@ export class Validator {
     };
   }
 
-  #fromStale(
+  #fromStaleEntry(
     input: ValidationInput,
     entry: CacheEntry,
-    age: { ageMs: number; now: Instant },
+    timing: { ageMs: number; now: Instant },
   ): ValidationResult {
-    const { counters, touches, synchronizer } = this.#context;
+    const { counters, touchReporter, synchronizer } = this.#context;
     const { snapshot } = entry;
     if (isOtherTenant(input, snapshot.session.tenantId))
-      return this.#refuse(snapshot, OTHER_TENANT);
-    const verdict = checkConditions(snapshot, input.conditions, ageMs(entry.sentAt, age.now));
-    if (verdict.kind === "refused") return this.#refuse(snapshot, verdict);
+      return this.#refuseLiveSession(snapshot, OTHER_TENANT_VERDICT);
+    const verdict = checkConditions(snapshot, input.conditions, ageMs(entry.sentAt, timing.now));
+    if (verdict.kind === "refused") return this.#refuseLiveSession(snapshot, verdict);
     counters.staleAccepts += 1;
     synchronizer.recordStaleAccept();
-    if (input.touch) touches.record(snapshot.session, input.digest, age.now);
-    return { validation: { kind: "stale", session: snapshot.session, ageMs: age.ageMs } };
+    if (input.touch) touchReporter.record(snapshot.session, input.digest, timing.now);
+    return { validation: { kind: "stale", session: snapshot.session, ageMs: timing.ageMs } };
   }
 
-  #refuse(
+  #refuseLiveSession(
     { session: { sessionId, tenantId } }: SessionSnapshot,
     { outcome, mismatches = [] }: Extract<ConditionVerdict, { kind: "refused" }>,
   ): ValidationResult {
-    const refusals = this.#context.refusals.of(tenantId);
-    if (outcome === "binding-mismatch") refusals?.recordMismatch(sessionId, mismatches);
-    else refusals?.recordRoutine(outcome);
+    const refusalReporter = this.#context.refusalReporters.of(tenantId);
+    if (outcome === "binding-mismatch") refusalReporter?.recordMismatch(sessionId, mismatches);
+    else refusalReporter?.recordRoutine(outcome);
     return { validation: { kind: "invalid", outcome } };
   }
 

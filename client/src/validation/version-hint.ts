@@ -1,7 +1,7 @@
 import { BoundedMap } from "../base/bounded-map.js";
 import type { Clock } from "../base/clock.js";
 import { ageMs, instantOf } from "../base/instant.js";
-import { type SingleFlight, unlessAborted } from "./single-flight.js";
+import { type SingleFlight, waitUnlessAborted } from "./single-flight.js";
 import { keyOf, type ValidationInput } from "./validation-input.js";
 import type { ValidationResult } from "./validation.js";
 
@@ -29,7 +29,7 @@ interface RereaderContext {
  * The hint is untrusted. Only rereads that fail to reach the hinted version count against the rate
  * limit, so a session may be written and read at any rate.
  */
-export class Rereader {
+export class VersionHintValidator {
   readonly #context: RereaderContext;
   /** For each session, the time at which its whole burst is available again. */
   readonly #refilledAtMs = new BoundedMap<string, number>(SESSIONS_MAX, () => undefined);
@@ -58,7 +58,7 @@ export class Rereader {
       input.signal instanceof AbortSignal ? AbortSignal.any([timeout, input.signal]) : timeout;
     const reread = { ...input, signal, touch: false, staleMaxMs: 0 };
     // Waiting keeps one reread in flight per token, which the callers that waited then share.
-    if (mayHaveJoined) await unlessAborted(earlierFlight.outcome, signal);
+    if (mayHaveJoined) await waitUnlessAborted(earlierFlight.outcome, signal);
     const cached = mayHaveJoined ? fromCache(reread) : undefined;
     if (cached !== undefined && !isOlder(cached, input)) return cached;
 

@@ -14,10 +14,10 @@ function entry(name: string, { digest = name, tenantId = "acme" } = {}): CacheEn
     digest,
     snapshot,
     sentAt: at(0),
-    sendOrder: 0,
-    grantedMs: L_MS,
+    sendSequence: 0,
+    leaseDurationMs: L_MS,
     lastHitWallMs: 0,
-    lastPromotion: 0,
+    lastLruPromotion: 0,
   };
 }
 
@@ -36,9 +36,9 @@ describe("EntryTable", () => {
     const table = new EntryTable(8);
     const [a, b, c] = [entry("a"), entry("b"), entry("c", { tenantId: "other" })];
     for (const each of [a, b, c]) table.put(each);
-    expect(table.ofSubject("acme", "alice")).toEqual([a, b]);
+    expect(table.entriesOfSubject("acme", "alice")).toEqual([a, b]);
     table.drop("00a");
-    expect(table.ofSubject("acme", "alice")).toEqual([b]);
+    expect(table.entriesOfSubject("acme", "alice")).toEqual([b]);
   });
 
   it("does not evict an entry that is in use", () => {

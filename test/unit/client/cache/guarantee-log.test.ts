@@ -92,7 +92,7 @@ describe("the log", () => {
       kind: "revoked",
       sessionId: "00bbbbbbbbbbbbbbbbbbbbbb",
       revision: rev(9),
-      end: { reason: "admin", atMs: undefined, initiatingEntity: "admin", reasonUser: "" },
+      sessionEnd: { reason: "admin", atMs: undefined, initiatingEntity: "admin", reasonUser: "" },
     });
     cache.applyMessage({ kind: "reset", reset: { at: [rev(3)], reason: "too-old" } }, at(0));
 

@@ -233,7 +233,12 @@ describe("the client's own mutation", () => {
       kind: "revoked",
       sessionId: SESSION_ID,
       revision: rev(1),
-      end: { reason: "user-logout", atMs: undefined, initiatingEntity: "user", reasonUser: "" },
+      sessionEnd: {
+        reason: "user-logout",
+        atMs: undefined,
+        initiatingEntity: "user",
+        reasonUser: "",
+      },
     });
 
     expect(hit(cache, at(1))).toBe("denied");

@@ -226,7 +226,7 @@ describe("the stream", () => {
     hit(cache, at(500));
     push(cache, range(0, 1), revoked(rev(1), { revokedAtMs: at(0).wallMs }));
 
-    expect(cache.lateAccepts).toEqual({ count: 1, ageMaxMs: 500 });
+    expect(cache.lateAccepts).toEqual({ count: 1, maxMsAfterRevocation: 500 });
   });
 });
 

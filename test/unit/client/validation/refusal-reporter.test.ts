@@ -16,7 +16,7 @@ function createReporter() {
     clock,
     counters,
     tenantId: "acme",
-    flushMs: FLUSH_MS,
+    flushIntervalMs: FLUSH_MS,
     deadlineMs: 1_000,
   });
   return { clock, transport, counters, reporter };
