@@ -40,7 +40,7 @@ await main();
 
 async function main(): Promise<void> {
   queueConsole();
-  const config = readOrExit();
+  const config = readEnvironmentOrExit();
   const log = createProcessLog(config.logLevel);
   for (const warning of readEnvironmentWarnings()) {
     log.warn({ doubt: warning }, "an environment variable has an invalid value and is ignored");
@@ -49,7 +49,10 @@ async function main(): Promise<void> {
   try {
     authority = await createAuthority({ ...authorityOptions(config, log), log });
   } catch (error) {
-    fail(error instanceof Error ? error.message : "Cannot start the authority", exitCodeOf(error));
+    exitWithError(
+      error instanceof Error ? error.message : "Cannot start the authority",
+      exitCodeOf(error),
+    );
   }
   stopOnSignals(authority, log);
   process.on("SIGHUP", () => {
@@ -115,16 +118,16 @@ function isConfigurationError(error: unknown): boolean {
   );
 }
 
-function readOrExit(): EnvironmentSettings {
+function readEnvironmentOrExit(): EnvironmentSettings {
   try {
     return readEnvironment();
   } catch (error) {
     if (!(error instanceof EnvironmentError)) throw error;
-    fail(error.message, 2);
+    exitWithError(error.message, 2);
   }
 }
 
-function fail(message: string, exitCode: number): never {
+function exitWithError(message: string, exitCode: number): never {
   writeFatal(`${message}\n`);
   process.exit(exitCode);
 }
@@ -135,17 +138,17 @@ function stopOnSignals(authority: Authority, log: Log): void {
     process.on(signal, () => {
       if (isStopping) exitImmediately(130);
       isStopping = true;
-      stop(authority, 0);
+      drainAndExit(authority, 0);
     });
   }
   stopOnUncaught(log, () => {
     if (isStopping) process.exit(1);
     isStopping = true;
-    stop(authority, 1);
+    drainAndExit(authority, 1);
   });
 }
 
-function stop(authority: Authority, exitCode: number): void {
+function drainAndExit(authority: Authority, exitCode: number): void {
   authority.drain().then(
     () => process.exit(exitCode),
     () => process.exit(1),

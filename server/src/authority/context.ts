@@ -24,7 +24,7 @@ import { AdmissionControl } from "../rpc/pipeline/admission-control.js";
 import { CallTracer } from "../rpc/pipeline/call-tracer.js";
 import type { PipelineContext } from "../rpc/pipeline/pipeline-context.js";
 import { ValidationStreamRegistry } from "../rpc/pipeline/validation-stream-registry.js";
-import { OUTSTANDING_MAX } from "../rpc/pipeline/validation-stream.js";
+import { OUTSTANDING_ITEMS_MAX } from "../rpc/pipeline/validation-stream.js";
 import type { RevocationCounters } from "../rpc/revocation/revocation-context.js";
 import { codecWithCurrentBound } from "../rpc/wire/event-codec.js";
 import type { ValidationOutcome } from "../session/outcome.js";
@@ -64,7 +64,7 @@ export interface AuthorityContext {
   /** The TLS certificates, or undefined if the authority serves plaintext. */
   readonly certificates: CertificateFiles | undefined;
   readonly store: Store;
-  readonly deployment: DeploymentId;
+  readonly deployment: DeploymentIdReader;
   readonly overloadControl: OverloadControl;
   /** The parts that every call shares. */
   readonly pipeline: PipelineContext;
@@ -76,7 +76,7 @@ export interface AuthorityContext {
   readonly hub: RevocationHub;
   readonly watchers: WatcherRegistry;
   readonly health: HealthService;
-  readonly measurements: Measurements;
+  readonly latencyMetrics: LatencyMetrics;
   readonly counters: Counters<ValidationOutcome>;
   readonly revocationCounters: RevocationCounters;
   /** Exports the audit trail to a file, if one is configured. */
@@ -92,7 +92,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     log = silentLog,
     maxStalenessMs = MAX_STALENESS_MS.default,
   } = options;
-  const measurements = new Measurements();
+  const latencyMetrics = new LatencyMetrics();
   const reauthorizer = new StreamReauthorizer();
   const settings = openSettings({
     path: options.configurationPath,
@@ -114,20 +114,20 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     journalBytesMax: limits.journalBytesMax,
     commandTimeoutMs: limits.storeWaitMaxMs,
     clock,
-    meter: measurements.command,
+    meter: latencyMetrics.recordStoreCommand,
   });
   const overloadControl = new OverloadControl(limits, clock, () =>
     readOrFallback(() => store.takeMinLatencyMs(), 0),
   );
   const tracer = options.otlp?.hasTraces === true ? buildTracer(limits) : undefined;
-  const core = { clock, log, maxStalenessMs, settings, limits, store, overloadControl };
-  const pipeline = buildPipeline({ ...core, measurements }, reauthorizer, tracer);
-  const watch = buildWatch(core, options.watch);
+  const baseContext = { clock, log, maxStalenessMs, settings, limits, store, overloadControl };
+  const pipeline = buildPipeline({ ...baseContext, latencyMetrics }, reauthorizer, tracer);
+  const watchComponents = buildWatchComponents(baseContext, options.watch);
   return {
-    ...core,
+    ...baseContext,
     certificates,
     pipeline,
-    ...watch,
+    ...watchComponents,
     startedAtMs: systemClock.monotonicMs(),
     validationStreams: new ValidationStreamRegistry({
       clock: systemClock,
@@ -135,7 +135,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
       credit: (stream) => {
         const { budget } = overloadControl.backpressure;
         budget.markActive(stream);
-        return Math.min(OUTSTANDING_MAX, budget.slotsOf(stream.callerKey));
+        return Math.min(OUTSTANDING_ITEMS_MAX, budget.slotsOf(stream.callerKey));
       },
     }),
     propagation: new PropagationWaiter({
@@ -143,31 +143,31 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
       clock: systemClock,
       waitingMax: REVOCATION_WAITS_MAX,
     }),
-    deployment: new DeploymentId(store),
-    health: buildHealth({ clock, log, hub: watch.hub, store }),
-    measurements,
+    deployment: new DeploymentIdReader(store),
+    health: buildHealth({ clock, log, hub: watchComponents.hub, store }),
+    latencyMetrics,
     counters: new Counters(),
     revocationCounters: { syncs: 0, staleAccepts: 0 },
-    ...buildSinks(core, options),
+    ...buildFileSinks(baseContext, options),
   };
 }
 
 /** Builds the writers of the audit file and the archive file. */
-function buildSinks(
+function buildFileSinks(
   { store, limits, log }: Pick<AuthorityContext, "store" | "limits" | "log">,
   { auditPath, archivePath }: AuthorityOptions,
 ): Pick<AuthorityContext, "auditFile" | "archiveFile"> {
-  const file = { clock: systemClock, log };
+  const sinkOptions = { clock: systemClock, log };
   const waitingMax = limits.archiveWaitingMax;
   return {
     auditFile:
       auditPath === undefined
         ? undefined
-        : createAuditFile(store.audit, { ...file, path: auditPath }),
+        : createAuditFile(store.audit, { ...sinkOptions, path: auditPath }),
     archiveFile:
       archivePath === undefined
         ? undefined
-        : createArchiveFile(store, { ...file, path: archivePath, waitingMax }),
+        : createArchiveFile(store, { ...sinkOptions, path: archivePath, waitingMax }),
   };
 }
 
@@ -180,24 +180,27 @@ function buildTracer({ tracedCallsMax: callsMax }: Limits): CallTracer {
 function buildPipeline(
   context: Pick<
     AuthorityContext,
-    "log" | "settings" | "overloadControl" | "store" | "measurements"
+    "log" | "settings" | "overloadControl" | "store" | "latencyMetrics"
   >,
   reauthorizer: StreamReauthorizer,
   tracer: CallTracer | undefined,
 ): PipelineContext {
-  const { log, settings, overloadControl, store, measurements } = context;
+  const { log, settings, overloadControl, store, latencyMetrics } = context;
   // The callers are looked up on every call, because a reload can change them.
   const authentication = new Authentication(() => settings.current.callers);
   const { claims: connections, shedder } = overloadControl;
-  const audit = { clock: systemClock, log, authentication, trail: store.audit };
+  const auditorContext = { clock: systemClock, log, authentication, trail: store.audit };
   return {
     clock: systemClock,
     log,
     admission: new AdmissionControl({ authentication, connections, shedder }),
     reauthorizer,
-    deniedCalls: new DeniedCallAuditor(audit),
-    reportedMismatches: new DeniedCallAuditor({ ...audit, capacity: REPORTED_MISMATCH_CAPACITY }),
-    meter: measurements.pipeline,
+    deniedCalls: new DeniedCallAuditor(auditorContext),
+    reportedMismatches: new DeniedCallAuditor({
+      ...auditorContext,
+      capacity: REPORTED_MISMATCH_CAPACITY,
+    }),
+    meter: latencyMetrics.callStatistics,
     tracer,
   };
 }
@@ -215,7 +218,7 @@ function buildHealth({
     storeUnavailableMs: () => {
       const storeUnavailableMs = readOrFallback(() => store.health().unavailableMs, undefined);
       return hub
-        .pullAgesMs()
+        .msSinceLastPulls()
         .map((ageMs, partition) => Math.max(ageMs, storeUnavailableMs?.[partition] ?? Infinity));
     },
     readyWithinMs: READY_WITHIN_MS,
@@ -237,13 +240,13 @@ function readOrFallback<Value>(read: () => Value, fallback: Value): Value {
 }
 
 /** Builds the components that read the revocation log and send its events to watch streams. */
-function buildWatch(
+function buildWatchComponents(
   context: Pick<AuthorityContext, "clock" | "limits" | "store" | "maxStalenessMs">,
   overrides: AuthorityOptions["watch"],
 ): Pick<AuthorityContext, "incidents" | "syncClients" | "hub" | "watchers"> {
   const { clock, limits, store, maxStalenessMs } = context;
   const incidents = new IncidentTracker(clock, maxStalenessMs);
-  const watch = {
+  const watchContext = {
     clock,
     codec: codecWithCurrentBound(() => incidents.maxStalenessMs),
     options: resolveWatchOptions({
@@ -255,8 +258,8 @@ function buildWatch(
       maxStalenessMs,
     }),
   };
-  const hub = new RevocationHub({ ...watch, log: incidents.observe(store.log) });
-  const watchers = new WatcherRegistry({ ...watch, hub });
+  const hub = new RevocationHub({ ...watchContext, log: incidents.observe(store.log) });
+  const watchers = new WatcherRegistry({ ...watchContext, hub });
   const syncClients = new SyncClientRegistry(clock, watchers.isStreaming.bind(watchers));
   return { incidents, syncClients, hub, watchers };
 }
@@ -270,17 +273,17 @@ function memoryStoreFactory({
 }
 
 /** Reads the deployment id, which identifies the store's data set, and remembers the last value. */
-class DeploymentId {
+class DeploymentIdReader {
   readonly #store: Pick<Store, "deploymentId">;
-  #lastRead = "";
+  #lastReadId = "";
 
   constructor(store: Pick<Store, "deploymentId">) {
     this.#store = store;
   }
 
   /** The most recently read id, or an empty string before the first read. */
-  get lastRead(): string {
-    return this.#lastRead;
+  get lastReadId(): string {
+    return this.#lastReadId;
   }
 
   /**
@@ -288,18 +291,17 @@ class DeploymentId {
    * (F-23). Rejects if the store has never been reached.
    */
   async read(): Promise<string> {
-    this.#lastRead = await this.#store.deploymentId();
-    return this.#lastRead;
+    this.#lastReadId = await this.#store.deploymentId();
+    return this.#lastReadId;
   }
 }
 
 /** Records the durations of calls and Redis scripts. Other metrics are read at collection time. */
-class Measurements {
-  readonly pipeline = new CallStatistics();
+class LatencyMetrics {
+  readonly callStatistics = new CallStatistics();
   /** The durations of scripts, by name and result. */
-  readonly scripts = new Durations();
-  /** Measures a command to the store. */
-  readonly command = (name: string, result: string, durationMs: number): void => {
-    this.scripts.add(name, result, durationMs);
+  readonly scriptDurations = new Durations();
+  readonly recordStoreCommand = (name: string, result: string, durationMs: number): void => {
+    this.scriptDurations.add(name, result, durationMs);
   };
 }

@@ -12,8 +12,8 @@ import type { AuthorityContext } from "./context.js";
 export function createMetricsSource(context: AuthorityContext): MetricsSource {
   let eventLoop = performance.eventLoopUtilization();
   return {
-    calls: context.measurements.pipeline.durations,
-    scripts: context.measurements.scripts,
+    calls: context.latencyMetrics.callStatistics.durations,
+    scripts: context.latencyMetrics.scriptDurations,
     read: async () => {
       // If the store is unreachable, omit its sizes but still report the other metrics, because
       // operators need them most during an outage.
@@ -45,7 +45,7 @@ type ProcessKey = "memory" | "cpuSeconds" | "logLinesDropped";
 function readCounters(
   context: AuthorityContext,
 ): Omit<MetricsSnapshot, WatchKey | ProcessKey | "sizes" | "eventLoopUtilization"> {
-  const { counters, revocationCounters, measurements, store } = context;
+  const { counters, revocationCounters, latencyMetrics, store } = context;
   const storeHealth = store.health();
   return {
     version: SERVER_VERSION,
@@ -62,9 +62,9 @@ function readCounters(
     cacheRefusals: counters.cacheRefusals,
     sessionsCreated: counters.sessionsCreated,
     sessionsEnded: counters.ended,
-    sessionsRejected: measurements.pipeline.rejected,
+    sessionsRejected: latencyMetrics.callStatistics.rejected,
     recoveries: counters.recoveries,
-    callFailures: measurements.pipeline.failures,
+    callFailures: latencyMetrics.callStatistics.failures,
     limitRefusals: readLimitRefusals(context),
     callsShed: context.overloadControl.shedder.counters.shed,
     deniedCallsDropped:

@@ -30,7 +30,7 @@ export function readStats(context: AuthorityContext): AuthorityStats {
     syncs: context.revocationCounters.syncs,
     heads: hub.heads(),
     maxStalenessMs: incidents.maxStalenessMs,
-    deploymentId: context.deployment.lastRead,
+    deploymentId: context.deployment.lastReadId,
     incident: incidents.mode,
   };
 }

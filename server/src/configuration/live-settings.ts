@@ -31,11 +31,14 @@ export function openSettings(source: SettingsSource): Reloadable<Settings> {
   if (path !== undefined) {
     return openLiveFile<Settings>({
       path,
-      build: (text, previous) => {
+      build: (text, previousSettings) => {
         const file = parseConfigurationFile(text);
-        const settings = buildSettings(file, previous);
+        const settings = buildSettings(file, previousSettings);
         logWarnings([...noticesOf(file), ...warningsOf(file, text)], source);
-        if (previous !== undefined && !isDeepStrictEqual(previous.limits, settings.limits)) {
+        if (
+          previousSettings !== undefined &&
+          !isDeepStrictEqual(previousSettings.limits, settings.limits)
+        ) {
           log.warn({ path }, "the limits have changed; restart the authority to apply them");
         }
         return settings;
@@ -44,11 +47,11 @@ export function openSettings(source: SettingsSource): Reloadable<Settings> {
       onChange,
     });
   }
-  const fixed =
+  const staticSettings =
     source.text === undefined
       ? defaultSettings(policies)
       : buildSettings(parseConfigurationFile(source.text), undefined);
-  return new Reloadable(fixed, { read: () => undefined });
+  return new Reloadable(staticSettings, { read: () => undefined });
 }
 
 function logWarnings(warnings: readonly string[], { log, path }: SettingsSource): void {

@@ -28,9 +28,9 @@ const SERVICE_KEYS_MAX = 256;
 /** The maximum number of policies. The error for an unknown policy lists all of them. */
 const POLICIES_MAX = 1000;
 /** The maximum number of tenants, and of policies in one tenant's list. */
-const ENTRIES_MAX = 10_000;
+const LIST_LENGTH_MAX = 10_000;
 /** The maximum number of denied attribute names. Every new attribute is compared with each. */
-const DENIED_NAMES_MAX = 200;
+const DENIED_ATTRIBUTES_MAX = 200;
 
 /** The restrictions of one tenant. A tenant that is not listed has none. */
 export const tenantSchema = z.strictObject({
@@ -38,7 +38,7 @@ export const tenantSchema = z.strictObject({
   policies: z
     .array(name())
     .min(1)
-    .max(ENTRIES_MAX)
+    .max(LIST_LENGTH_MAX)
     .optional()
     .describe(
       "The policies that the tenant's sessions may use. If omitted, all policies are allowed",
@@ -53,8 +53,8 @@ export const tenantSchema = z.strictObject({
 const URI_PATTERN = /^[a-z][a-z0-9+.-]*:[^\s,"]{1,2040}$/;
 const HOST_PATTERN =
   /^(?=.{1,253}$)[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/;
-const KEY_HASH = /^sha256:[0-9a-f]{64}$/;
-const CALLER_TENANTS = `"*", or a list of 1 to ${CALLER_TENANTS_MAX} tenant ids`;
+const KEY_HASH_PATTERN = /^sha256:[0-9a-f]{64}$/;
+const CALLER_TENANTS_MESSAGE = `"*", or a list of 1 to ${CALLER_TENANTS_MAX} tenant ids`;
 
 /** A service that may call the authority, with its identities and permissions. */
 export const callerSchema = z.strictObject({
@@ -68,26 +68,26 @@ export const callerSchema = z.strictObject({
     ),
   tenants: z
     .union([z.literal("*"), z.array(tenantId()).min(1).max(CALLER_TENANTS_MAX)], {
-      error: CALLER_TENANTS,
+      error: CALLER_TENANTS_MESSAGE,
     })
-    .meta({ bound: CALLER_TENANTS })
+    .meta({ bound: CALLER_TENANTS_MESSAGE })
     .describe('The tenants whose sessions the caller may access. `"*"` means all tenants'),
   uris: z
-    .array(text(URI_PATTERN, "a URI with its scheme in lower case"))
+    .array(stringMatching(URI_PATTERN, "a URI with its scheme in lower case"))
     .max(16)
     .default([])
     .describe(
       "The URI names (SANs) that identify the caller in a client certificate, such as a SPIFFE ID",
     ),
   dns_names: z
-    .array(text(HOST_PATTERN, "a host name in lower case, without a wildcard"))
+    .array(stringMatching(HOST_PATTERN, "a host name in lower case, without a wildcard"))
     .max(16)
     .default([])
     .describe(
       "The DNS names (SANs) that identify the caller in a client certificate. They must match exactly",
     ),
   service_key_hashes: z
-    .array(text(KEY_HASH, "sha256: followed by 64 lower-case hex digits"))
+    .array(stringMatching(KEY_HASH_PATTERN, "sha256: followed by 64 lower-case hex digits"))
     .max(4)
     .default([])
     .describe(
@@ -105,23 +105,23 @@ export const fileSchema = z
         params: { value: {} },
       })
       .default({}),
-    denied_attributes: z.array(deniedName()).max(DENIED_NAMES_MAX).optional(),
+    denied_attributes: z.array(deniedAttributeSchema()).max(DENIED_ATTRIBUTES_MAX).optional(),
     encryption: encryptionSchema.optional(),
-    tenants: z.array(tenantSchema).max(ENTRIES_MAX).default([]),
+    tenants: z.array(tenantSchema).max(LIST_LENGTH_MAX).default([]),
     /** If omitted, calls are not authenticated, and by default only loopback is served. */
     callers: z.array(callerSchema).min(1).max(CALLERS_MAX).optional(),
     limits: limitsSchema.prefault({}),
   })
   .superRefine((file, context) => {
     const callers = file.callers ?? [];
-    refuseDuplicates(locateValues("tenants", file.tenants, "id"), context);
+    refuseDuplicates(valuesWithPaths("tenants", file.tenants, "id"), context);
     for (const key of ["name", "uris", "dns_names"] as const) {
-      refuseDuplicates(locateValues("callers", callers, key), context);
+      refuseDuplicates(valuesWithPaths("callers", callers, key), context);
     }
     refuseSharedKeys(callers, context);
-    refuseAnonymous(callers, context);
+    requireCallerIdentities(callers, context);
     refuseUnknownPolicies(file, context);
-    refuseUnboundedSearches(file.policies, context);
+    refuseUnboundedDeviceScans(file.policies, context);
   });
 
 /** The parsed and validated configuration file. */
@@ -129,32 +129,32 @@ export type ConfigurationFile = z.output<typeof fileSchema>;
 
 export type CallerEntry = z.output<typeof callerSchema>;
 
-function deniedName(): z.ZodType<string> {
+function deniedAttributeSchema(): z.ZodType<string> {
   const error = "1 to 64 characters with at least two letters";
   return z
     .string({ error })
     .max(64, { error })
-    .refine((denied) => lettersOf(denied).length >= 2, { error })
+    .refine((attribute) => lettersOf(attribute).length >= 2, { error })
     .meta({ bound: error });
 }
 
-function text(pattern: RegExp, bound: string): z.ZodString {
-  return z.string().regex(pattern, { error: bound }).meta({ bound });
+function stringMatching(pattern: RegExp, allowedValues: string): z.ZodString {
+  return z.string().regex(pattern, { error: allowedValues }).meta({ bound: allowedValues });
 }
 
-type Context = z.core.$RefinementCtx;
+type RefinementContext = z.core.$RefinementCtx;
 
-interface LocatedValue {
+interface ValueWithPath {
   readonly value: string;
   readonly path: (string | number)[];
 }
 
 /** The values of one key in all entries of a section. */
-function locateValues<Key extends string>(
+function valuesWithPaths<Key extends string>(
   section: string,
   entries: readonly Readonly<Record<Key, string | readonly string[]>>[],
   key: Key,
-): readonly LocatedValue[] {
+): readonly ValueWithPath[] {
   return entries.flatMap((entry, index) => {
     const values: string | readonly string[] = entry[key];
     return [values].flat().map((value) => ({ value, path: [section, index, key] }));
@@ -162,9 +162,9 @@ function locateValues<Key extends string>(
 }
 
 /** Rejects a duplicate value, because it is ambiguous which of its entries should apply. */
-function refuseDuplicates(values: readonly LocatedValue[], context: Context): void {
-  const seen = new Set<string>();
-  const duplicate = values.find(({ value }) => seen.size === seen.add(value).size);
+function refuseDuplicates(values: readonly ValueWithPath[], context: RefinementContext): void {
+  const seenValues = new Set<string>();
+  const duplicate = values.find(({ value }) => seenValues.size === seenValues.add(value).size);
   if (duplicate !== undefined) {
     const { path, value } = duplicate;
     context.addIssue({
@@ -176,8 +176,8 @@ function refuseDuplicates(values: readonly LocatedValue[], context: Context): vo
   }
 }
 
-function refuseSharedKeys(callers: readonly CallerEntry[], context: Context): void {
-  const hashes = locateValues("callers", callers, "service_key_hashes");
+function refuseSharedKeys(callers: readonly CallerEntry[], context: RefinementContext): void {
+  const hashes = valuesWithPaths("callers", callers, "service_key_hashes");
   refuseDuplicates(hashes, context);
   if (hashes.length > SERVICE_KEYS_MAX) {
     context.addIssue({
@@ -190,10 +190,14 @@ function refuseSharedKeys(callers: readonly CallerEntry[], context: Context): vo
 }
 
 /** Rejects a caller without an identity, because no client could authenticate as that caller. */
-function refuseAnonymous(callers: readonly CallerEntry[], context: Context): void {
+function requireCallerIdentities(
+  callers: readonly CallerEntry[],
+  context: RefinementContext,
+): void {
   for (const [index, caller] of callers.entries()) {
-    const count = caller.uris.length + caller.dns_names.length + caller.service_key_hashes.length;
-    if (count === 0) {
+    const identityCount =
+      caller.uris.length + caller.dns_names.length + caller.service_key_hashes.length;
+    if (identityCount === 0) {
       context.addIssue({
         code: "custom",
         path: ["callers", index],
@@ -211,42 +215,42 @@ function refuseUnknownPolicies(
     readonly policies: PolicyEntries;
     readonly tenants: readonly { readonly policies?: readonly string[] | undefined }[];
   },
-  context: Context,
+  context: RefinementContext,
 ): void {
-  const known = new Set([...SHIPPED_POLICIES.keys(), ...Object.keys(file.policies)]);
-  const references = [
+  const knownPolicies = new Set([...SHIPPED_POLICIES.keys(), ...Object.keys(file.policies)]);
+  const policyReferences = [
     ...file.tenants.map(({ policies = [] }, index) => ({
       path: ["tenants", index, "policies"],
       names: policies,
     })),
-    ...Object.entries(file.policies).map(([policy, { login_policy: next }]) => ({
+    ...Object.entries(file.policies).map(([policy, { login_policy: loginPolicy }]) => ({
       path: ["policies", policy, "login_policy"],
-      names: next === undefined ? [] : [next],
+      names: loginPolicy === undefined ? [] : [loginPolicy],
     })),
   ];
-  for (const { path, names } of references) {
-    const unknown = names.find((policy) => !known.has(policy));
-    if (unknown !== undefined) {
+  for (const { path, names } of policyReferences) {
+    const unknownPolicy = names.find((policy) => !knownPolicies.has(policy));
+    if (unknownPolicy !== undefined) {
       context.addIssue({
         code: "custom",
         path,
-        message: `one of the defined policies: ${[...known].join(", ")}`,
-        params: { value: unknown },
+        message: `one of the defined policies: ${[...knownPolicies].join(", ")}`,
+        params: { value: unknownPolicy },
       });
       return;
     }
   }
 }
 
-function refuseUnboundedSearches(policies: PolicyEntries, context: Context): void {
+function refuseUnboundedDeviceScans(policies: PolicyEntries, context: RefinementContext): void {
   for (const [policy, entry] of Object.entries(policies)) {
-    const complete = completePolicy(policy, toPolicyOverride(entry));
-    if (hasUnboundedSearch(complete)) {
+    const policyWithDefaults = completePolicy(policy, toPolicyOverride(entry));
+    if (hasUnboundedSearch(policyWithDefaults)) {
       context.addIssue({
         code: "custom",
         path: ["policies", policy, "max_sessions_per_device"],
         message: DEVICE_LIMIT_BOUND,
-        params: { value: complete.maxSessionsPerDevice },
+        params: { value: policyWithDefaults.maxSessionsPerDevice },
       });
     }
   }

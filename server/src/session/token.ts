@@ -23,7 +23,7 @@ import { PARTITION_COUNT } from "./partition.js";
  */
 
 const TOKEN_PREFIX = "cc1_";
-const RECOVERY_PREFIX = "ccr1_";
+const RECOVERY_TOKEN_PREFIX = "ccr1_";
 const SESSION_ID_CHARS = 24;
 const SECRET_CHARS = 43;
 const CHECKSUM_CHARS = 6;
@@ -31,7 +31,7 @@ const CHECKSUM_CHARS = 6;
 // makes the CPU mispredict.
 const TOKEN_BODY_PATTERN = /^[0-9a-f]{2}\w{71}$/;
 const SESSION_ID_PATTERN = /^[0-9a-f]{2}[0-9A-Za-z]{22}$/;
-const ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+const BASE62_ALPHABET = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 // Dividing a bigint is slow, so each division yields five digits.
 const BASE62_POW_5 = 62n ** 5n;
 
@@ -49,7 +49,7 @@ export interface ParsedToken {
  * The inputs from which a token's secret is derived, so that an idempotent retry gets the same
  * token.
  */
-interface SecretSource {
+interface SecretDerivationInput {
   readonly key: string | Buffer;
   readonly nonce: Buffer;
 }
@@ -59,17 +59,17 @@ interface SecretSource {
  * is a recovery token.
  */
 export function parseToken(text: string): ParsedToken | undefined {
-  return parse(TOKEN_PREFIX, text);
+  return parseWithPrefix(TOKEN_PREFIX, text);
 }
 
 /** Parses a recovery token. Returns undefined if it is malformed or is a session token. */
 export function parseRecoveryToken(text: string): ParsedToken | undefined {
-  return parse(RECOVERY_PREFIX, text);
+  return parseWithPrefix(RECOVERY_TOKEN_PREFIX, text);
 }
 
-function parse(prefix: string, text: string): ParsedToken | undefined {
-  const checksumAt = prefix.length + SESSION_ID_CHARS + SECRET_CHARS;
-  if (text.length !== checksumAt + CHECKSUM_CHARS || !text.startsWith(prefix)) {
+function parseWithPrefix(prefix: string, text: string): ParsedToken | undefined {
+  const checksumStart = prefix.length + SESSION_ID_CHARS + SECRET_CHARS;
+  if (text.length !== checksumStart + CHECKSUM_CHARS || !text.startsWith(prefix)) {
     return undefined;
   }
   if (!TOKEN_BODY_PATTERN.test(text.slice(prefix.length)) || text.includes("_", prefix.length)) {
@@ -77,20 +77,23 @@ function parse(prefix: string, text: string): ParsedToken | undefined {
   }
   const sessionId = text.slice(prefix.length, prefix.length + SESSION_ID_CHARS);
   const partition = parsePartition(sessionId);
-  if (partition === undefined || checksum(text.slice(0, checksumAt)) !== text.slice(checksumAt)) {
+  if (
+    partition === undefined ||
+    checksum(text.slice(0, checksumStart)) !== text.slice(checksumStart)
+  ) {
     return undefined;
   }
-  return { sessionId, partition, secret: text.slice(checksumAt - SECRET_CHARS, checksumAt) };
+  return { sessionId, partition, secret: text.slice(checksumStart - SECRET_CHARS, checksumStart) };
 }
 
 /** Builds a session token from a session id and a 43-character secret. */
 export function formatToken(sessionId: string, secret: string): string {
-  return format(TOKEN_PREFIX, sessionId, secret);
+  return formatWithPrefix(TOKEN_PREFIX, sessionId, secret);
 }
 
 /** Builds a recovery token from a session id and a 43-character secret. */
 export function formatRecoveryToken(sessionId: string, secret: string): string {
-  return format(RECOVERY_PREFIX, sessionId, secret);
+  return formatWithPrefix(RECOVERY_TOKEN_PREFIX, sessionId, secret);
 }
 
 /** SHA-256 over the token's characters, lower-case hex: the only form that is stored. */
@@ -115,23 +118,27 @@ export function randomSecret(): string {
 }
 
 /** The secret of a session token: HMAC-SHA256(key, nonce). */
-export function deriveSecret(source: SecretSource): string {
+export function deriveSecret(source: SecretDerivationInput): string {
   return encodeSecret(createHmac("sha256", source.key).update(source.nonce).digest());
 }
 
 /** Derives the secret of the matching recovery token as HMAC-SHA256(key, nonce ‖ "r"). */
-export function deriveRecoverySecret(source: SecretSource): string {
-  const mac = createHmac("sha256", source.key).update(source.nonce).update("r");
-  return encodeSecret(mac.digest());
+export function deriveRecoverySecret(source: SecretDerivationInput): string {
+  const hmac = createHmac("sha256", source.key).update(source.nonce).update("r");
+  return encodeSecret(hmac.digest());
 }
 
 /** 32 bytes as a big-endian number in base62, padded to 43 characters. */
 export function encodeSecret(bytes: Buffer): string {
-  let text = "";
-  for (let rest = BigInt(`0x${bytes.toString("hex")}`); rest > 0n; rest /= BASE62_POW_5) {
-    text = base62(Number(rest % BASE62_POW_5), 5) + text;
+  let digits = "";
+  for (
+    let quotient = BigInt(`0x${bytes.toString("hex")}`);
+    quotient > 0n;
+    quotient /= BASE62_POW_5
+  ) {
+    digits = toBase62(Number(quotient % BASE62_POW_5), 5) + digits;
   }
-  return text.padStart(SECRET_CHARS, "0").slice(-SECRET_CHARS);
+  return digits.padStart(SECRET_CHARS, "0").slice(-SECRET_CHARS);
 }
 
 function parsePartition(sessionId: string): number | undefined {
@@ -139,20 +146,20 @@ function parsePartition(sessionId: string): number | undefined {
   return partition < PARTITION_COUNT ? partition : undefined;
 }
 
-function format(prefix: string, sessionId: string, secret: string): string {
+function formatWithPrefix(prefix: string, sessionId: string, secret: string): string {
   const body = prefix + sessionId + secret;
   return body + checksum(body);
 }
 
 function checksum(body: string): string {
-  return base62(crc32(body), CHECKSUM_CHARS);
+  return toBase62(crc32(body), CHECKSUM_CHARS);
 }
 
-function base62(value: number, width: number): string {
+function toBase62(value: number, width: number): string {
   // This runs for every parsed token, so it avoids bigint. A 32-bit value fits in a number.
-  let text = "";
-  for (let rest = value; rest > 0; rest = Math.floor(rest / 62)) {
-    text = ALPHABET.charAt(rest % 62) + text;
+  let digits = "";
+  for (let quotient = value; quotient > 0; quotient = Math.floor(quotient / 62)) {
+    digits = BASE62_ALPHABET.charAt(quotient % 62) + digits;
   }
-  return text.padStart(width, "0");
+  return digits.padStart(width, "0");
 }

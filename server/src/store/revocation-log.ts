@@ -57,13 +57,14 @@ export const LOG_RETENTION_MS = 30 * 24 * 3_600_000;
 
 /**
  * The log is aged once its oldest event is overdue by this many ms, so that one step deletes many
- * events. It is part of `TRIM_MARGIN_MS`.
+ * events. It is part of `TRIM_MARGIN_MS`, and must match `AGEING_DELAY_MS` in `log_ageing.lua`.
  */
 export const TRIM_DELAY_MS = 4_000;
 
 /**
  * The maximum number of events that remain after the log has been aged. Redis writes them again in
- * one step (`lua/lib/log_ageing.lua`). It equals the minimum of `log_events`.
+ * one step. It equals the minimum of `log_events`, and must match `AGEING_KEEPS_MAX` in
+ * `log_ageing.lua`.
  */
 export const TRIM_RETAINED_EVENTS_MAX = 1_000;
 

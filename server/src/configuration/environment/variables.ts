@@ -16,15 +16,19 @@ export interface VariableDefinition {
 
 export { DEFAULT_ADDRESS };
 
-const HOST_AND_PORT = "host:port, with a port from 0 to 65535 and an IPv6 address in brackets";
-const PEM = "the path of a PEM file";
-const FLAG = { default: "0", bound: "0 or 1, false or true, no or yes, off or on" } as const;
+const ADDRESS_DESCRIPTION =
+  "host:port, with a port from 0 to 65535 and an IPv6 address in brackets";
+const PEM_PATH_DESCRIPTION = "the path of a PEM file";
+const BOOLEAN_VARIABLE = {
+  default: "0",
+  bound: "0 or 1, false or true, no or yes, off or on",
+} as const;
 
 /** Every environment variable of the authority. It supplies the defaults, errors, help and docs. */
 export const VARIABLES = {
   COATCHECK_LISTEN: {
     default: DEFAULT_ADDRESS,
-    bound: HOST_AND_PORT,
+    bound: ADDRESS_DESCRIPTION,
     meaning: "The address on which the authority listens for gRPC calls. Port 0 picks a free port",
   },
   COATCHECK_REDIS_URL: {
@@ -38,16 +42,16 @@ export const VARIABLES = {
     meaning: "The prefix of every Redis key, so that several deployments can share a Redis",
   },
   COATCHECK_REFLECTION: {
-    ...FLAG,
+    ...BOOLEAN_VARIABLE,
     meaning: "Enables gRPC server reflection, for tools such as grpcurl",
   },
   COATCHECK_DANGEROUS_PLAINTEXT: {
-    ...FLAG,
+    ...BOOLEAN_VARIABLE,
     meaning:
       "Allows listening on a non-loopback address without TLS. In that case, the authority also starts if no callers are configured for authentication. Use it only on a trusted network",
   },
   COATCHECK_DANGEROUS_REDIS: {
-    ...FLAG,
+    ...BOOLEAN_VARIABLE,
     meaning:
       "Starts with a warning even if Redis fails the safety checks of `coatcheck doctor`. Such a Redis can lose revocations. `COATCHECK_REDIS_SKIP_CHECKS` overrides single checks",
   },
@@ -62,7 +66,7 @@ export const VARIABLES = {
       "The address on which `/livez` and `/readyz` are served, always as plain HTTP. If unset, only the gRPC health service is available",
   },
   COATCHECK_NO_AUDIT: {
-    ...FLAG,
+    ...BOOLEAN_VARIABLE,
     meaning:
       "Stops this instance from writing to the audit trail, so its changes to sessions cannot be traced to a caller",
   },
@@ -95,16 +99,16 @@ export const VARIABLES = {
       "The staleness bound L: the longest time for which a cache may accept a revoked session. A lower value makes SDKs poll the authority more often",
   },
   COATCHECK_TLS_CERT: {
-    bound: PEM,
+    bound: PEM_PATH_DESCRIPTION,
     meaning:
       "The authority's TLS certificate, followed by any intermediate certificates. If unset, the authority serves plaintext",
   },
   COATCHECK_TLS_KEY: {
-    bound: PEM,
+    bound: PEM_PATH_DESCRIPTION,
     meaning: "The private key for `COATCHECK_TLS_CERT`. Set both variables or neither",
   },
   COATCHECK_TLS_CLIENT_CA: {
-    bound: PEM,
+    bound: PEM_PATH_DESCRIPTION,
     meaning:
       "The CA certificates that verify client certificates. If set, every client must present a certificate (mutual TLS)",
   },

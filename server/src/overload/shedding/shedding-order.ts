@@ -13,7 +13,14 @@ import type { SheddingClass } from "../../rpc/auth/method-table.js";
  */
 
 /** The classes of calls, in the order they are shed. */
-export const SHEDDING_CLASSES = ["list", "create", "touch", "validate", "sync", "revoke"] as const;
+export const SHEDDING_CLASSES = [
+  "list",
+  "create",
+  "touch",
+  "validate",
+  "sync",
+  "revoke",
+] as const satisfies readonly SheddingClass[];
 
 /**
  * For each class, the load at which shedding starts (`from`) and below which it stops (`until`).

@@ -28,13 +28,13 @@ type RingPosition = "before" | "inside" | "current" | "after";
 export class EventRing {
   readonly #slots: (RingEntry | undefined)[];
   /** The buffer holds every event after this revision, up to the head. */
-  #start: Revision;
+  #startExclusive: Revision;
   #head: Revision;
 
-  constructor(capacity: number, at: Revision) {
+  constructor(capacity: number, startRevision: Revision) {
     this.#slots = new Array<RingEntry | undefined>(capacity).fill(undefined);
-    this.#start = at;
-    this.#head = at;
+    this.#startExclusive = startRevision;
+    this.#head = startRevision;
   }
 
   /** The revision of the newest event, or the starting revision if the buffer is empty. */
@@ -43,11 +43,11 @@ export class EventRing {
   }
 
   get size(): number {
-    return this.#head.sequence - this.#start.sequence;
+    return this.#head.sequence - this.#startExclusive.sequence;
   }
 
   /** True if `revision` is the one right after the head. */
-  isNext(revision: Revision): boolean {
+  isNextRevision(revision: Revision): boolean {
     return (
       revision.generation === this.#head.generation && revision.sequence === this.#head.sequence + 1
     );
@@ -55,7 +55,7 @@ export class EventRing {
 
   /** Appends an event. Throws unless it directly follows the head. */
   append(entry: RingEntry): void {
-    if (!this.isNext(entry.revision)) {
+    if (!this.isNextRevision(entry.revision)) {
       throw new Error(
         `Cannot append event ${entry.revision.sequence} to the ring buffer of partition ` +
           `${this.#head.partition}: expected event ${this.#head.sequence + 1} of generation ` +
@@ -64,46 +64,46 @@ export class EventRing {
     }
     this.#slots[entry.revision.sequence % this.#slots.length] = entry;
     this.#head = entry.revision;
-    const oldest = this.#head.sequence - this.#slots.length;
-    if (oldest > this.#start.sequence) {
-      this.#start = { ...this.#start, sequence: oldest };
+    const lastEvictedSequence = this.#head.sequence - this.#slots.length;
+    if (lastEvictedSequence > this.#startExclusive.sequence) {
+      this.#startExclusive = { ...this.#startExclusive, sequence: lastEvictedSequence };
     }
   }
 
-  /** Evicts the events up to the time `dueMs`. Returns true if there were any. */
-  evictUpTo(dueMs: number): boolean {
+  /** Evicts the events up to the time `maxEventTimeMs`. Returns true if there were any. */
+  evictUpTo(maxEventTimeMs: number): boolean {
     const { size } = this;
     while (this.size > 0) {
-      const slot = (this.#start.sequence + 1) % this.#slots.length;
-      const oldest = this.#slots[slot];
-      if (oldest === undefined || oldest.atMs > dueMs) break;
+      const slot = (this.#startExclusive.sequence + 1) % this.#slots.length;
+      const oldestEntry = this.#slots[slot];
+      if (oldestEntry === undefined || oldestEntry.atMs > maxEventTimeMs) break;
       this.#slots[slot] = undefined;
-      this.#start = oldest.revision;
+      this.#startExclusive = oldestEntry.revision;
     }
     return this.size < size;
   }
 
-  /** Empties the buffer and restarts it at `at`. */
-  restart(at: Revision): void {
+  /** Empties the buffer and restarts it at `startRevision`. */
+  restart(startRevision: Revision): void {
     this.#slots.fill(undefined);
-    this.#start = at;
-    this.#head = at;
+    this.#startExclusive = startRevision;
+    this.#head = startRevision;
   }
 
   /** Returns the position of `revision` relative to the buffer. */
   locate(revision: Revision): RingPosition {
-    const order = compareRevisions(revision, this.#head);
-    if (order >= 0) {
-      return order === 0 ? "current" : "after";
+    const comparedToHead = compareRevisions(revision, this.#head);
+    if (comparedToHead >= 0) {
+      return comparedToHead === 0 ? "current" : "after";
     }
-    return compareRevisions(revision, this.#start) < 0 ? "before" : "inside";
+    return compareRevisions(revision, this.#startExclusive) < 0 ? "before" : "inside";
   }
 
   /** Returns at most `limit` events after `from`, up to `through`. `from` must be in the buffer. */
   slice(from: Revision, through: Revision, limit: number): RingEntry[] {
-    const last = Math.min(from.sequence + limit, through.sequence, this.#head.sequence);
+    const lastSequence = Math.min(from.sequence + limit, through.sequence, this.#head.sequence);
     const entries: RingEntry[] = [];
-    for (let sequence = from.sequence + 1; sequence <= last; sequence += 1) {
+    for (let sequence = from.sequence + 1; sequence <= lastSequence; sequence += 1) {
       const entry = this.#slots[sequence % this.#slots.length];
       if (entry !== undefined) {
         entries.push(entry);

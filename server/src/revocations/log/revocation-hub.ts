@@ -46,10 +46,14 @@ export class RevocationHub {
 
   constructor(context: HubContext) {
     this.#context = context;
-    const tail = { ...context, counters: this.counters, onUpdate: this.#publish.bind(this) };
+    const tailContext = {
+      ...context,
+      counters: this.counters,
+      onUpdate: this.#notifyListeners.bind(this),
+    };
     this.tails = Array.from(
       { length: PARTITION_COUNT },
-      (_, partition) => new PartitionTail(partition, tail),
+      (_, partition) => new PartitionTail(partition, tailContext),
     );
   }
 
@@ -74,7 +78,7 @@ export class RevocationHub {
   }
 
   /** Lists the ms since each partition's last successful pull; Infinity before the first. */
-  pullAgesMs(): readonly number[] {
+  msSinceLastPulls(): readonly number[] {
     return this.tails.map(({ ageMs }) => ageMs);
   }
 
@@ -87,15 +91,15 @@ export class RevocationHub {
    * Counts the events after a position, as of the last pull. Partitions whose generation has
    * changed are not counted.
    */
-  lagOf(position: readonly Revision[]): number {
-    let events = 0;
+  countEventsAfter(position: readonly Revision[]): number {
+    let eventCount = 0;
     for (const { partition, generation, sequence } of position) {
       const head = this.tails[partition]?.logHead;
       if (head?.generation === generation) {
-        events += Math.max(0, head.sequence - sequence);
+        eventCount += Math.max(0, head.sequence - sequence);
       }
     }
-    return events;
+    return eventCount;
   }
 
   /**
@@ -110,7 +114,7 @@ export class RevocationHub {
   }
 
   /** Calls `listener` whenever a partition has new events. Returns a function that unsubscribes. */
-  onPublish(listener: () => void): () => void {
+  onNewEvents(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => {
       this.#listeners.delete(listener);
@@ -128,7 +132,7 @@ export class RevocationHub {
     });
   }
 
-  #publish(): void {
+  #notifyListeners(): void {
     for (const listener of this.#listeners) {
       listener();
     }

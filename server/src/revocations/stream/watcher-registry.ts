@@ -163,7 +163,7 @@ export class WatcherRegistry {
       state: watcher.state,
       ageMs: nowMs - openedAtMs,
       position: watcher.position,
-      lagEvents: this.#context.hub.lagOf(watcher.position),
+      lagEvents: this.#context.hub.countEventsAfter(watcher.position),
     }));
   }
 

@@ -63,34 +63,34 @@ export class Watcher {
   readonly #context: WatcherContext;
   readonly #pacer: StreamPacer;
   readonly #deploymentId: string;
-  readonly #coverage: Coverage;
+  readonly #tenantCoverage: Coverage;
   readonly #sink: WatchSink;
   readonly #state: StreamState;
   readonly #alarm: Alarm;
-  #resume: (() => void) | undefined;
-  #mustReportStoreLost = false;
+  #resumeWriteLoop: (() => void) | undefined;
+  #mustReportStoreOutage = false;
 
-  /** `start.ageJitter`, from 0 to 1, is jitter that shortens the maximum age by up to 10 %. */
+  /** `watchStart.ageJitter`, from 0 to 1, shortens the maximum age by up to 10 %. */
   constructor(
     context: WatcherContext & { readonly pacer: StreamPacer },
-    start: WatchStart & { readonly ageJitter: number },
+    watchStart: WatchStart & { readonly ageJitter: number },
     sink: WatchSink,
   ) {
     const { clock, options } = context;
-    this.identity = start.identity;
+    this.identity = watchStart.identity;
     this.#context = context;
     this.#pacer = context.pacer;
-    this.#coverage = start.filter.coverage;
-    this.#deploymentId = start.deploymentId;
+    this.#tenantCoverage = watchStart.filter.coverage;
+    this.#deploymentId = watchStart.deploymentId;
     this.#sink = sink;
     this.#alarm = new Alarm(clock, () => {
       this.#onAlarm();
     });
     this.#state = createStreamState({
-      filter: start.filter,
-      position: start.position,
+      filter: watchStart.filter,
+      position: watchStart.position,
       maxStalenessMs: options.maxStalenessMs,
-      ageAtMs: clock.monotonicMs() + options.watchAgeMaxMs * (1 - start.ageJitter / 10),
+      ageAtMs: clock.monotonicMs() + options.watchAgeMaxMs * (1 - watchStart.ageJitter / 10),
     });
   }
 
@@ -121,8 +121,8 @@ export class Watcher {
    */
   async run(): Promise<CloseCause> {
     const { hub, options } = this.#context;
-    const unsubscribe = hub.onPublish(() => {
-      this.#wake();
+    const unsubscribe = hub.onNewEvents(() => {
+      this.#wakeWriteLoop();
     });
     try {
       const heads = await hub.freshHeads(options.maxStalenessMs / 6);
@@ -132,10 +132,10 @@ export class Watcher {
           "no",
         );
       }
-      const rings = [...heads.keys()].map(
+      const partitionRings = [...heads.keys()].map(
         (partition) => [partition, hub.tails[partition]?.ring] as const,
       );
-      joinAtStart(this.#state, new Map(rings), this.#nowMs());
+      joinAtStart(this.#state, new Map(partitionRings), this.#nowMs());
       return await this.#writeLoop();
     } finally {
       this.close("ended");
@@ -147,14 +147,14 @@ export class Watcher {
   goaway(withinMs: number): void {
     if (requestReconnect(this.#state, withinMs, this.#nowMs())) {
       this.#alarm.set(nextDeadlineMs(this.#state));
-      this.#wake();
+      this.#wakeWriteLoop();
     }
   }
 
   /** Sends a Progress message without ranges, which prompts the client to probe this instance. */
   reportStoreLost(): void {
-    this.#mustReportStoreLost = true;
-    this.#wake();
+    this.#mustReportStoreOutage = true;
+    this.#wakeWriteLoop();
   }
 
   /** Ends the stream. Only the first cause counts. */
@@ -162,7 +162,7 @@ export class Watcher {
     if (closeStream(this.#state, cause)) {
       this.#alarm.cancel();
       this.#sink.release();
-      this.#wake();
+      this.#wakeWriteLoop();
     }
   }
 
@@ -173,22 +173,22 @@ export class Watcher {
   async #writeLoop(): Promise<CloseCause> {
     let skipsPacing = false;
     for (;;) {
-      const turn = skipsPacing ? undefined : this.#pacer.admit();
-      if (turn !== undefined) await turn;
+      const pacingWait = skipsPacing ? undefined : this.#pacer.admit();
+      if (pacingWait !== undefined) await pacingWait;
       const { phase } = this.#state;
       if (phase.kind === "closed") {
         return phase.cause;
       }
-      const step = this.#nextStep();
+      const nextStep = this.#nextStep();
       // Skip the queue after a Progress. Otherwise a long wait would make the next Progress due,
       // and events would never be sent.
-      skipsPacing = step.kind === "write" && step.message.kind === "progress";
-      if (step.kind === "write") {
-        await this.#write(step.message);
+      skipsPacing = nextStep.kind === "write" && nextStep.message.kind === "progress";
+      if (nextStep.kind === "write") {
+        await this.#write(nextStep.message);
       } else {
-        this.#alarm.set(Math.min(step.untilMs, nextDeadlineMs(this.#state)));
+        this.#alarm.set(Math.min(nextStep.untilMs, nextDeadlineMs(this.#state)));
         await new Promise<void>((resolve) => {
-          this.#resume = resolve;
+          this.#resumeWriteLoop = resolve;
         });
       }
     }
@@ -201,41 +201,41 @@ export class Watcher {
     if (this.#sink.isRetiring) {
       this.goaway(options.reconnectWithinMs);
     }
-    if (this.#mustReportStoreLost && this.#state.phase.kind === "ready") {
-      this.#mustReportStoreLost = false;
+    if (this.#mustReportStoreOutage && this.#state.phase.kind === "ready") {
+      this.#mustReportStoreOutage = false;
       return { kind: "write", message: { kind: "progress", ranges: [] }, changes: [] };
     }
-    const step = nextMessage(this.#state, hub.tails, this.#nowMs());
-    changeCursors(this.#state, step.changes, this.#nowMs());
-    for (const change of step.changes) {
+    const nextStep = nextMessage(this.#state, hub.tails, this.#nowMs());
+    changeCursors(this.#state, nextStep.changes, this.#nowMs());
+    for (const change of nextStep.changes) {
       this.#onCursorChange(change);
     }
-    return step;
+    return nextStep;
   }
 
   #onCursorChange({ partition, cursor }: CursorChange): void {
     if (cursor.kind === "reading") {
-      this.#read(partition, cursor.scanned);
+      this.#readLog(partition, cursor.scanned);
     } else if (cursor.kind === "reset") {
       this.#context.hub.counters.resets[cursor.reason] += 1;
     }
   }
 
-  #read(partition: number, from: Revision): void {
+  #readLog(partition: number, from: Revision): void {
     this.#context.hub.tails[partition]?.readLog(from, this.identity.caller).then(
       () => {
-        this.#onRead(partition, undefined);
+        this.#onLogRead(partition, undefined);
       },
       () => {
         // The store is unreachable or behind. That is not the client's fault, so retry the read.
-        this.#onRead(partition, this.#nowMs());
+        this.#onLogRead(partition, this.#nowMs());
       },
     );
   }
 
-  #onRead(partition: number, failedAtMs: number | undefined): void {
+  #onLogRead(partition: number, failedAtMs: number | undefined): void {
     finishReading(this.#state, partition, failedAtMs);
-    this.#wake();
+    this.#wakeWriteLoop();
   }
 
   async #write(message: StreamMessage): Promise<void> {
@@ -256,7 +256,7 @@ export class Watcher {
           position: message.position,
           deploymentId: this.#deploymentId,
           maxStalenessMs: options.maxStalenessMs,
-          coverage: this.#coverage,
+          coverage: this.#tenantCoverage,
         });
       case "batch":
         return codec.join(message.parts.map(({ bytes }) => bytes));
@@ -269,9 +269,9 @@ export class Watcher {
     }
   }
 
-  #wake(): void {
-    this.#resume?.();
-    this.#resume = undefined;
+  #wakeWriteLoop(): void {
+    this.#resumeWriteLoop?.();
+    this.#resumeWriteLoop = undefined;
   }
 
   #onAlarm(): void {
@@ -284,6 +284,6 @@ export class Watcher {
     if (this.#state.phase.kind !== "closed") {
       this.#alarm.set(nextDeadlineMs(this.#state));
     }
-    this.#wake();
+    this.#wakeWriteLoop();
   }
 }

@@ -20,9 +20,9 @@ import { SYNC_EVENTS_MAX } from "../log/watch-options.js";
  */
 
 // The maximum number of 256-event pages read per partition and Sync: enough to fill a response.
-const SYNC_PAGES_MAX = 4;
+const LOG_PAGES_PER_SYNC_MAX = 4;
 // A Sync scans the whole ring buffer, whatever its capacity.
-const SYNC_SCAN_MAX = Number.MAX_SAFE_INTEGER;
+const RING_EVENTS_PER_SYNC_MAX = Number.MAX_SAFE_INTEGER;
 
 /** A validated Sync request: the caller, its log position and its tenant filter. */
 interface SyncRequest {
@@ -49,11 +49,11 @@ export interface SyncResult {
 
 interface PartitionResult {
   readonly head: Revision;
-  readonly from: Revision;
-  readonly through: Revision;
+  readonly fromExclusive: Revision;
+  readonly lastRevision: Revision;
   /** The events in the range that pass the filter, before the response limit is applied. */
   readonly entries: readonly RingEntry[];
-  readonly reset: ResetReason | undefined;
+  readonly resetReason: ResetReason | undefined;
 }
 
 /**
@@ -75,10 +75,10 @@ export async function buildSyncResult(
     );
   }
   // Use partition order rather than arrival order, so that the response is deterministic.
-  const inOrder = hub.tails.map((_, index) => results.get(index));
-  const result = mergePartitions(inOrder.filter((each) => each !== undefined));
-  for (const [reason, at] of result.resets) {
-    hub.counters.resets[reason] += at.length;
+  const orderedResults = hub.tails.map((_, index) => results.get(index));
+  const result = mergePartitions(orderedResults.filter((entry) => entry !== undefined));
+  for (const [reason, resetHeads] of result.resets) {
+    hub.counters.resets[reason] += resetHeads.length;
   }
   return result;
 }
@@ -88,56 +88,64 @@ async function syncPartition(
   { identity, position, filter }: SyncRequest,
 ): Promise<PartitionResult | undefined> {
   const head = await tail.freshHead();
-  const from = position.get(tail.partition);
-  if (from === undefined) {
-    return { head, from: head, through: head, entries: [], reset: undefined };
+  const clientRevision = position.get(tail.partition);
+  if (clientRevision === undefined) {
+    return { head, fromExclusive: head, lastRevision: head, entries: [], resetReason: undefined };
   }
-  if (compareRevisions(from, head) > 0) {
+  if (compareRevisions(clientRevision, head) > 0) {
     return undefined;
   }
-  const backlog = await readBacklog(tail, from, identity.caller);
+  const backlog = await readBacklog(tail, clientRevision, identity.caller);
   if (backlog.reset !== undefined) {
     const { reason } = backlog.reset;
     // A shared read may have started before this request arrived, so its head may be out of date.
-    const at = laterRevision(head, backlog.reset.at);
-    return { head: at, from: at, through: at, entries: [], reset: reason };
+    const resetHead = laterRevision(head, backlog.reset.head);
+    return {
+      head: resetHead,
+      fromExclusive: resetHead,
+      lastRevision: resetHead,
+      entries: [],
+      resetReason: reason,
+    };
   }
   const { ring } = tail;
-  const isInRing = ring?.locate(backlog.through) === "inside";
-  const ringEntries = isInRing ? ring.slice(backlog.through, ring.head, SYNC_SCAN_MAX) : [];
-  const through = ringEntries.at(-1)?.revision ?? backlog.through;
+  const isInRing = ring?.locate(backlog.lastRevision) === "inside";
+  const ringEntries = isInRing
+    ? ring.slice(backlog.lastRevision, ring.head, RING_EVENTS_PER_SYNC_MAX)
+    : [];
+  const lastRevision = ringEntries.at(-1)?.revision ?? backlog.lastRevision;
   return {
     // The ring buffer may have grown since the pull. All of its events are also in the log.
-    head: laterRevision(head, through),
-    from,
-    through,
+    head: laterRevision(head, lastRevision),
+    fromExclusive: clientRevision,
+    lastRevision,
     entries: [...backlog.entries, ...ringEntries].filter((entry) => filter.admits(entry)),
-    reset: undefined,
+    resetReason: undefined,
   };
 }
 
 interface Backlog {
-  readonly through: Revision;
+  readonly lastRevision: Revision;
   readonly entries: readonly RingEntry[];
-  readonly reset: { readonly at: Revision; readonly reason: ResetReason } | undefined;
+  readonly reset: { readonly head: Revision; readonly reason: ResetReason } | undefined;
 }
 
 /** Reads log pages from the store until it reaches the ring buffer or the page limit. */
 async function readBacklog(tail: PartitionTail, from: Revision, caller: string): Promise<Backlog> {
   const entries: RingEntry[] = [];
-  let through = from;
-  for (let pages = 0; pages < SYNC_PAGES_MAX; pages += 1) {
-    if (tail.ring?.locate(through) !== "before") {
+  let lastRevision = from;
+  for (let pagesRead = 0; pagesRead < LOG_PAGES_PER_SYNC_MAX; pagesRead += 1) {
+    if (tail.ring?.locate(lastRevision) !== "before") {
       break;
     }
-    const page = await tail.readLog(through, caller);
+    const page = await tail.readLog(lastRevision, caller);
     if (page.verdict !== "continue") {
-      return { through, entries, reset: { at: page.head, reason: page.verdict } };
+      return { lastRevision, entries, reset: { head: page.head, reason: page.verdict } };
     }
-    entries.push(...(entriesAfter(page, through) ?? []));
-    through = page.through;
+    entries.push(...(entriesAfter(page, lastRevision) ?? []));
+    lastRevision = page.through;
   }
-  return { through, entries, reset: undefined };
+  return { lastRevision, entries, reset: undefined };
 }
 
 function mergePartitions(results: readonly PartitionResult[]): SyncResult {
@@ -146,17 +154,22 @@ function mergePartitions(results: readonly PartitionResult[]): SyncResult {
   const heads: Revision[] = [];
   const resets = new Map<ResetReason, Revision[]>();
   // Start with the partitions that have the fewest events, so that others get their unused share.
-  const smallestFirst = results.toSorted((a, b) => a.entries.length - b.entries.length);
-  for (const [index, result] of smallestFirst.entries()) {
-    const share = Math.floor((SYNC_EVENTS_MAX - events.length) / (smallestFirst.length - index));
-    const entries = result.entries.slice(0, share);
+  const resultsBySize = results.toSorted((a, b) => a.entries.length - b.entries.length);
+  for (const [index, result] of resultsBySize.entries()) {
+    const eventQuota = Math.floor(
+      (SYNC_EVENTS_MAX - events.length) / (resultsBySize.length - index),
+    );
+    const entries = result.entries.slice(0, eventQuota);
     for (const { bytes } of entries) {
       events.push(bytes);
     }
     heads.push(result.head);
-    ranges.push({ fromExclusive: result.from, through: lastCoveredRevision(result, entries) });
-    if (result.reset !== undefined) {
-      resets.set(result.reset, [...(resets.get(result.reset) ?? []), result.head]);
+    ranges.push({
+      fromExclusive: result.fromExclusive,
+      through: lastCoveredRevision(result, entries),
+    });
+    if (result.resetReason !== undefined) {
+      resets.set(result.resetReason, [...(resets.get(result.resetReason) ?? []), result.head]);
     }
   }
   return { ranges, events, heads, resets };
@@ -164,6 +177,6 @@ function mergePartitions(results: readonly PartitionResult[]): SyncResult {
 
 function lastCoveredRevision(result: PartitionResult, entries: readonly RingEntry[]): Revision {
   return entries.length === result.entries.length
-    ? result.through
-    : (entries.at(-1)?.revision ?? result.from);
+    ? result.lastRevision
+    : (entries.at(-1)?.revision ?? result.fromExclusive);
 }

@@ -67,7 +67,7 @@ function listRows({ watchers, syncClients, hub }: WatchersContext): Row[] {
         ...describe(instance.identity, instance),
         position: instance.position.map(toWireRevision),
         // The position is that of the client's last Sync, so the lag may be overstated.
-        lagEvents: BigInt(hub.lagOf(instance.position)),
+        lagEvents: BigInt(hub.countEventsAfter(instance.position)),
         streaming: false,
       }),
     }));

@@ -44,12 +44,12 @@ interface AdmissionContext {
 /** Runs the admission checks in a fixed order and throws if a call must be rejected. */
 export class AdmissionControl {
   readonly #authentication: Authentication;
-  readonly #connections: AdmissionContext["connections"];
+  readonly #connectionClaims: AdmissionContext["connections"];
   readonly #shedder: LoadShedder;
 
   constructor({ authentication, connections, shedder }: AdmissionContext) {
     this.#authentication = authentication;
-    this.#connections = connections;
+    this.#connectionClaims = connections;
     this.#shedder = shedder;
   }
 
@@ -60,33 +60,33 @@ export class AdmissionControl {
   }
 
   /** Authenticates the caller and attributes the connection to it. */
-  identify(call: IncomingCall): Caller {
+  identifyCaller(call: IncomingCall): Caller {
     const caller = this.#authentication.identify(call);
-    this.#connections.claim(call, caller);
+    this.#connectionClaims.claim(call, caller);
     return caller;
   }
 
   /** Authenticates and authorizes a call. Open streams repeat this after a configuration change. */
   authorizeCall(call: IncomingCall, request: unknown): Caller {
-    const caller = this.identify(call);
+    const caller = this.identifyCaller(call);
     authorize(caller, call.getPath(), request);
     return caller;
   }
 
-  /** Checks the load and returns the call's weight. The call is in flight until `leave`. */
-  enter(path: string, request: unknown, callerKey: string): number {
-    const weight = callWeight(path, request);
-    this.#shedder.enter(path, callerKey, weight);
+  /** Checks the load and returns the call's weight, which counts until `releaseCapacity`. */
+  acquireCapacity(methodPath: string, request: unknown, callerKey: string): number {
+    const weight = callWeight(methodPath, request);
+    this.#shedder.enter(methodPath, callerKey, weight);
     return weight;
   }
 
   /** Checks the load before the call's weight is known, without counting the call as in flight. */
-  requireCapacity(path: string, callerKey: string): void {
-    this.#shedder.requireCapacity(path, callerKey);
+  requireCapacity(methodPath: string, callerKey: string): void {
+    this.#shedder.requireCapacity(methodPath, callerKey);
   }
 
-  /** Stops counting a call that `enter` admitted. */
-  leave(callerKey: string, weight: number): void {
+  /** Stops counting a call that `acquireCapacity` admitted. */
+  releaseCapacity(callerKey: string, weight: number): void {
     this.#shedder.leave(callerKey, weight);
   }
 }

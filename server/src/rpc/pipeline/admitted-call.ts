@@ -49,12 +49,16 @@ export class AdmittedUnaryCall<Request, Response> implements AdmittedCall {
 
   /** Counts the call as in flight, or throws if there is no capacity for it. */
   enter(admission: AdmissionControl): void {
-    const weight = admission.enter(this.#call.getPath(), this.#call.request, this.callerKey);
+    const weight = admission.acquireCapacity(
+      this.#call.getPath(),
+      this.#call.request,
+      this.callerKey,
+    );
     this.#slot = { admission, weight };
   }
 
   leave(): void {
-    this.#slot?.admission.leave(this.callerKey, this.#slot.weight);
+    this.#slot?.admission.releaseCapacity(this.callerKey, this.#slot.weight);
     this.#slot = undefined;
   }
 

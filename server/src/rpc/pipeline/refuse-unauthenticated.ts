@@ -46,7 +46,7 @@ export function refuseUnauthenticated(context: PipelineContext): ServerIntercept
               getAuthContext: () => call.getAuthContext(),
             };
             try {
-              const caller = context.admission.identify(incoming);
+              const caller = context.admission.identifyCaller(incoming);
               if (SHEDDING_CLASS_OF[method.path] !== undefined) {
                 context.admission.requireCapacity(method.path, callerKey(caller, call.getPeer()));
               }

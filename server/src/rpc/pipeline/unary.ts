@@ -27,16 +27,16 @@ export function unary<Request, Response>(
   handler: UnaryHandler<Request, Response>,
 ): handleUnaryCall<Request, Response> {
   return (call, callback) => {
-    const recordResult = measureCall(context, call);
+    const recordCallMetrics = measureCall(context, call);
     admitAndRun(context, handler, call).then(
       (response) => {
-        recordResult();
+        recordCallMetrics();
         context.tracer?.end(call);
         callback(null, response);
       },
       (error: unknown) => {
         const rpcError = toLoggedRpcError(error, call.getPath(), context.log);
-        recordResult(rpcError);
+        recordCallMetrics(rpcError);
         context.tracer?.end(call, rpcError);
         context.deniedCalls.recordCall(call, call.request, rpcError);
         callback(toServiceError(rpcError));
@@ -53,16 +53,16 @@ async function admitAndRun<Request, Response>(
   const caller = admission.admit(call, call.request);
   // Start the trace only after admission, so that an unauthenticated peer cannot start one (S-60).
   const span = tracer?.start(call);
-  const admitted = new AdmittedUnaryCall(call, clock, caller);
-  admitted.enter(admission);
-  const transfer = transferOf(http2StreamOf(call));
-  transfer?.retainRequest();
+  const admittedCall = new AdmittedUnaryCall(call, clock, caller);
+  admittedCall.enter(admission);
+  const heldBytesTracker = transferOf(http2StreamOf(call));
+  heldBytesTracker?.retainRequest();
   try {
-    admitted.check();
-    if (span !== undefined) return await span.run(() => handler(call.request, admitted));
-    return await handler(call.request, admitted);
+    admittedCall.check();
+    if (span !== undefined) return await span.run(() => handler(call.request, admittedCall));
+    return await handler(call.request, admittedCall);
   } finally {
-    transfer?.releaseRequest();
-    admitted.leave();
+    heldBytesTracker?.releaseRequest();
+    admittedCall.leave();
   }
 }

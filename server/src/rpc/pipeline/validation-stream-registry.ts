@@ -24,7 +24,7 @@ interface RegistryOptions {
  */
 export class ValidationStreamRegistry {
   readonly clock: Clock;
-  readonly credit: RegistryOptions["credit"];
+  readonly itemCreditOf: RegistryOptions["credit"];
   readonly #limits: RegistryOptions["limits"];
   readonly #open = new Set<ValidationStream>();
   readonly #openByCaller = new Map<string, number>();
@@ -33,7 +33,7 @@ export class ValidationStreamRegistry {
 
   constructor({ clock, limits, credit }: RegistryOptions) {
     this.clock = clock;
-    this.credit = credit;
+    this.itemCreditOf = credit;
     this.#limits = limits;
   }
 
@@ -54,7 +54,7 @@ export class ValidationStreamRegistry {
    *
    * @public Called through the `StreamOwner` interface.
    */
-  schedule(stream: ValidationStream): void {
+  scheduleFlush(stream: ValidationStream): void {
     if (this.#unflushed.push(stream) === 1) setImmediate(this.#flush);
   }
 
@@ -90,7 +90,7 @@ export class ValidationStreamRegistry {
   };
 
   readonly #retireDue = (): void => {
-    for (const stream of this.#open) stream.retireIfDue(RETIRE_CHECK_MS);
+    for (const stream of this.#open) stream.retireIfIdleOrClosing(RETIRE_CHECK_MS);
     this.#timer =
       this.#open.size > 0 ? this.clock.setTimer(RETIRE_CHECK_MS, this.#retireDue) : undefined;
   };

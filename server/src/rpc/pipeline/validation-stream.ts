@@ -18,16 +18,16 @@ import { RpcError, toServiceError } from "../wire/status.js";
  */
 
 /** The maximum number of outstanding items on a stream, and thus the maximum credit. */
-export const OUTSTANDING_MAX = 256;
+export const OUTSTANDING_ITEMS_MAX = 256;
 
 /** The maximum size of the results in one response, unless a single result is larger. */
 const RESPONSE_BYTES_MAX = 256 * 1024;
 
 /** A stream retires after this time without items, before proxies time it out (nginx: 60 s). */
-const IDLE_MS = 30_000;
+const IDLE_TIMEOUT_MS = 30_000;
 
 /** The time that a client has to half-close a retiring stream. */
-const RETIRE_GRACE_MS = 1000;
+const HALF_CLOSE_GRACE_MS = 1000;
 
 /** A bidirectional call whose responses are already encoded. */
 export type ValidationCall<Request = unknown> = ServerDuplexStream<Request, Buffer>;
@@ -35,9 +35,9 @@ export type ValidationCall<Request = unknown> = ServerDuplexStream<Request, Buff
 /** What a stream needs from the registry of open streams. */
 interface StreamOwner {
   readonly clock: Clock;
-  readonly credit: (stream: ValidationStream) => number;
+  readonly itemCreditOf: (stream: ValidationStream) => number;
   /** Calls the stream's `flush` at the end of this turn of the event loop. */
-  readonly schedule: (stream: ValidationStream) => void;
+  readonly scheduleFlush: (stream: ValidationStream) => void;
   readonly remove: (stream: ValidationStream) => void;
 }
 
@@ -53,44 +53,44 @@ export class ValidationStream {
   outstanding = 0;
   readonly #call: ValidationCall;
   readonly #owner: StreamOwner;
-  readonly #transport: CallStream | undefined;
-  readonly #transfer: Transfer | undefined;
-  #queued: ItemResult[] = [];
+  readonly #http2Stream: CallStream | undefined;
+  readonly #heldBytesTracker: Transfer | undefined;
+  #queuedResults: ItemResult[] = [];
   #queuedBytes = 0;
   /** True if a response must be sent even without results: the greeting, or `retiring`. */
-  #isResponseDue = true;
-  #isScheduled = false;
+  #mustSendResponse = true;
+  #isFlushScheduled = false;
   #isWriting = false;
   #isRetiring = false;
   #idleMs = 0;
   /** The status to end with, once the stream accepts no more items. */
-  #status: RpcError | "ok" | undefined;
+  #finalStatus: RpcError | "ok" | undefined;
   #onEnded: (() => void) | undefined;
 
   constructor(call: ValidationCall, callerKey: string, owner: StreamOwner) {
     this.callerKey = callerKey;
     this.#call = call;
     this.#owner = owner;
-    this.#transport = http2StreamOf(call);
-    this.connection = this.#transport?.session;
-    this.#transfer = transferOf(this.#transport);
-    this.#transfer?.countMessages();
+    this.#http2Stream = http2StreamOf(call);
+    this.connection = this.#http2Stream?.session;
+    this.#heldBytesTracker = transferOf(this.#http2Stream);
+    this.#heldBytesTracker?.countMessages();
     this.ended = new Promise((resolve) => {
       this.#onEnded = resolve;
     });
     call.once("cancelled", () => {
-      this.#release();
+      this.#markEnded();
     });
-    this.#schedule();
+    this.#scheduleFlush();
   }
 
   /** False once the stream is ending. Items that still arrive are not processed. */
   get isAccepting(): boolean {
-    return this.#status === undefined;
+    return this.#finalStatus === undefined;
   }
 
   /** Counts newly arrived items as outstanding. Each of them needs one `send`. */
-  accept(count: number): void {
+  acceptItems(count: number): void {
     this.outstanding += count;
     if (count > 0) this.#idleMs = 0;
   }
@@ -98,33 +98,33 @@ export class ValidationStream {
   /** Queues a result for the next response. */
   send(result: ItemResult): void {
     if (this.#onEnded === undefined) return;
-    this.#queued.push(result);
+    this.#queuedResults.push(result);
     this.#queuedBytes += result.bytes.length;
-    if (this.#isWriting) this.#transfer?.countBacklog(result.bytes.length);
-    else this.#schedule();
+    if (this.#isWriting) this.#heldBytesTracker?.countBacklog(result.bytes.length);
+    else this.#scheduleFlush();
   }
 
   /** Retires the stream if it is idle or if its connection accepts no new streams. */
-  retireIfDue(sinceLastMs: number): void {
-    if (this.outstanding === 0) this.#idleMs += sinceLastMs;
-    if (this.#idleMs >= IDLE_MS || this.#isConnectionClosing()) this.retire();
+  retireIfIdleOrClosing(sinceLastCheckMs: number): void {
+    if (this.outstanding === 0) this.#idleMs += sinceLastCheckMs;
+    if (this.#idleMs >= IDLE_TIMEOUT_MS || this.#isConnectionClosing()) this.retire();
   }
 
   /** Asks the client to half-close the stream, and ends the stream if the client does not. */
   retire(): void {
     if (this.#isRetiring || !this.isAccepting) return;
     this.#isRetiring = true;
-    this.#isResponseDue = true;
-    this.#schedule();
-    this.#owner.clock.setTimer(RETIRE_GRACE_MS, () => {
+    this.#mustSendResponse = true;
+    this.#scheduleFlush();
+    this.#owner.clock.setTimer(HALF_CLOSE_GRACE_MS, () => {
       this.finish(drainingError());
     });
   }
 
   /** Stops accepting items, and ends the stream after the outstanding results. */
   finish(status: RpcError | "ok"): void {
-    this.#status ??= status;
-    this.#schedule();
+    this.#finalStatus ??= status;
+    this.#scheduleFlush();
   }
 
   /** Ends the stream without waiting for outstanding items. */
@@ -134,45 +134,51 @@ export class ValidationStream {
 
   /** Writes the queued results, and ends a finishing stream that has none outstanding. */
   flush(): void {
-    this.#isScheduled = false;
+    this.#isFlushScheduled = false;
     if (this.#isWriting || this.#onEnded === undefined) return;
-    if (this.#queued.length > 0 || this.#isResponseDue) this.#write();
-    else if (this.#status !== undefined && this.outstanding === 0) this.#end(this.#status);
+    if (this.#queuedResults.length > 0 || this.#mustSendResponse) this.#write();
+    else if (this.#finalStatus !== undefined && this.outstanding === 0)
+      this.#end(this.#finalStatus);
   }
 
   #write(): void {
     const results = this.#takeResults();
     this.outstanding -= results.length;
-    this.#isResponseDue = false;
+    this.#mustSendResponse = false;
     this.#isWriting = true;
-    const response = encodeStreamResponse(results, this.#owner.credit(this), this.#isRetiring);
+    const response = encodeStreamResponse(
+      results,
+      this.#owner.itemCreditOf(this),
+      this.#isRetiring,
+    );
     this.#call.write(response, this.#onWritten);
-    if (this.#queuedBytes > 0) this.#transfer?.countBacklog(this.#queuedBytes);
+    if (this.#queuedBytes > 0) this.#heldBytesTracker?.countBacklog(this.#queuedBytes);
   }
 
   readonly #onWritten = (): void => {
     this.#isWriting = false;
-    if (this.#queued.length > 0 || this.#isResponseDue || !this.isAccepting) this.#schedule();
+    if (this.#queuedResults.length > 0 || this.#mustSendResponse || !this.isAccepting)
+      this.#scheduleFlush();
   };
 
   /** Removes as many queued results as fit into one response. */
   #takeResults(): ItemResult[] {
-    const results = this.#queued;
+    const results = this.#queuedResults;
     let count = results.length;
     let remainingBytes = 0;
     while (count > 1 && this.#queuedBytes - remainingBytes > RESPONSE_BYTES_MAX) {
       count -= 1;
       remainingBytes += results[count]?.bytes.length ?? 0;
     }
-    this.#queued = results.splice(count);
+    this.#queuedResults = results.splice(count);
     this.#queuedBytes = remainingBytes;
     return results;
   }
 
-  #schedule(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    this.#owner.schedule(this);
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
+    this.#owner.scheduleFlush(this);
   }
 
   #isConnectionClosing(): boolean {
@@ -181,14 +187,14 @@ export class ValidationStream {
 
   #end(status: RpcError | "ok"): void {
     if (this.#onEnded === undefined) return;
-    this.#release();
+    this.#markEnded();
     endCall(this.#call, status, this.#owner.clock);
   }
 
-  #release(): void {
+  #markEnded(): void {
     if (this.#onEnded === undefined) return;
-    this.#status ??= "ok";
-    this.#queued = [];
+    this.#finalStatus ??= "ok";
+    this.#queuedResults = [];
     this.#onEnded();
     this.#onEnded = undefined;
     this.#owner.remove(this);

@@ -11,7 +11,11 @@ import { BATCH_RULES } from "../validation/session-rules.js";
 import { encodeBatchResponse, encodeFailure, type ItemResult } from "../wire/item-results.js";
 import type { RpcError } from "../wire/status.js";
 import type { SessionContext } from "./session-context.js";
-import { malformedResponse, validateInStore, parseValidateRequest } from "./validate-session.js";
+import {
+  malformedTokenResponse,
+  validateInStore,
+  parseValidateRequest,
+} from "./validate-session.js";
 
 /*
  * BatchValidateSessions validates many tokens with few Redis script calls, because the store
@@ -79,7 +83,7 @@ class Batch {
         requireTenant(this.#call.caller, item.tenantId);
         const command = parseValidateRequest(item);
         if (command === undefined) {
-          this.results[index] = { isFailure: false, bytes: malformedResponse(this.#context) };
+          this.results[index] = { isFailure: false, bytes: malformedTokenResponse(this.#context) };
           return;
         }
         const partition = partitionOf(command.sessionId);

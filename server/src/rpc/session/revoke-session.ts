@@ -17,7 +17,7 @@ import { REVOKE_RULES } from "../validation/revoke-rules.js";
 import type { SessionContext } from "./session-context.js";
 
 /** The session to revoke, identified by its id or by a token. */
-interface Target {
+interface SessionToRevoke {
   readonly sessionId: string;
   readonly presentedDigest: string | undefined;
 }
@@ -32,7 +32,7 @@ export async function revokeSession(
   enforceRules(REVOKE_RULES, request);
   const target = readTarget(request);
   if (target === undefined) {
-    return NOT_FOUND;
+    return NOT_FOUND_RESPONSE;
   }
   const command = {
     ...target,
@@ -56,16 +56,16 @@ export async function revokeSession(
     context.counters.countEnded(causeOf(request).reason, 1);
   }
   if (result.kind === "not-found" || result.kind === "no-record") {
-    return NOT_FOUND;
+    return NOT_FOUND_RESPONSE;
   }
   const { revision, leaseMaxMs } = result;
-  const committed = { revisions: [revision], leaseMaxMs };
+  const committedRevocation = { revisions: [revision], leaseMaxMs };
   return {
     found: result.kind !== "caches-notified",
     alreadyRevoked: result.kind === "already-revoked",
     revision: toWireRevision(revision),
     recoveredSessionId: result.kind === "caches-notified" ? "" : (result.recoveredAs ?? ""),
-    ...(await context.propagation.waitFor(request.propagation, committed, call)),
+    ...(await context.propagation.waitFor(request.propagation, committedRevocation, call)),
   };
 }
 
@@ -79,14 +79,14 @@ async function notifyCaches(
   command: RevokeCommand,
   callerKey: string,
 ): Promise<RevokeResult> {
-  const events = command.precondition?.tenantIds?.length ?? 1;
-  await rateLimits.admitUnknownSession(callerKey, events);
+  const eventCount = command.precondition?.tenantIds?.length ?? 1;
+  await rateLimits.admitUnknownSession(callerKey, eventCount);
   const result = await store.revoke({ ...command, notifiesCaches: true });
-  if (result.kind === "caches-notified") counters.countEvents(events);
+  if (result.kind === "caches-notified") counters.countEvents(eventCount);
   return result;
 }
 
-const NOT_FOUND: RevokeSessionResponse = {
+const NOT_FOUND_RESPONSE: RevokeSessionResponse = {
   found: false,
   alreadyRevoked: false,
   revision: undefined,
@@ -95,12 +95,12 @@ const NOT_FOUND: RevokeSessionResponse = {
   recoveredSessionId: "",
 };
 
-function readTarget({ target }: RevokeSessionRequest): Target | undefined {
+function readTarget({ target }: RevokeSessionRequest): SessionToRevoke | undefined {
   if (target?.$case === "sessionId" || target?.$case === "ownedSessionId") {
     return { sessionId: target.value, presentedDigest: undefined };
   }
-  const parsed = target === undefined ? undefined : parseToken(target.value);
-  return parsed === undefined || target === undefined
+  const parsedToken = target === undefined ? undefined : parseToken(target.value);
+  return parsedToken === undefined || target === undefined
     ? undefined
-    : { sessionId: parsed.sessionId, presentedDigest: tokenDigest(target.value) };
+    : { sessionId: parsedToken.sessionId, presentedDigest: tokenDigest(target.value) };
 }

@@ -18,7 +18,7 @@ import type { PipelineContext } from "../pipeline/pipeline-context.js";
 import type { ValidationStreamRegistry } from "../pipeline/validation-stream-registry.js";
 import {
   endCall,
-  OUTSTANDING_MAX,
+  OUTSTANDING_ITEMS_MAX,
   type ValidationCall,
   type ValidationStream,
 } from "../pipeline/validation-stream.js";
@@ -37,13 +37,13 @@ import { validateSession } from "./validate-session.js";
  */
 
 const UNARY_METHOD_PATH = SessionServiceService.validateSession.path;
-const UNARY_METHOD = UNARY_METHOD_PATH.slice(1);
+const UNARY_METHOD_NAME = UNARY_METHOD_PATH.slice(1);
 
 /** The cost of an item in the call queue, and the message size that counts as one item. */
 const QUEUE_COST_PER_ITEM = 0.25;
-const ITEM_BYTES = 1024;
+const REQUEST_BYTES_PER_ITEM = 1024;
 
-type Call = ValidationCall<StreamValidationsRequest>;
+type StreamCall = ValidationCall<StreamValidationsRequest>;
 
 interface StreamContext {
   readonly sessions: SessionContext;
@@ -54,7 +54,7 @@ interface StreamContext {
 }
 
 /** The caller of a stream, under the current configuration. */
-interface Identity {
+interface CallerIdentity {
   readonly caller: Caller;
   readonly callerKey: string;
   readonly origin: AuditOrigin;
@@ -64,12 +64,12 @@ interface PendingItem {
   readonly id: number;
   readonly request: ValidateSessionRequest | undefined;
   /** The caller at the time when the item started. */
-  readonly identity: Identity;
+  readonly identity: CallerIdentity;
   readonly arrivedAtMs: number;
   readonly deadlineMs: number;
   span: ReturnType<CallTracer["startSpan"]>;
   /** The item's weight in the load, or 0 if it was not admitted. */
-  weight: number;
+  loadWeight: number;
 }
 
 export function streamValidations(
@@ -77,47 +77,47 @@ export function streamValidations(
 ): handleBidiStreamingCall<StreamValidationsRequest, Buffer> {
   const { pipeline, streams } = context;
   return (call) => {
-    const recordResult = measureCall(pipeline, call);
+    const recordCallMetrics = measureCall(pipeline, call);
     try {
       const identity = identityOf(call, pipeline.admission.authorizeCall(call, undefined));
       const stream = streams.open(call, identity.callerKey);
-      new ItemReader(context, { call, stream }, identity).start();
-      recordResult();
+      new StreamItemReader(context, { call, stream }, identity).start();
+      recordCallMetrics();
     } catch (error) {
       const rpcError = toLoggedRpcError(error, call.getPath(), pipeline.log);
-      recordResult(rpcError);
+      recordCallMetrics(rpcError);
       pipeline.deniedCalls.recordCall(call, undefined, rpcError);
       endCall(call, rpcError, pipeline.clock);
     }
   };
 }
 
-function identityOf(call: Call, caller: Caller): Identity {
+function identityOf(call: StreamCall, caller: Caller): CallerIdentity {
   return {
     caller,
     callerKey: callerKey(caller, call.getPeer()),
-    origin: { method: UNARY_METHOD, caller: caller.name },
+    origin: { method: UNARY_METHOD_NAME, caller: caller.name },
   };
 }
 
 /** Reads the request messages of one stream and serves their items. */
-class ItemReader {
+class StreamItemReader {
   readonly #context: StreamContext;
   readonly #pipeline: PipelineContext;
-  readonly #call: Call;
+  readonly #call: StreamCall;
   readonly #stream: ValidationStream;
-  #identity: Identity;
-  #lastId = 0;
+  #identity: CallerIdentity;
+  #lastItemId = 0;
 
   constructor(
     context: StreamContext,
-    open: { call: Call; stream: ValidationStream },
-    identity: Identity,
+    openStream: { call: StreamCall; stream: ValidationStream },
+    identity: CallerIdentity,
   ) {
     this.#context = context;
     this.#pipeline = context.pipeline;
-    this.#call = open.call;
-    this.#stream = open.stream;
+    this.#call = openStream.call;
+    this.#stream = openStream.stream;
     this.#identity = identity;
   }
 
@@ -130,18 +130,18 @@ class ItemReader {
     });
     this.#pipeline.reauthorizer
       .run(this.#reauthenticate.bind(this), () => this.#stream.ended)
-      .catch(this.#fail.bind(this));
+      .catch(this.#failStream.bind(this));
   }
 
   /** Applies a reloaded configuration to all later items. */
   #reauthenticate(): void {
     if (!this.#stream.isAccepting) return;
     try {
-      this.#identity = identityOf(this.#call, this.#pipeline.admission.identify(this.#call));
+      this.#identity = identityOf(this.#call, this.#pipeline.admission.identifyCaller(this.#call));
     } catch (error) {
       // The client may have a newer key, which only a new stream can carry.
       this.#stream.retire();
-      this.#fail(error);
+      this.#failStream(error);
     }
   }
 
@@ -149,73 +149,78 @@ class ItemReader {
     try {
       this.#checkMessage(message);
     } catch (error) {
-      this.#fail(error);
+      this.#failStream(error);
       return;
     }
     const arrivedAtMs = this.#pipeline.clock.monotonicMs();
     const { items } = message;
     if (items.length === 0) return;
     const { queue, shedder } = this.#context;
-    const cost =
-      QUEUE_COST_PER_ITEM * Math.max(items.length, Math.ceil(requestSize(message) / ITEM_BYTES));
-    this.#stream.accept(items.length);
-    const start = (): boolean => {
-      for (const item of items) this.#serve(this.#toItem(item, arrivedAtMs), item.traceparent);
+    const queueCost =
+      QUEUE_COST_PER_ITEM *
+      Math.max(items.length, Math.ceil(requestSize(message) / REQUEST_BYTES_PER_ITEM));
+    this.#stream.acceptItems(items.length);
+    const serveItems = (): boolean => {
+      for (const item of items)
+        this.#serveItem(this.#toPendingItem(item, arrivedAtMs), item.traceparent);
       return true;
     };
-    if (queue.tryStart(cost)) {
-      start();
+    if (queue.tryStart(queueCost)) {
+      serveItems();
       return;
     }
-    const refuse = (): void => {
+    const shedItems = (): void => {
       for (const item of items)
-        this.#reject(this.#toItem(item, arrivedAtMs), shedder.shed(UNARY_METHOD_PATH));
+        this.#rejectItem(this.#toPendingItem(item, arrivedAtMs), shedder.shed(UNARY_METHOD_PATH));
     };
-    queue.add(this.#identity.callerKey, { cost, start, refuse });
+    queue.add(this.#identity.callerKey, { cost: queueCost, start: serveItems, refuse: shedItems });
   }
 
   /** Throws if a message violates the stream's protocol. None of its items is then processed. */
   #checkMessage(message: StreamValidationsRequest): void {
     refuseUndecodable(message);
-    if (this.#stream.outstanding + message.items.length > OUTSTANDING_MAX) {
-      throw invalidField("items", `at most ${OUTSTANDING_MAX}, including all outstanding items`);
+    if (this.#stream.outstanding + message.items.length > OUTSTANDING_ITEMS_MAX) {
+      throw invalidField(
+        "items",
+        `at most ${OUTSTANDING_ITEMS_MAX}, including all outstanding items`,
+      );
     }
     for (const { id } of message.items) {
-      if (id <= this.#lastId) {
+      if (id <= this.#lastItemId) {
         throw invalidField("items.id", "greater than zero and than every earlier id on the stream");
       }
-      this.#lastId = id;
+      this.#lastItemId = id;
     }
   }
 
-  #fail(error: unknown): void {
+  #failStream(error: unknown): void {
     const rpcError = toLoggedRpcError(error, this.#call.getPath(), this.#pipeline.log);
     this.#pipeline.deniedCalls.recordCall(this.#call, undefined, rpcError);
     this.#stream.finish(rpcError);
   }
 
-  #toItem(
+  #toPendingItem(
     { id, request, timeoutMs }: StreamValidationsRequest_Item,
     arrivedAtMs: number,
   ): PendingItem {
     const deadlineMs = timeoutMs === 0 ? Infinity : arrivedAtMs + timeoutMs;
     const identity = this.#identity;
-    return { id, request, identity, arrivedAtMs, deadlineMs, span: undefined, weight: 0 };
+    return { id, request, identity, arrivedAtMs, deadlineMs, span: undefined, loadWeight: 0 };
   }
 
   /** Validates one item and queues its result. */
-  #serve(item: PendingItem, traceparent: string): void {
+  #serveItem(item: PendingItem, traceparent: string): void {
     try {
       this.#admitAndValidate(item, traceparent).then(
         (response) => {
-          this.#complete(item, response, undefined);
+          this.#completeItem(item, response, undefined);
         },
         (error: unknown) => {
-          this.#reject(item, error);
+          this.#rejectItem(item, error);
         },
       );
     } catch (error) {
-      this.#reject(item, error);
+      this.#rejectItem(item, error);
     }
   }
 
@@ -226,7 +231,7 @@ class ItemReader {
     if (request === undefined) throw invalidField("items.request", "set");
     authorize(identity.caller, UNARY_METHOD_PATH, request);
     item.span = tracer?.startSpan(UNARY_METHOD_PATH, traceparent);
-    item.weight = admission.enter(UNARY_METHOD_PATH, request, identity.callerKey);
+    item.loadWeight = admission.acquireCapacity(UNARY_METHOD_PATH, request, identity.callerKey);
     if (this.#call.cancelled || clock.monotonicMs() >= item.deadlineMs) {
       throw new NotStartedError(this.#call.cancelled);
     }
@@ -237,22 +242,27 @@ class ItemReader {
         );
   }
 
-  #reject(item: PendingItem, error: unknown): void {
+  #rejectItem(item: PendingItem, error: unknown): void {
     const failure = toLoggedRpcError(error, UNARY_METHOD_PATH, this.#pipeline.log);
     this.#pipeline.deniedCalls.recordItem(item.identity.origin, item.request, failure);
-    this.#complete(item, encodeFailure(failure), failure);
+    this.#completeItem(item, encodeFailure(failure), failure);
   }
 
-  #complete(item: PendingItem, bytes: Uint8Array, failure: RpcError | undefined): void {
+  #completeItem(item: PendingItem, encodedResult: Uint8Array, failure: RpcError | undefined): void {
     const { admission, clock, meter } = this.#pipeline;
-    if (item.weight > 0) admission.leave(item.identity.callerKey, item.weight);
+    if (item.loadWeight > 0) admission.releaseCapacity(item.identity.callerKey, item.loadWeight);
     const nowMs = clock.monotonicMs();
     // As for a unary call, record CANCELLED if the client has stopped waiting.
     const isAbandoned = this.#call.cancelled || nowMs >= item.deadlineMs;
     const code = isAbandoned ? GrpcCode.CANCELLED : (failure?.code ?? GrpcCode.OK);
     const reason = failure?.reason;
-    meter.finished({ method: UNARY_METHOD, durationMs: nowMs - item.arrivedAtMs, code, reason });
+    meter.finished({
+      method: UNARY_METHOD_NAME,
+      durationMs: nowMs - item.arrivedAtMs,
+      code,
+      reason,
+    });
     item.span?.end(code, reason);
-    this.#stream.send({ id: item.id, isFailure: failure !== undefined, bytes });
+    this.#stream.send({ id: item.id, isFailure: failure !== undefined, bytes: encodedResult });
   }
 }

@@ -15,7 +15,7 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { VALIDATE_RULES } from "../validation/session-rules.js";
 import {
-  encodeFollowedReply,
+  encodeFollowedSessionReply,
   encodeMalformedReply,
   encodeValidateReply,
 } from "../wire/validate-reply.js";
@@ -29,7 +29,7 @@ export async function validateSession(
 ): Promise<Buffer> {
   let command = parseValidateRequest(request);
   if (command === undefined) {
-    return malformedResponse(context);
+    return malformedTokenResponse(context);
   }
   if (request.anyTenant !== undefined) {
     const tenantIds = tenantsToWatch(call.caller, request.anyTenant.tenantIds);
@@ -54,7 +54,7 @@ export async function validateInStore(
     });
   }
   if (reply.outcome === "binding-mismatch") context.onMismatch(call.origin, command);
-  return respond(context, command, reply);
+  return countAndEncode(context, command, reply);
 }
 
 /**
@@ -82,25 +82,30 @@ export function parseValidateRequest(request: ValidateSessionRequest): ValidateC
   const { followed, token } = request;
   if (followed?.tokenFamily !== undefined) {
     const { sessionId, tokenFamily } = followed;
-    requirePartition("followed.token_family", tokenFamily, sessionId);
+    requireSamePartition("followed.token_family", tokenFamily, sessionId);
     return toCommand(request, {
       sessionId,
       tokenDigest: "",
       tokenFamily: fromWireRevision(tokenFamily),
     });
   }
-  const parsed = parseToken(token);
+  const parsedToken = parseToken(token);
   return (
-    parsed && toCommand(request, { sessionId: parsed.sessionId, tokenDigest: tokenDigest(token) })
+    parsedToken &&
+    toCommand(request, { sessionId: parsedToken.sessionId, tokenDigest: tokenDigest(token) })
   );
 }
 
 /** Counts the validation outcome and encodes the response. */
-function respond(context: SessionContext, command: ValidateCommand, stored: ValidateReply): Buffer {
-  const reply = withDecryptedData(context, command, stored);
+function countAndEncode(
+  context: SessionContext,
+  command: ValidateCommand,
+  storeReply: ValidateReply,
+): Buffer {
+  const reply = withDecryptedData(context, command, storeReply);
   context.counters.countOutcome(reply.outcome);
   const { maxStalenessMs } = context.incidents;
-  if (command.tokenFamily !== undefined) return encodeFollowedReply(reply, maxStalenessMs);
+  if (command.tokenFamily !== undefined) return encodeFollowedSessionReply(reply, maxStalenessMs);
   return encodeValidateReply(reply, {
     maxStalenessMs,
     cacheable:
@@ -123,22 +128,22 @@ function withDecryptedData(
 }
 
 /** Counts a malformed token and encodes the response. */
-export function malformedResponse(context: SessionContext): Buffer {
+export function malformedTokenResponse(context: SessionContext): Buffer {
   context.counters.countOutcome("malformed");
   return encodeMalformedReply(context.incidents.maxStalenessMs);
 }
 
 function toCommand(
   request: ValidateSessionRequest,
-  presented: Pick<ValidateCommand, "sessionId" | "tokenDigest" | "tokenFamily">,
+  credential: Pick<ValidateCommand, "sessionId" | "tokenDigest" | "tokenFamily">,
 ): ValidateCommand {
   const { binding, requirements, minRevision } = request;
-  requirePartition("min_revision", minRevision, presented.sessionId);
+  requireSamePartition("min_revision", minRevision, credential.sessionId);
   // Copy each field explicitly, because a spread would take longer than the rest of this handler.
   return {
-    sessionId: presented.sessionId,
-    tokenDigest: presented.tokenDigest,
-    tokenFamily: presented.tokenFamily,
+    sessionId: credential.sessionId,
+    tokenDigest: credential.tokenDigest,
+    tokenFamily: credential.tokenFamily,
     tenantId: request.tenantId,
     touch: request.touch !== TouchMode.PEEK,
     audienceClientIds: request.audienceClientIds,
@@ -159,7 +164,7 @@ function toCommand(
 }
 
 /** Rejects a revision from another partition, which cannot be compared with the session's. */
-function requirePartition(
+function requireSamePartition(
   field: string,
   revision: WireRevision | undefined,
   sessionId: string,

@@ -58,14 +58,14 @@ const ATTRIBUTE_KEY_BYTES_MAX = 128;
 /** The maximum size of a label, in UTF-8 bytes. */
 const LABEL_BYTES_MAX = 1024;
 /** The size limits of a required tenant id. */
-export const TENANT_BYTES = { bytesMin: 1, bytesMax: 128 };
+export const TENANT_ID_SIZE = { bytesMin: 1, bytesMax: 128 };
 /** The size limit of a client id, device id or origin. */
-export const NAME_BYTES = { bytesMax: 128 };
+export const NAME_SIZE = { bytesMax: 128 };
 /** The size limit of an IP address string. */
-export const IP_BYTES = { bytesMax: 64 };
-const LABEL_BYTES = { bytesMax: LABEL_BYTES_MAX };
-const USER_AGENT_BYTES = { bytesMax: 512 };
-const AAL = { min: 0, max: 3 };
+export const IP_ADDRESS_SIZE = { bytesMax: 64 };
+const LABEL_SIZE = { bytesMax: LABEL_BYTES_MAX };
+const USER_AGENT_SIZE = { bytesMax: 512 };
+const AAL_RANGE = { min: 0, max: 3 };
 
 /** The rule tables that compare timestamps with the current time. */
 interface ClockDependentRules {
@@ -77,69 +77,69 @@ interface ClockDependentRules {
 export function clockDependentRules(nowMs: () => number): ClockDependentRules {
   return {
     create: rulesOf<CreateSessionRequest>({
-      tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
-      subject: [identifier("subject", (m) => m.subject, { bytesMax: SUBJECT_BYTES_MAX })],
-      policy: [identifier("policy", (m) => m.policy, NAME_BYTES)],
-      clientId: [identifier("client_id", (m) => m.clientId, NAME_BYTES)],
+      tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_SIZE)],
+      subject: [identifier("subject", (req) => req.subject, { bytesMax: SUBJECT_BYTES_MAX })],
+      policy: [identifier("policy", (req) => req.policy, NAME_SIZE)],
+      clientId: [identifier("client_id", (req) => req.clientId, NAME_SIZE)],
       device: device<CreateSessionRequest>(),
-      origin: [identifier("origin", (m) => m.origin, NAME_BYTES)],
-      aal: [inRange("aal", (m) => m.aal, AAL)],
-      amr: amr("amr", (m) => m.amr),
-      authenticatedAt: [pastInstant("authenticated_at", (m) => m.authenticatedAt, nowMs)],
-      attributes: attributes("attributes", (m) => m.attributes),
-      actor: [identifier("actor", (m) => m.actor, { bytesMax: SUBJECT_BYTES_MAX })],
-      requestId: [requestId((m) => m.requestId)],
+      origin: [identifier("origin", (req) => req.origin, NAME_SIZE)],
+      aal: [inRange("aal", (req) => req.aal, AAL_RANGE)],
+      amr: amr("amr", (req) => req.amr),
+      authenticatedAt: [pastInstant("authenticated_at", (req) => req.authenticatedAt, nowMs)],
+      attributes: attributeRules("attributes", (req) => req.attributes),
+      actor: [identifier("actor", (req) => req.actor, { bytesMax: SUBJECT_BYTES_MAX })],
+      requestId: [requestId((req) => req.requestId)],
       retrySecret: [
         withDetail(
           mustBe("retry_secret", "empty or exactly 32 bytes", ({ retrySecret }) =>
             [0, 32].includes(retrySecret.length),
           ),
-          (m) => sizeDetail(m.retrySecret.length),
+          (req) => sizeDetail(req.retrySecret.length),
         ),
       ],
       lifetime: lifetime<CreateSessionRequest>(nowMs),
-      privateAttributes: attributes("private_attributes", (m) => m.privateAttributes),
-      provider: providerLogin<CreateSessionRequest>("provider", (m) => m.provider),
-      label: [freeText("label", (m) => m.label, LABEL_BYTES)],
+      privateAttributes: attributeRules("private_attributes", (req) => req.privateAttributes),
+      provider: providerLogin<CreateSessionRequest>("provider", (req) => req.provider),
+      label: [freeText("label", (req) => req.label, LABEL_SIZE)],
     }),
     rotate: rulesOf<RotateSessionRequest>(
       {
         // A malformed token is not an error. The response has the outcome MALFORMED.
         token: [],
-        trigger: [knownEnum("trigger", (m) => m.trigger, withoutUnspecified(RotationTrigger))],
+        trigger: [knownEnum("trigger", (req) => req.trigger, withoutUnspecified(RotationTrigger))],
         bindSubject: [
-          identifier("bind_subject", (m) => m.bindSubject, { bytesMax: SUBJECT_BYTES_MAX }),
+          identifier("bind_subject", (req) => req.bindSubject, { bytesMax: SUBJECT_BYTES_MAX }),
         ],
-        aal: [inRange("aal", (m) => m.aal, AAL)],
-        amr: amr("amr", (m) => m.amr),
-        authenticatedAt: [pastInstant("authenticated_at", (m) => m.authenticatedAt, nowMs)],
-        requestId: [requestId((m) => m.requestId)],
-        tenantId: [optionalTenantId("tenant_id", (m) => m.tenantId)],
-        policy: [identifier("policy", (m) => m.policy, NAME_BYTES)],
+        aal: [inRange("aal", (req) => req.aal, AAL_RANGE)],
+        amr: amr("amr", (req) => req.amr),
+        authenticatedAt: [pastInstant("authenticated_at", (req) => req.authenticatedAt, nowMs)],
+        requestId: [requestId((req) => req.requestId)],
+        tenantId: [optionalTenantId("tenant_id", (req) => req.tenantId)],
+        policy: [identifier("policy", (req) => req.policy, NAME_SIZE)],
         lifetime: lifetime<RotateSessionRequest>(nowMs),
         device: device<RotateSessionRequest>(),
-        attributes: attributes("attributes", (m) => m.attributes),
-        removeAttributes: removedKeysRule("remove_attributes", (m) => m.removeAttributes, {
+        attributes: attributeRules("attributes", (req) => req.attributes),
+        removeAttributes: removedKeysRule("remove_attributes", (req) => req.removeAttributes, {
           field: "attributes",
-          read: (m) => m.attributes,
+          read: (req) => req.attributes,
         }),
-        privateAttributes: attributes("private_attributes", (m) => m.privateAttributes),
-        provider: providerLogin<RotateSessionRequest>("provider", (m) => m.provider),
-        label: [freeText("label", (m) => m.label, LABEL_BYTES)],
+        privateAttributes: attributeRules("private_attributes", (req) => req.privateAttributes),
+        provider: providerLogin<RotateSessionRequest>("provider", (req) => req.provider),
+        label: [freeText("label", (req) => req.label, LABEL_SIZE)],
       },
       [
-        onlyForNewSession("policy", (m) => m.policy === ""),
-        onlyForNewSession("lifetime", (m) => m.lifetime === undefined),
-        onlyForNewSession("device", (m) => m.device === undefined),
-        onlyForNewSession("attributes", (m) => m.attributes.size === 0),
-        onlyForNewSession("remove_attributes", (m) => m.removeAttributes.length === 0),
-        onlyForNewSession("private_attributes", (m) => m.privateAttributes.size === 0),
-        onlyForNewSession("provider", (m) => m.provider === undefined),
-        onlyForNewSession("label", (m) => m.label === ""),
-        unsetIfPeriodic("bind_subject", (m) => m.bindSubject === ""),
-        unsetIfPeriodic("aal", (m) => m.aal === 0),
-        unsetIfPeriodic("amr", (m) => m.amr.length === 0),
-        unsetIfPeriodic("authenticated_at", (m) => m.authenticatedAt === undefined),
+        onlyForNewSession("policy", (req) => req.policy === ""),
+        onlyForNewSession("lifetime", (req) => req.lifetime === undefined),
+        onlyForNewSession("device", (req) => req.device === undefined),
+        onlyForNewSession("attributes", (req) => req.attributes.size === 0),
+        onlyForNewSession("remove_attributes", (req) => req.removeAttributes.length === 0),
+        onlyForNewSession("private_attributes", (req) => req.privateAttributes.size === 0),
+        onlyForNewSession("provider", (req) => req.provider === undefined),
+        onlyForNewSession("label", (req) => req.label === ""),
+        forbiddenIfPeriodic("bind_subject", (req) => req.bindSubject === ""),
+        forbiddenIfPeriodic("aal", (req) => req.aal === 0),
+        forbiddenIfPeriodic("amr", (req) => req.amr.length === 0),
+        forbiddenIfPeriodic("authenticated_at", (req) => req.authenticatedAt === undefined),
       ],
     ),
   };
@@ -149,52 +149,56 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
 export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
   {
     // With `any_tenant`, skip this check. A cross-field rule below requires an empty tenant_id.
-    tenantId: [identifier("tenant_id", (m) => (m.anyTenant ? "any" : m.tenantId), TENANT_BYTES)],
+    tenantId: [
+      identifier("tenant_id", (req) => (req.anyTenant ? "any" : req.tenantId), TENANT_ID_SIZE),
+    ],
     anyTenant: {
       tenantIds: [
-        itemCount("any_tenant.tenant_ids", (m) => m.anyTenant?.tenantIds ?? [], TENANTS_MAX),
+        itemCount("any_tenant.tenant_ids", (req) => req.anyTenant?.tenantIds ?? [], TENANTS_MAX),
         withDetail(
           mustBe(
             "any_tenant.tenant_ids",
             "a list of tenant ids of 1 to 128 bytes each",
             ({ anyTenant }) =>
               anyTenant?.tenantIds.every(
-                (id) => id !== "" && utf8Bytes(id) <= TENANT_BYTES.bytesMax,
+                (id) => id !== "" && utf8Bytes(id) <= TENANT_ID_SIZE.bytesMax,
               ) ?? true,
           ),
-          (m) => entryDetail(m.anyTenant?.tenantIds ?? [], TENANT_BYTES.bytesMax),
+          (req) => entryDetail(req.anyTenant?.tenantIds ?? [], TENANT_ID_SIZE.bytesMax),
         ),
       ],
     },
     // A malformed token is not an error. The response has the outcome MALFORMED.
     token: [],
-    touch: [knownEnum("touch", (m) => m.touch, TouchMode)],
+    touch: [knownEnum("touch", (req) => req.touch, TouchMode)],
     audienceClientIds: [
-      itemCount("audience_client_ids", (m) => m.audienceClientIds, 16),
+      itemCount("audience_client_ids", (req) => req.audienceClientIds, 16),
       withDetail(
-        mustBe("audience_client_ids", "a list of client ids of 1 to 128 bytes each", (m) =>
-          m.audienceClientIds.every((id) => id !== "" && utf8Bytes(id) <= NAME_BYTES.bytesMax),
+        mustBe("audience_client_ids", "a list of client ids of 1 to 128 bytes each", (req) =>
+          req.audienceClientIds.every((id) => id !== "" && utf8Bytes(id) <= NAME_SIZE.bytesMax),
         ),
-        (m) => entryDetail(m.audienceClientIds, NAME_BYTES.bytesMax),
+        (req) => entryDetail(req.audienceClientIds, NAME_SIZE.bytesMax),
       ),
     ],
     binding: {
-      ipAddress: [freeText("binding.ip_address", (m) => m.binding?.ipAddress ?? "", IP_BYTES)],
-      userAgent: [
-        freeText("binding.user_agent", (m) => m.binding?.userAgent ?? "", USER_AGENT_BYTES),
+      ipAddress: [
+        freeText("binding.ip_address", (req) => req.binding?.ipAddress ?? "", IP_ADDRESS_SIZE),
       ],
-      deviceId: [identifier("binding.device_id", (m) => m.binding?.deviceId ?? "", NAME_BYTES)],
+      userAgent: [
+        freeText("binding.user_agent", (req) => req.binding?.userAgent ?? "", USER_AGENT_SIZE),
+      ],
+      deviceId: [identifier("binding.device_id", (req) => req.binding?.deviceId ?? "", NAME_SIZE)],
     },
     requirements: {
-      minAal: [inRange("requirements.min_aal", (m) => m.requirements?.minAal ?? 0, AAL)],
-      maxAuthAge: [duration("requirements.max_auth_age", (m) => m.requirements?.maxAuthAge)],
-      requiredAmr: amr("requirements.required_amr", (m) => m.requirements?.requiredAmr ?? []),
+      minAal: [inRange("requirements.min_aal", (req) => req.requirements?.minAal ?? 0, AAL_RANGE)],
+      maxAuthAge: [duration("requirements.max_auth_age", (req) => req.requirements?.maxAuthAge)],
+      requiredAmr: amr("requirements.required_amr", (req) => req.requirements?.requiredAmr ?? []),
     },
-    minRevision: [revision("min_revision", (m) => m.minRevision)],
+    minRevision: [revision("min_revision", (req) => req.minRevision)],
     followed: {
-      sessionId: [optionalSessionId("followed.session_id", (m) => m.followed?.sessionId)],
+      sessionId: [optionalSessionId("followed.session_id", (req) => req.followed?.sessionId)],
       tokenFamily: [
-        revision("followed.token_family", (m) => m.followed?.tokenFamily),
+        revision("followed.token_family", (req) => req.followed?.tokenFamily),
         mustBe("followed.token_family", "copied from an earlier VALID response", ({ followed }) => {
           return followed === undefined || followed.tokenFamily !== undefined;
         }),
@@ -202,46 +206,52 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
     },
   },
   [
-    mustBe("any_tenant", "unset if tenant_id or followed is set", (m) => {
-      return m.anyTenant === undefined || (m.tenantId === "" && m.followed === undefined);
+    mustBe("any_tenant", "unset if tenant_id or followed is set", (req) => {
+      return req.anyTenant === undefined || (req.tenantId === "" && req.followed === undefined);
     }),
-    mustBe("token", "empty if followed is set", (m) => m.followed === undefined || m.token === ""),
-    mustBe("touch", "PEEK if followed is set", (m) => {
-      return m.followed === undefined || m.touch === TouchMode.PEEK;
+    mustBe(
+      "token",
+      "empty if followed is set",
+      (req) => req.followed === undefined || req.token === "",
+    ),
+    mustBe("touch", "PEEK if followed is set", (req) => {
+      return req.followed === undefined || req.touch === TouchMode.PEEK;
     }),
   ],
 );
 
 /** The rules of a whole batch. Each item is checked by `VALIDATE_RULES` and fails on its own. */
 export const BATCH_RULES = rulesOf<BatchValidateSessionsRequest>({
-  items: [itemCount("items", (m) => m.items, BATCH_ITEMS_MAX)],
+  items: [itemCount("items", (req) => req.items, BATCH_ITEMS_MAX)],
 });
 
 export const TOUCH_RULES = rulesOf<TouchSessionsRequest>({
-  items: [itemCount("items", (m) => m.items, TOUCH_ITEMS_MAX)],
+  items: [itemCount("items", (req) => req.items, TOUCH_ITEMS_MAX)],
 });
 
 export const TOUCH_ITEM_RULES = rulesOf<TouchSessionsRequest_Item>({
-  sessionId: [sessionId("items.session_id", (m) => m.sessionId)],
+  sessionId: [sessionId("items.session_id", (req) => req.sessionId)],
   tokenSha256: [
     withDetail(
-      mustBe("items.token_sha256", "32 bytes", (m) => m.tokenSha256.length === 32),
-      (m) => sizeDetail(m.tokenSha256.length),
+      mustBe("items.token_sha256", "32 bytes", (req) => req.tokenSha256.length === 32),
+      (req) => sizeDetail(req.tokenSha256.length),
     ),
   ],
-  idleFor: [duration("items.idle_for", (m) => m.idleFor)],
-  tenantId: [optionalTenantId("items.tenant_id", (m) => m.tenantId)],
+  idleFor: [duration("items.idle_for", (req) => req.idleFor)],
+  tenantId: [optionalTenantId("items.tenant_id", (req) => req.tenantId)],
 });
 
 export const GET_RULES = rulesOf<GetSessionRequest>({
-  sessionId: [sessionId("session_id", (m) => m.sessionId)],
+  sessionId: [sessionId("session_id", (req) => req.sessionId)],
   ...owner<GetSessionRequest>(),
   attributeKeys: [
-    itemCount("attribute_keys", (m) => m.attributeKeys, ATTRIBUTES_MAX),
-    attributeKeys("attribute_keys", (m) => m.attributeKeys),
+    itemCount("attribute_keys", (req) => req.attributeKeys, ATTRIBUTES_MAX),
+    attributeKeysRule("attribute_keys", (req) => req.attributeKeys),
   ],
   attributePrefix: [
-    freeText("attribute_prefix", (m) => m.attributePrefix, { bytesMax: ATTRIBUTE_KEY_BYTES_MAX }),
+    freeText("attribute_prefix", (req) => req.attributePrefix, {
+      bytesMax: ATTRIBUTE_KEY_BYTES_MAX,
+    }),
   ],
   // Both true and false are valid.
   includeHistory: [],
@@ -250,66 +260,70 @@ export const GET_RULES = rulesOf<GetSessionRequest>({
 });
 
 export const LIST_RULES = rulesOf<ListSessionsRequest>({
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
-  subject: [identifier("subject", (m) => m.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX })],
-  pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: PAGE_SIZE_MAX })],
+  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_SIZE)],
+  subject: [
+    identifier("subject", (req) => req.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX }),
+  ],
+  pageSize: [inRange("page_size", (req) => req.pageSize, { min: 0, max: PAGE_SIZE_MAX })],
   // The handler validates the page token when it parses it.
   pageToken: [],
-  deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BYTES)],
+  deviceId: [identifier("device_id", (req) => req.deviceId, NAME_SIZE)],
 });
 
 export const LOOKUP_RULES = rulesOf<LookupSessionsRequest>({
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_BYTES)],
-  clientId: [identifier("client_id", (m) => m.clientId, NAME_BYTES)],
-  label: [freeText("label", (m) => m.label, { ...LABEL_BYTES, bytesMin: 1 })],
+  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_SIZE)],
+  clientId: [identifier("client_id", (req) => req.clientId, NAME_SIZE)],
+  label: [freeText("label", (req) => req.label, { ...LABEL_SIZE, bytesMin: 1 })],
 });
 
 export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
   sessionId: [
-    optionalSessionId("session_id", (m) => (m.ownedSessionId === "" ? m.sessionId : undefined)),
+    optionalSessionId("session_id", (req) =>
+      req.ownedSessionId === "" ? req.sessionId : undefined,
+    ),
   ],
   ownedSessionId: [
-    ...ownedSessionId<UpdateSessionRequest>((m) =>
-      m.ownedSessionId === "" ? undefined : m.ownedSessionId,
+    ...ownedSessionId<UpdateSessionRequest>((req) =>
+      req.ownedSessionId === "" ? undefined : req.ownedSessionId,
     ),
-    mustBe("owned_session_id", "empty if session_id is set", (m) => {
-      return m.ownedSessionId === "" || m.sessionId === "";
+    mustBe("owned_session_id", "empty if session_id is set", (req) => {
+      return req.ownedSessionId === "" || req.sessionId === "";
     }),
   ],
-  set: attributes("set", (m) => m.set),
-  remove: removedKeysRule("remove", (m) => m.remove, { field: "set", read: (m) => m.set }),
-  setPrivate: attributes("set_private", (m) => m.setPrivate),
-  removePrivate: removedKeysRule("remove_private", (m) => m.removePrivate, {
+  set: attributeRules("set", (req) => req.set),
+  remove: removedKeysRule("remove", (req) => req.remove, { field: "set", read: (req) => req.set }),
+  setPrivate: attributeRules("set_private", (req) => req.setPrivate),
+  removePrivate: removedKeysRule("remove_private", (req) => req.removePrivate, {
     field: "set_private",
-    read: (m) => m.setPrivate,
+    read: (req) => req.setPrivate,
   }),
-  idleTimeout: timeout("idle_timeout", (m) => m.idleTimeout),
+  idleTimeout: timeout("idle_timeout", (req) => req.idleTimeout),
   expectedVersion: [
     mustBe(
       "expected_version",
       "below 2^53",
-      (m) => m.expectedVersion === undefined || m.expectedVersion < 2n ** 53n,
+      (req) => req.expectedVersion === undefined || req.expectedVersion < 2n ** 53n,
     ),
   ],
   // Both true and false are valid.
   invalidateCaches: [],
-  requestId: [requestId((m) => m.requestId)],
+  requestId: [requestId((req) => req.requestId)],
   ...owner<UpdateSessionRequest>(),
 });
 
 /** The rules of a map of attributes. The handler checks its size against the session's policy. */
-function attributes<Message>(
+function attributeRules<Message>(
   field: string,
   read: (message: Message) => ReadonlyMap<string, string>,
 ): RuleTable<Message> {
-  function badKey(message: Message): string | undefined {
+  function findInvalidKey(message: Message): string | undefined {
     return [...read(message).keys()].find((key) => !isAttributeKey(key));
   }
   const constraint = `a map with keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes`;
   return [
     withDetail(
-      mustBe(field, constraint, (m) => badKey(m) === undefined),
-      (m) => `one key has ${utf8Bytes(badKey(m) ?? "")} bytes; rename that attribute`,
+      mustBe(field, constraint, (req) => findInvalidKey(req) === undefined),
+      (req) => `one key has ${utf8Bytes(findInvalidKey(req) ?? "")} bytes; rename that attribute`,
     ),
   ];
 }
@@ -318,28 +332,32 @@ function attributes<Message>(
 function removedKeysRule<Message>(
   field: string,
   read: (message: Message) => readonly string[],
-  set: {
+  attributesToSet: {
     readonly field: string;
     readonly read: (message: Message) => ReadonlyMap<string, string>;
   },
 ): RuleTable<Message> {
   return [
     itemCount(field, read, ATTRIBUTES_MAX),
-    attributeKeys(field, read),
-    mustBe(field, `a list of keys that do not also appear in the ${set.field} field`, (m) => {
-      return !read(m).some((key) => set.read(m).has(key));
-    }),
+    attributeKeysRule(field, read),
+    mustBe(
+      field,
+      `a list of keys that do not also appear in the ${attributesToSet.field} field`,
+      (req) => {
+        return !read(req).some((key) => attributesToSet.read(req).has(key));
+      },
+    ),
   ];
 }
 
-function attributeKeys<Message>(
+function attributeKeysRule<Message>(
   field: string,
   read: (message: Message) => readonly string[],
 ): FieldRule<Message> {
   const constraint = `a list of keys of 1 to ${ATTRIBUTE_KEY_BYTES_MAX} bytes each`;
   return withDetail(
-    mustBe(field, constraint, (m) => read(m).every(isAttributeKey)),
-    (m) => entryDetail(read(m), ATTRIBUTE_KEY_BYTES_MAX),
+    mustBe(field, constraint, (req) => read(req).every(isAttributeKey)),
+    (req) => entryDetail(read(req), ATTRIBUTE_KEY_BYTES_MAX),
   );
 }
 
@@ -347,7 +365,7 @@ function isAttributeKey(key: string): boolean {
   return key !== "" && utf8Bytes(key) <= ATTRIBUTE_KEY_BYTES_MAX;
 }
 
-function unsetIfPeriodic(
+function forbiddenIfPeriodic(
   field: string,
   isAbsent: (message: RotateSessionRequest) => boolean,
 ): FieldRule<RotateSessionRequest> {
@@ -358,15 +376,15 @@ function unsetIfPeriodic(
   );
 }
 
-function withoutUnspecified(values: Readonly<Record<string, number>>): Record<string, number> {
-  return Object.fromEntries(Object.entries(values).filter(([name]) => name !== "UNSPECIFIED"));
+function withoutUnspecified(enumValues: Readonly<Record<string, number>>): Record<string, number> {
+  return Object.fromEntries(Object.entries(enumValues).filter(([name]) => name !== "UNSPECIFIED"));
 }
 
 export const RECOVER_RULES = rulesOf<RecoverSessionRequest>({
   // A malformed token is not an error. The response has the outcome MALFORMED.
   recoveryToken: [],
-  requestId: [requestId((m) => m.requestId)],
-  tenantId: [optionalTenantId("tenant_id", (m) => m.tenantId)],
+  requestId: [requestId((req) => req.requestId)],
+  tenantId: [optionalTenantId("tenant_id", (req) => req.tenantId)],
   // The handler checks the version against those stored with the session.
   restoreVersion: [],
 });

@@ -41,10 +41,10 @@ const OUTCOME_VALID = toWireOutcome("valid");
 // Tags of ValidateSessionResponse: field number shifted by three, and the wire type.
 const TAG_OUTCOME = 0x08;
 const TAG_SESSION = 0x12;
-const TAG_AS_OF = 0x1a;
-const TAG_ISSUED = 0x22;
+const TAG_AS_OF_REVISION = 0x1a;
+const TAG_ISSUED_REVISION = 0x22;
 const TAG_VALID_FOR = 0x2a;
-const TAG_SUPERSEDED = 0x30;
+const TAG_TOKEN_SUPERSEDED = 0x30;
 const TAG_AUTHENTICATION_AGE = 0x3a;
 const TAG_CACHEABLE = 0x40;
 const TAG_MAX_STALENESS = 0x4a;
@@ -52,7 +52,7 @@ const TAG_BINDING_WARNINGS = 0x5a;
 const TAG_TOKEN_FAMILY = 0x62;
 
 // Tags of Session.
-const TAG_STATE = 0x20;
+const TAG_SESSION_STATE = 0x20;
 const TAG_CREATED_AT = 0x2a;
 const TAG_LAST_SEEN_AT = 0x3a;
 const TAG_IDLE_EXPIRES_AT = 0x42;
@@ -60,22 +60,26 @@ const TAG_ABSOLUTE_EXPIRES_AT = 0x4a;
 const TAG_UPDATED_AT = 0x52;
 const TAG_VERSION = 0x58;
 
-// Tags inside Timestamp, Duration and Revision, which have the same field layout.
-const TAG_FIELD_1 = 0x08;
-const TAG_FIELD_2 = 0x10;
-const TAG_FIELD_3 = 0x18;
+// Tags of Timestamp and Duration.
+const TAG_SECONDS = 0x08;
+const TAG_NANOS = 0x10;
+
+// Tags of Revision.
+const TAG_PARTITION = 0x08;
+const TAG_GENERATION = 0x10;
+const TAG_SEQUENCE = 0x18;
 
 /**
  * The buffer size for all fields except the stored session data. 5 timestamps of at most 19 bytes,
  * state and version, 3 revisions of at most 24, 3 durations, 3 scalars and 3 warnings of at most 12
  * bytes total less than 375.
  */
-const SCRATCH_BYTES = 512;
+const SCRATCH_BUFFER_BYTES = 512;
 
 /** Encodes the store's result as a `ValidateSessionResponse`. */
 export function encodeValidateReply(reply: ValidateReply, caching: CachingOptions): Buffer {
   return reply.outcome === "valid" && reply.record !== undefined
-    ? spliceValid(reply, reply.record, caching)
+    ? assembleValidResponse(reply, reply.record, caching)
     : encode(baseResponse(reply, caching.maxStalenessMs));
 }
 
@@ -83,7 +87,7 @@ export function encodeValidateReply(reply: ValidateReply, caching: CachingOption
  * Encodes the response for a followed session. It omits the session and is never cacheable, because
  * the request presented no token.
  */
-export function encodeFollowedReply(reply: ValidateReply, maxStalenessMs: number): Buffer {
+export function encodeFollowedSessionReply(reply: ValidateReply, maxStalenessMs: number): Buffer {
   const { record, tokenFamily, recoverableForMs } = reply;
   const response = {
     ...baseResponse(reply, maxStalenessMs),
@@ -131,106 +135,114 @@ function encode(response: ValidateSessionResponse): Buffer {
   return Buffer.from(ValidateSessionResponse.encode(response).finish());
 }
 
-function spliceValid(reply: ValidateReply, record: SessionRecord, caching: CachingOptions): Buffer {
+function assembleValidResponse(
+  reply: ValidateReply,
+  record: SessionRecord,
+  caching: CachingOptions,
+): Buffer {
   const writer = scratch;
   writer.reset();
   writeRecordFields(record);
-  const recordBytes = writer.offset;
-  writeTail(reply, record, caching);
-  const tailBytes = writer.offset - recordBytes;
+  const recordLength = writer.offset;
+  writeFieldsAfterSession(reply, record, caching);
+  const suffixLength = writer.offset - recordLength;
 
-  const sessionBytes = record.data.length + recordBytes;
-  const headBytes = 3 + varintBytes(sessionBytes);
-  const out = Buffer.allocUnsafe(headBytes + sessionBytes + tailBytes);
-  out[0] = TAG_OUTCOME;
-  out[1] = OUTCOME_VALID;
-  out[2] = TAG_SESSION;
-  putVarint(out, 3, sessionBytes);
-  record.data.copy(out, headBytes);
-  writer.bytes.copy(out, headBytes + record.data.length, 0, recordBytes + tailBytes);
-  return out;
+  const sessionLength = record.data.length + recordLength;
+  const prefixLength = 3 + varintBytes(sessionLength);
+  const response = Buffer.allocUnsafe(prefixLength + sessionLength + suffixLength);
+  response[0] = TAG_OUTCOME;
+  response[1] = OUTCOME_VALID;
+  response[2] = TAG_SESSION;
+  putVarint(response, 3, sessionLength);
+  record.data.copy(response, prefixLength);
+  writer.bytes.copy(response, prefixLength + record.data.length, 0, recordLength + suffixLength);
+  return response;
 }
 
 function writeRecordFields(record: SessionRecord): void {
-  scratch.varint(TAG_STATE, SessionState.ACTIVE);
-  scratch.millis(TAG_CREATED_AT, record.createdAtMs);
-  scratch.millis(TAG_LAST_SEEN_AT, record.lastSeenAtMs);
+  scratch.writeVarint(TAG_SESSION_STATE, SessionState.ACTIVE);
+  scratch.writeTime(TAG_CREATED_AT, record.createdAtMs);
+  scratch.writeTime(TAG_LAST_SEEN_AT, record.lastSeenAtMs);
   if (record.idleTimeoutMs !== 0) {
-    scratch.millis(TAG_IDLE_EXPIRES_AT, record.lastSeenAtMs + record.idleTimeoutMs);
+    scratch.writeTime(TAG_IDLE_EXPIRES_AT, record.lastSeenAtMs + record.idleTimeoutMs);
   }
-  scratch.millis(TAG_ABSOLUTE_EXPIRES_AT, record.absoluteDeadlineMs);
-  scratch.millis(TAG_UPDATED_AT, record.updatedAtMs);
-  scratch.varint(TAG_VERSION, record.version);
+  scratch.writeTime(TAG_ABSOLUTE_EXPIRES_AT, record.absoluteDeadlineMs);
+  scratch.writeTime(TAG_UPDATED_AT, record.updatedAtMs);
+  scratch.writeVarint(TAG_VERSION, record.version);
 }
 
-function writeTail(reply: ValidateReply, record: SessionRecord, caching: CachingOptions): void {
-  scratch.revision(TAG_AS_OF, reply.asOf);
-  scratch.revision(TAG_ISSUED, record.issued);
-  scratch.millis(TAG_VALID_FOR, validForMs(record, reply.graceLeftMs));
+function writeFieldsAfterSession(
+  reply: ValidateReply,
+  record: SessionRecord,
+  caching: CachingOptions,
+): void {
+  scratch.writeRevision(TAG_AS_OF_REVISION, reply.asOf);
+  scratch.writeRevision(TAG_ISSUED_REVISION, record.issued);
+  scratch.writeTime(TAG_VALID_FOR, validForMs(record, reply.graceLeftMs));
   if (reply.graceLeftMs !== undefined) {
-    scratch.varint(TAG_SUPERSEDED, 1);
+    scratch.writeVarint(TAG_TOKEN_SUPERSEDED, 1);
   }
   if (reply.authenticatedAtMs !== undefined) {
     // The issuer's clock may be ahead by as much skew as CreateSession allows.
-    scratch.millis(TAG_AUTHENTICATION_AGE, Math.max(0, record.nowMs - reply.authenticatedAtMs));
+    scratch.writeTime(TAG_AUTHENTICATION_AGE, Math.max(0, record.nowMs - reply.authenticatedAtMs));
   }
   if (caching.cacheable) {
-    scratch.varint(TAG_CACHEABLE, 1);
+    scratch.writeVarint(TAG_CACHEABLE, 1);
   }
-  scratch.millis(TAG_MAX_STALENESS, caching.maxStalenessMs);
+  scratch.writeTime(TAG_MAX_STALENESS, caching.maxStalenessMs);
   for (const field of reply.bindingWarnings) {
-    scratch.text(TAG_BINDING_WARNINGS, field);
+    scratch.writeString(TAG_BINDING_WARNINGS, field);
   }
-  if (reply.tokenFamily !== undefined) scratch.revision(TAG_TOKEN_FAMILY, reply.tokenFamily);
+  if (reply.tokenFamily !== undefined) scratch.writeRevision(TAG_TOKEN_FAMILY, reply.tokenFamily);
 }
 
 /** Writes small fields into a shared buffer, which is overwritten for the next response. */
 class ScratchWriter {
-  readonly bytes = Buffer.alloc(SCRATCH_BYTES);
+  readonly bytes = Buffer.alloc(SCRATCH_BUFFER_BYTES);
   offset = 0;
 
   reset(): void {
     this.offset = 0;
   }
 
-  varint(tag: number, value: number): void {
+  writeVarint(tag: number, value: number): void {
     this.bytes[this.offset] = tag;
     this.offset = putVarint(this.bytes, this.offset + 1, value);
   }
 
   /** Writes a Timestamp or a Duration. Both consist of seconds and nanoseconds. */
-  millis(tag: number, millis: number): void {
-    const lengthAt = this.#open(tag);
+  writeTime(tag: number, millis: number): void {
+    const lengthOffset = this.#beginField(tag);
     const { seconds, nanos } = splitMillis(millis);
-    if (seconds !== 0) this.varint(TAG_FIELD_1, seconds);
-    if (nanos !== 0) this.varint(TAG_FIELD_2, nanos);
-    this.#close(lengthAt);
+    if (seconds !== 0) this.writeVarint(TAG_SECONDS, seconds);
+    if (nanos !== 0) this.writeVarint(TAG_NANOS, nanos);
+    this.#endField(lengthOffset);
   }
 
-  revision(tag: number, revision: Revision): void {
-    const lengthAt = this.#open(tag);
-    if (revision.partition !== 0) this.varint(TAG_FIELD_1, revision.partition);
-    if (revision.generation !== 0) this.varint(TAG_FIELD_2, revision.generation);
-    if (revision.sequence !== 0) this.varint(TAG_FIELD_3, revision.sequence);
-    this.#close(lengthAt);
+  writeRevision(tag: number, revision: Revision): void {
+    const lengthOffset = this.#beginField(tag);
+    if (revision.partition !== 0) this.writeVarint(TAG_PARTITION, revision.partition);
+    if (revision.generation !== 0) this.writeVarint(TAG_GENERATION, revision.generation);
+    if (revision.sequence !== 0) this.writeVarint(TAG_SEQUENCE, revision.sequence);
+    this.#endField(lengthOffset);
   }
 
   /** Writes an ASCII string that is shorter than 128 bytes. */
-  text(tag: number, value: string): void {
-    const lengthAt = this.#open(tag);
+  writeString(tag: number, value: string): void {
+    const lengthOffset = this.#beginField(tag);
     this.offset += this.bytes.write(value, this.offset, "latin1");
-    this.#close(lengthAt);
+    this.#endField(lengthOffset);
   }
 
   // Every message written here is below 128 bytes, so its length is one byte.
-  #open(tag: number): number {
+  #beginField(tag: number): number {
     this.bytes[this.offset] = tag;
     this.offset += 2;
     return this.offset - 1;
   }
 
-  #close(lengthAt: number): void {
-    this.bytes[lengthAt] = this.offset - lengthAt - 1;
+  #endField(lengthOffset: number): void {
+    this.bytes[lengthOffset] = this.offset - lengthOffset - 1;
   }
 }
 

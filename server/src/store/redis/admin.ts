@@ -37,7 +37,7 @@ export async function setIncident(
     }),
   );
   runner.state.incidents.record(partition, { rank: reply.number(2), mode: reply.text(3) });
-  await runner.state.journalFlushed?.();
+  await runner.state.waitForJournalFlush?.();
   const endsAtMs = reply.number(0);
   return {
     endsAtMs: endsAtMs === 0 ? undefined : endsAtMs,

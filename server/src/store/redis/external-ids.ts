@@ -51,7 +51,7 @@ async function rememberMapping(
   effect: WrittenMapping["effect"],
 ): Promise<void> {
   state.imports.remember({ revision: { ...head, sequence: head.sequence + 1 }, effect });
-  await state.journalFlushed?.();
+  await state.waitForJournalFlush?.();
 }
 
 function encodeImport(imported: ImportedSession): object {

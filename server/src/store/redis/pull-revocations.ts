@@ -67,7 +67,7 @@ export async function pullRevocations(
         ...runner.logArguments,
         JSON.stringify({
           partition,
-          above: runner.state.generation(partition),
+          above: runner.state.newGenerationFloor(partition),
           lmax: command.leaseMaxMs,
           limit: Math.min(Math.max(command.limit, 1), PULL_MAX),
           gen: from?.generation,
@@ -75,12 +75,12 @@ export async function pullRevocations(
           deployment: command.deploymentId,
           rid: seen.replicationId,
           unseen: seen.ageMs,
-          left: seen.positionBeforeFailover && [
-            seen.positionBeforeFailover.generation,
-            seen.positionBeforeFailover.sequence,
+          left: seen.positionOnPreviousRedis && [
+            seen.positionOnPreviousRedis.generation,
+            seen.positionOnPreviousRedis.sequence,
           ],
           incident: runner.state.incidents.of(partition),
-          ...(command.search && { ...command.search, pulled: seen.pulled }),
+          ...(command.search && { ...command.search, pulled: seen.storeTimeAtPullMs }),
         }),
       ],
     }),
@@ -97,7 +97,7 @@ export async function pullRevocations(
   const head = decodeRevision(partition, reply.text(1));
   const history = {
     replicationId: reply.text(7),
-    found: reply.text(8),
+    logContinuity: reply.text(8),
     generation: head.generation,
   };
   runner.state.recordPull(partition, history, seen);
@@ -106,10 +106,12 @@ export async function pullRevocations(
     kind: "pulled",
     result: decodeResult(head, reply),
     deploymentId: reply.text(4),
-    found: history.found,
+    found: history.logContinuity,
     lifetimeMs: reply.number(11),
     restart:
-      reply.text(12) === "" ? undefined : { dataUntilMs: reply.number(12), pulledMs: seen.pulled },
+      reply.text(12) === ""
+        ? undefined
+        : { dataUntilMs: reply.number(12), pulledMs: seen.storeTimeAtPullMs },
   };
 }
 

@@ -222,7 +222,7 @@ export class RedisLog implements RevocationLog {
   #remember({ head, events }: PullResult): void {
     const { state } = this.#connections.revocations;
     for (const event of events) state.events.remember(event);
-    if (events.length > 0) state.recordSource(head.partition, head.generation);
+    if (events.length > 0) state.closeIfGenerationOutdated(head.partition, head.generation);
   }
 
   /** Pulls a partition. If necessary, it first waits for a witness and replays lost events. */

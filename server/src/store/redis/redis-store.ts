@@ -51,7 +51,7 @@ import { replaceSession, rotateSession } from "./rotate-session.js";
 import { createKeySpace } from "./scripts/keys.js";
 import type { ScriptClient } from "./scripts/script-loader.js";
 import { rewriteSession, updateSession } from "./update-session.js";
-import { createValidate, touchSessions } from "./validate-session.js";
+import { createBatchingValidator, touchSessions } from "./validate-session.js";
 
 /*
  * The production store. Each operation runs a script from `server/lua/`, and each script is one
@@ -295,7 +295,7 @@ class RedisStore implements Store {
         log.warn({}, message);
       },
       onCorrection: () => {
-        this.#repair.state.distrustRevisions();
+        this.#repair.state.markRevisionsStale();
       },
     });
   }
@@ -305,7 +305,7 @@ class RedisStore implements Store {
     const log = this.#log;
     return {
       create: (command, isAwaited) => createSession(runner, command, isAwaited),
-      validate: createValidate(runner),
+      validate: createBatchingValidator(runner),
       touch: (partition, touches, tenantIds) =>
         touchSessions(runner, { partition, touches, tenantIds }),
       read: (sessionId, precondition, options) =>

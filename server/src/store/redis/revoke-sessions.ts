@@ -43,12 +43,12 @@ export async function revokeSession(
   switch (status) {
     case "REVOKED":
     case "ALREADY": {
-      const latestRecoveredId = reply.text(3);
+      const recoveredSessionId = reply.text(3);
       return {
         kind: status === "REVOKED" ? "revoked" : "already-revoked",
         revision: decodeRevision(partitionOf(sessionId), reply.text(1)),
         leaseMaxMs: reply.number(2),
-        recoveredAs: latestRecoveredId === "" ? undefined : latestRecoveredId,
+        recoveredAs: recoveredSessionId === "" ? undefined : recoveredSessionId,
       };
     }
     case "NOT_FOUND":
@@ -162,11 +162,14 @@ function encodeProgress(progress: DeviceProgress): object {
 }
 
 function decodeProgress(partition: number, reply: ReplyList): DeviceProgress {
-  const afterId = reply.text(4);
+  const cursorSessionId = reply.text(4);
   return {
     startHead: decodeRevision(partition, reply.text(2)),
     startedAtMs: reply.number(3),
-    after: afterId === "" ? undefined : { sessionId: afterId, createdAtMs: reply.number(5) },
+    after:
+      cursorSessionId === ""
+        ? undefined
+        : { sessionId: cursorSessionId, createdAtMs: reply.number(5) },
     revokedCount: reply.number(6),
     revision: decodeRevision(partition, reply.text(7)),
   };

@@ -32,35 +32,39 @@ interface QueuedValidation {
 const DIGEST_CHARS = 64;
 
 /** A placeholder digest that matches no token. */
-const NO_TOKEN = "0".repeat(DIGEST_CHARS);
+const PLACEHOLDER_DIGEST = "0".repeat(DIGEST_CHARS);
 
 /** Returns the store's `validate` function, which batches the calls of one event loop turn. */
-export function createValidate(
+export function createBatchingValidator(
   runner: ScriptRunner,
 ): (command: ValidateCommand) => Promise<ValidateReply> {
-  const unsent = new Map<number, QueuedValidation[]>();
+  const queuedByPartition = new Map<number, QueuedValidation[]>();
   function flush(): void {
-    for (const [partition, requests] of unsent) {
-      for (let first = 0; first < requests.length; first += SESSIONS_PER_STEP) {
-        send(runner, partition, requests.slice(first, first + SESSIONS_PER_STEP));
+    for (const [partition, requests] of queuedByPartition) {
+      for (let batchStart = 0; batchStart < requests.length; batchStart += SESSIONS_PER_STEP) {
+        sendBatchOrReject(
+          runner,
+          partition,
+          requests.slice(batchStart, batchStart + SESSIONS_PER_STEP),
+        );
       }
     }
-    unsent.clear();
+    queuedByPartition.clear();
     runner.flush();
   }
   return (command) =>
     new Promise((resolve, reject) => {
-      if (unsent.size === 0) setImmediate(flush);
+      if (queuedByPartition.size === 0) setImmediate(flush);
       const partition = partitionOf(command.sessionId);
       const request = { command, traces: activeTraces(), resolve, reject };
-      const requests = unsent.get(partition);
-      if (requests === undefined) unsent.set(partition, [request]);
+      const requests = queuedByPartition.get(partition);
+      if (requests === undefined) queuedByPartition.set(partition, [request]);
       else requests.push(request);
     });
 }
 
 /** Runs one script for a batch, and resolves or rejects each of its requests. */
-function send(
+function sendBatchOrReject(
   runner: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
@@ -77,22 +81,22 @@ async function sendBatch(
 ): Promise<void> {
   // One corrupt record fails the whole batch. So does one missing key during a slot migration, even
   // for a forged token. Resending the requests individually limits the failure to that request.
-  function splitOnError(code: string): Promise<Reply> | undefined {
+  function splitBatchOnError(code: string): Promise<Reply> | undefined {
     const mayBeCausedByOneRequest = code === "TRYAGAIN" || !isRefusal(code);
     return requests.length > 1 && mayBeCausedByOneRequest ? Promise.resolve(null) : undefined;
   }
-  const call = toCall(runner, partition, requests);
+  const call = toScriptCall(runner, partition, requests);
   const traces: CallTrace[] = [];
   for (const request of requests) traces.push(...request.traces);
   const reply = await withTraces(traces, () =>
     runner.run("validate_session", call, (code) =>
       code === "MISCONF"
-        ? runner.send("validate_readonly", call, splitOnError)
-        : splitOnError(code),
+        ? runner.send("validate_readonly", call, splitBatchOnError)
+        : splitBatchOnError(code),
     ),
   );
   if (reply === null && requests.length > 1) {
-    for (const request of requests) send(runner, partition, [request]);
+    for (const request of requests) sendBatchOrReject(runner, partition, [request]);
   } else {
     resolveAll(requests, new ReplyList(reply));
   }
@@ -108,24 +112,31 @@ function resolveAll(requests: readonly QueuedValidation[], replies: ReplyList): 
   });
 }
 
-function toCall(
+function toScriptCall(
   runner: ScriptRunner,
   partition: number,
   requests: readonly QueuedValidation[],
 ): PartitionCall {
   const keys = [runner.keys.head(partition)];
-  let packed = "";
-  let options: Record<number, object> | undefined;
+  let packedRequests = "";
+  let optionsByIndex: Record<number, object> | undefined;
   for (const { command } of requests) {
-    const commandOptions = toOptions(partition, command);
-    if (commandOptions !== undefined) (options ??= {})[keys.length] = commandOptions;
+    const commandOptions = toScriptOptions(partition, command);
+    if (commandOptions !== undefined) (optionsByIndex ??= {})[keys.length] = commandOptions;
     keys.push(runner.keys.session(partition, command.sessionId));
-    packed +=
+    packedRequests +=
       digestOf(command) + runner.keys.tenant(command.tenantId) + (command.touch ? "1" : "0");
   }
-  const args = [packed, options === undefined ? "" : JSON.stringify(options)];
-  const weight = requests.length;
-  return { partition, attempt: "validate a token", weight, isShared: weight > 1, keys, args };
+  const args = [packedRequests, optionsByIndex === undefined ? "" : JSON.stringify(optionsByIndex)];
+  const batchSize = requests.length;
+  return {
+    partition,
+    attempt: "validate a token",
+    weight: batchSize,
+    isShared: batchSize > 1,
+    keys,
+    args,
+  };
 }
 
 /**
@@ -133,10 +144,10 @@ function toCall(
  * other requests in the batch.
  */
 function digestOf({ tokenDigest }: ValidateCommand): string {
-  return tokenDigest.length === DIGEST_CHARS ? tokenDigest : NO_TOKEN;
+  return tokenDigest.length === DIGEST_CHARS ? tokenDigest : PLACEHOLDER_DIGEST;
 }
 
-function toOptions(partition: number, command: ValidateCommand): object | undefined {
+function toScriptOptions(partition: number, command: ValidateCommand): object | undefined {
   const { audienceClientIds, binding, requirements, tenantId, tokenFamily } = command;
   // A revision from another partition cannot be compared with this log, so ignore it.
   const revision = command.minRevision?.partition === partition ? command.minRevision : undefined;
@@ -177,14 +188,14 @@ function toOptions(partition: number, command: ValidateCommand): object | undefi
 }
 
 // These codes and flags must match lib/answer.lua.
-const CODE_STORE_BEHIND = 255;
-const FLAG_AUTHENTICATED = 1;
-const FLAG_GRACE = 2;
+const CODE_BEHIND_MIN_REVISION = 255;
+const FLAG_HAS_AUTH_TIME = 1;
+const FLAG_IN_GRACE_PERIOD = 2;
 const FLAG_SESSION_END = 4;
 const FLAG_TOKEN_FAMILY = 64;
 const FLAG_RECOVERABLE = 128;
 const BINDING_WARNING_MASK = 8 + 16 + 32;
-const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
+const BINDING_WARNING_FLAGS: readonly (readonly [flag: number, field: BindingField])[] = [
   [8, "ip_address"],
   [16, "user_agent"],
   [32, "device_id"],
@@ -194,10 +205,10 @@ const WARNINGS: readonly (readonly [flag: number, field: BindingField])[] = [
  * Decodes the result for one token. Throws `StoreBehindError` if the log has not reached the
  * request's `minRevision`.
  */
-function decodeResult(sessionId: string, packed: Buffer): ValidateReply {
-  const reader = new PackedReader(packed);
+function decodeResult(sessionId: string, packedResult: Buffer): ValidateReply {
+  const reader = new PackedReader(packedResult);
   const code = reader.byte();
-  if (code === CODE_STORE_BEHIND) {
+  if (code === CODE_BEHIND_MIN_REVISION) {
     throw new StoreBehindError(
       `Cannot validate a token: the revocation log of partition ${partitionOf(sessionId)} ` +
         "has not reached the request's min_revision",
@@ -205,41 +216,41 @@ function decodeResult(sessionId: string, packed: Buffer): ValidateReply {
   }
   const outcome = decodeOutcome(code);
   const flags = reader.byte();
-  const asOf = {
+  const asOfRevision = {
     partition: partitionOf(sessionId),
     generation: reader.number(),
     sequence: reader.number(),
   };
-  const authenticatedAtMs = (flags & FLAG_AUTHENTICATED) === 0 ? undefined : reader.number();
-  const graceLeftMs = (flags & FLAG_GRACE) === 0 ? undefined : reader.number();
-  const end = (flags & FLAG_SESSION_END) === 0 ? undefined : readEnd(reader);
+  const authenticatedAtMs = (flags & FLAG_HAS_AUTH_TIME) === 0 ? undefined : reader.number();
+  const graceLeftMs = (flags & FLAG_IN_GRACE_PERIOD) === 0 ? undefined : reader.number();
+  const sessionEnd = (flags & FLAG_SESSION_END) === 0 ? undefined : readEnd(reader);
   const recoverableForMs = (flags & FLAG_RECOVERABLE) === 0 ? undefined : reader.number();
   const tokenFamily =
     (flags & FLAG_TOKEN_FAMILY) === 0
       ? undefined
       : {
-          partition: asOf.partition,
+          partition: asOfRevision.partition,
           generation: reader.number(),
           sequence: reader.number(),
         };
   return {
     outcome,
-    asOf,
+    asOf: asOfRevision,
     record: outcome === "valid" ? readRecord(sessionId, reader) : undefined,
     authenticatedAtMs,
     graceLeftMs,
     tokenFamily,
-    end,
+    end: sessionEnd,
     recoverableForMs,
     bindingWarnings:
       (flags & BINDING_WARNING_MASK) === 0
         ? []
-        : WARNINGS.filter(([flag]) => (flags & flag) !== 0).map(([, field]) => field),
+        : BINDING_WARNING_FLAGS.filter(([flag]) => (flags & flag) !== 0).map(([, field]) => field),
   };
 }
 
 /** A batch of touches for sessions in one partition. */
-interface TouchCall {
+interface TouchBatch {
   readonly partition: number;
   readonly touches: readonly SessionTouch[];
   /** If set, sessions of other tenants are reported as not found. */
@@ -249,17 +260,17 @@ interface TouchCall {
 /** Records the activity that clients reported for cache hits, a few sessions per script call. */
 export async function touchSessions(
   runner: ScriptRunner,
-  { touches, ...call }: TouchCall,
+  { touches, ...call }: TouchBatch,
 ): Promise<readonly ValidationOutcome[]> {
   return await inSteps(
     touches,
-    async (batch) => await touchStep(runner, { ...call, touches: batch }),
+    async (batch) => await sendTouchBatch(runner, { ...call, touches: batch }),
   );
 }
 
-async function touchStep(
+async function sendTouchBatch(
   runner: ScriptRunner,
-  { partition, touches, tenantIds }: TouchCall,
+  { partition, touches, tenantIds }: TouchBatch,
 ): Promise<readonly ValidationOutcome[]> {
   const { keys } = runner;
   const reply = await runner.run("touch_sessions", {

@@ -114,8 +114,8 @@ export class WatchBench {
   }
 
   #countListeners(): void {
-    const subscribe = this.hub.onPublish.bind(this.hub);
-    this.hub.onPublish = (listener) => {
+    const subscribe = this.hub.onNewEvents.bind(this.hub);
+    this.hub.onNewEvents = (listener) => {
       const unsubscribe = subscribe(listener);
       this.listeners += 1;
       return () => {

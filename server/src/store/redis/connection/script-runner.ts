@@ -117,7 +117,7 @@ export class ScriptRunner {
   readonly state: PartitionState;
   readonly #client: ScriptClient;
   /**
-   * For each partition, the value of `state.connectionCloseCount` when a pull last opened it on this
+   * For each partition, the value of `state.partitionCloseCount` when a pull last opened it on this
    * connection.
    */
   readonly #openedAfter: (number | undefined)[] = [];
@@ -205,7 +205,7 @@ export class ScriptRunner {
   /** True if calls in the partition can run without a pull first. */
   isOpen(partition: number): boolean {
     const opened = this.#openedAfter[partition];
-    return opened !== undefined && opened === this.state.connectionCloseCount(partition);
+    return opened !== undefined && opened === this.state.partitionCloseCount(partition);
   }
 
   /**
@@ -258,7 +258,8 @@ export class ScriptRunner {
       this.#measure(name, "ok", startedAtMs);
       this.#connectionState.recordSuccess(name, call.partition);
       // A caller learns of an event only once the journal has it (F-23).
-      if (hasEvents(envelope) && !OPENING_SCRIPTS.has(name)) await this.state.journalFlushed?.();
+      if (hasEvents(envelope) && !OPENING_SCRIPTS.has(name))
+        await this.state.waitForJournalFlush?.();
       return reply;
     } catch (error) {
       const code = replyCode(error);
@@ -333,13 +334,13 @@ export class ScriptRunner {
   async #openNow(partition: number): Promise<void> {
     for (let attempt = 0; attempt < OPEN_ATTEMPTS_MAX; attempt += 1) {
       const disconnects = this.#disconnects;
-      const connectionCloseCount = this.state.connectionCloseCount(partition);
+      const partitionCloseCount = this.state.partitionCloseCount(partition);
       await this.#openPartition?.(partition);
       if (
         disconnects === this.#disconnects &&
-        connectionCloseCount === this.state.connectionCloseCount(partition)
+        partitionCloseCount === this.state.partitionCloseCount(partition)
       ) {
-        this.#openedAfter[partition] = connectionCloseCount;
+        this.#openedAfter[partition] = partitionCloseCount;
         return;
       }
     }

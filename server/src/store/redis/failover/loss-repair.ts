@@ -102,7 +102,7 @@ export class LossRepair {
     const imports = new RecentImports({
       clock,
       retentionMs,
-      onNew: ({ revision, effect }) => {
+      onNewMapping: ({ revision, effect }) => {
         const lane = { ...revision, partition: importLane(revision.partition) };
         journal?.append({ revision: lane, atMs: Math.ceil(this.state.now()), effect });
       },
@@ -113,7 +113,7 @@ export class LossRepair {
     this.state = new PartitionState(clock, events, {
       imports,
       incidents,
-      journalFlushed: journal?.flushed.bind(journal),
+      waitForJournalFlush: journal?.flushed.bind(journal),
     });
     this.#report = new LossReport(clock, log);
     const directories = directory === undefined ? otherJournals : [directory, ...otherJournals];
@@ -176,13 +176,13 @@ export class LossRepair {
     const { state } = this;
     const { partition } = head;
     const { generation } = state.lastSeen(partition);
-    const staleArrivals = state.events.staleArrivals(partition);
+    const lateArrivalCount = state.events.lateArrivalCount(partition);
     // Imports go first, because replaying the events marks the generation as repaired.
     const endedCount = await reassertRememberedImports({ runner, partition, generation });
     this.#report.recordReplay({ lost: 0, replayed: endedCount });
     // If more may have been lost meanwhile, the caller pulls and repairs again.
     if (generation !== state.lastSeen(partition).generation) return;
-    if (staleArrivals !== state.events.staleArrivals(partition)) return;
+    if (lateArrivalCount !== state.events.lateArrivalCount(partition)) return;
     this.#report.recordReplay(await reassertEvents(runner, partition));
   }
 

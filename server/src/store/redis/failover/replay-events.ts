@@ -31,7 +31,7 @@ export async function preloadEvents(runner: ScriptRunner, partition: number): Pr
     const areRemembered = events.every((event) =>
       runner.state.events.remember(event, Math.max(1, nowMs - event.atMs)),
     );
-    if (events.length > 0) runner.state.recordSource(partition, generation);
+    if (events.length > 0) runner.state.closeIfGenerationOutdated(partition, generation);
     const last = events.at(-1);
     if (last === undefined || events.length < PRELOAD_BATCH || !areRemembered) return;
     before = encodeRevision(last.revision);
@@ -50,7 +50,7 @@ export const REPLAY_ORIGIN = { method: "reassertion", caller: "coatcheck" };
 /** An event to replay. A log that contains either revision has the event's effect. */
 interface EventToReplay {
   readonly first: Revision;
-  readonly effectRevision: Revision;
+  readonly appliedRevision: Revision;
   readonly effect: object;
 }
 
@@ -66,9 +66,9 @@ type Runner = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArgume
  */
 export async function reassertEvents(runner: Runner, partition: number): Promise<ReplayCounts> {
   const { state } = runner;
-  const staleArrivals = state.events.staleArrivals(partition);
+  const lateArrivalCount = state.events.lateArrivalCount(partition);
   const startGeneration = state.lastSeen(partition).generation;
-  const events = state.events.latestFirst(partition);
+  const events = state.events.listNewestFirst(partition);
   const searchedEvents: RememberedEvent[] = [];
   let lost = 0;
   let replayed = 0;
@@ -85,10 +85,10 @@ export async function reassertEvents(runner: Runner, partition: number): Promise
   // The other connection has found a newer generation, which may lack the events that were just
   // replayed.
   if (generation !== startGeneration) return { lost: 0, replayed };
-  const effectRevision = { partition, generation, sequence };
+  const appliedRevision = { partition, generation, sequence };
   // Both connections may detect the same loss, so count it only once.
-  const isCounted = state.events.generationHasAllEvents(effectRevision);
-  state.events.recordReplay(effectRevision, searchedEvents, staleArrivals);
+  const isCounted = state.events.generationHasAllEvents(appliedRevision);
+  state.events.recordReplay(appliedRevision, searchedEvents, lateArrivalCount);
   return { lost: isCounted ? 0 : lost, replayed };
 }
 
@@ -96,15 +96,15 @@ export async function reassertEvents(runner: Runner, partition: number): Promise
  * Returns the index after the last event that has the same generation as the event at `position`.
  */
 function endOfGeneration(events: readonly RememberedEvent[], position: number): number {
-  const generation = events[position]?.effectRevision.generation;
+  const generation = events[position]?.appliedRevision.generation;
   const end = events.findIndex(
-    ({ effectRevision }, index) => index > position && effectRevision.generation !== generation,
+    ({ appliedRevision }, index) => index > position && appliedRevision.generation !== generation,
   );
   return end < 0 ? events.length : end;
 }
 
 /**
- * Replays the events that the log lacks, up to the first one whose `effectRevision` it contains.
+ * Replays the events that the log lacks, up to the first one whose `appliedRevision` it contains.
  */
 export async function reassertBatch(
   runner: Runner,
@@ -122,9 +122,9 @@ export async function reassertBatch(
         JSON.stringify({
           partition,
           ...runner.auditArgument(REPLAY_ORIGIN),
-          events: events.map(({ first, effectRevision, effect }) => ({
+          events: events.map(({ first, appliedRevision, effect }) => ({
             first: encodeRevision(first),
-            place: encodeRevision(effectRevision),
+            place: encodeRevision(appliedRevision),
             ...effect,
           })),
         }),
@@ -134,11 +134,11 @@ export async function reassertBatch(
   return { searched: reply.number(1), lost: reply.number(2), replayed: reply.number(3) };
 }
 
-function toReplay({ event, effectRevision }: RememberedEvent): EventToReplay {
+function toReplay({ event, appliedRevision }: RememberedEvent): EventToReplay {
   const subject = event.target.kind === "subject" ? event.target.subject : undefined;
   return {
     first: event.revision,
-    effectRevision,
+    appliedRevision,
     effect: { ...effectOf(event), subject_id: subject },
   };
 }

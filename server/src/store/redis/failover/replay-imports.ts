@@ -18,7 +18,7 @@ const REPLAY_BATCH = 50;
  */
 export async function reassertRememberedImports(target: ReplayTarget): Promise<number> {
   const { runner, partition } = target;
-  const events = runner.state.events.latestFirst(partition).map(({ event }) => event);
+  const events = runner.state.events.listNewestFirst(partition).map(({ event }) => event);
   const mappings = runner.state.imports.of(partition);
   const revisions = [...events, ...mappings].map(({ revision }) => revision);
   if (revisions.every(({ generation }) => generation === target.generation)) return 0;

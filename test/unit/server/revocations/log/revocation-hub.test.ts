@@ -138,14 +138,14 @@ describe("RevocationHub", () => {
 
   it("reports the age of each partition's last successful pull", async () => {
     const bench = new WatchBench();
-    expect(bench.hub.pullAgesMs()).toEqual(new Array<number>(16).fill(Infinity));
+    expect(bench.hub.msSinceLastPulls()).toEqual(new Array<number>(16).fill(Infinity));
     bench.log.broken.add(3);
     await bench.start();
 
     await bench.pass(1000);
 
-    expect(bench.hub.pullAgesMs()[3]).toBe(Infinity);
-    expect(bench.hub.pullAgesMs()[4]).toBe(0);
+    expect(bench.hub.msSinceLastPulls()[3]).toBe(Infinity);
+    expect(bench.hub.msSinceLastPulls()[4]).toBe(0);
   });
 
   it("abandons a pull that is unresponsive for L, and resumes when the store recovers", async () => {
@@ -157,7 +157,7 @@ describe("RevocationHub", () => {
 
     await bench.pass(3200);
 
-    expect(bench.hub.pullAgesMs()[6]).toBeLessThanOrEqual(100);
+    expect(bench.hub.msSinceLastPulls()[6]).toBeLessThanOrEqual(100);
     expect(bench.hub.heads().find(({ partition }) => partition === 6)?.sequence).toBe(1);
   });
 

@@ -49,7 +49,7 @@ function refusal(input: CallInput): string {
       { metadata, getPath: () => path, getAuthContext: () => ({}) },
       request,
     );
-    admission.enter(path, request, caller.name);
+    admission.acquireCapacity(path, request, caller.name);
     return "none";
   } catch (error) {
     const result = toRpcError(error);

@@ -44,7 +44,7 @@ interface LastSeenRevision {
    * The host name may have resolved to the wrong server, so the instance may return to the previous
    * one.
    */
-  positionBeforeFailover: LogPosition | undefined;
+  positionOnPreviousRedis: LogPosition | undefined;
 }
 
 /**
@@ -55,27 +55,27 @@ interface LastSeenLog extends LogPosition {
   readonly replicationId: string | undefined;
   /** The time since the revision was last seen, in ms. */
   readonly ageMs: number;
-  readonly positionBeforeFailover: LogPosition | undefined;
+  readonly positionOnPreviousRedis: LogPosition | undefined;
   /** The partition's time at the last pull, in ms. */
-  readonly pulled: number | undefined;
+  readonly storeTimeAtPullMs: number | undefined;
 }
 
 /**
  * What a pull found out about the log. The header of `pull_revocations.lua` lists the values of
- * `found`.
+ * `logContinuity`, which it calls `found`.
  */
 interface PulledLog {
   readonly replicationId: string;
   /** The generation of the head that the pull returned. */
   readonly generation: number;
-  readonly found: string;
+  readonly logContinuity: string;
 }
 
-type ReplaySources = Pick<PartitionState, "imports" | "incidents" | "journalFlushed">;
+type ReplaySources = Pick<PartitionState, "imports" | "incidents" | "waitForJournalFlush">;
 
-interface PartitionView {
-  readonly floor: TimeFloor;
-  readonly log: LastSeenRevision;
+interface ObservedPartition {
+  readonly timeFloor: TimeFloor;
+  readonly lastSeen: LastSeenRevision;
 }
 
 /** This authority instance's view of all partitions, shared by its Redis connections. */
@@ -87,10 +87,10 @@ export class PartitionState {
   /** The latest incident modes, which are stored again if Redis loses them. */
   readonly incidents: LatestIncidents;
   /** Waits until the journal has the events and incident modes. Undefined without a journal. */
-  readonly journalFlushed: (() => Promise<void>) | undefined;
+  readonly waitForJournalFlush: (() => Promise<void>) | undefined;
   readonly #clock: Clock;
-  readonly #partitions: readonly PartitionView[];
-  readonly #connectionCloseCounts: number[] = Array.from({ length: PARTITION_COUNT }, () => 0);
+  readonly #partitions: readonly ObservedPartition[];
+  readonly #partitionCloseCounts: number[] = Array.from({ length: PARTITION_COUNT }, () => 0);
 
   constructor(
     clock: Clock,
@@ -98,24 +98,24 @@ export class PartitionState {
     {
       imports = new RecentImports({ clock, retentionMs: 0 }),
       incidents = new LatestIncidents(),
-      journalFlushed,
+      waitForJournalFlush,
     }: Partial<ReplaySources> = {},
   ) {
     this.events = events;
     this.imports = imports;
     this.incidents = incidents;
-    this.journalFlushed = journalFlushed;
+    this.waitForJournalFlush = waitForJournalFlush;
     this.#clock = clock;
     this.#partitions = Array.from({ length: PARTITION_COUNT }, () => ({
-      floor: new TimeFloor(),
-      log: {
+      timeFloor: new TimeFloor(),
+      lastSeen: {
         generation: 0,
         sequence: 0,
         replicationId: undefined,
         seenAtMs: 0,
         pulledAtMs: -Infinity,
         storeTimeAtPullMs: undefined,
-        positionBeforeFailover: undefined,
+        positionOnPreviousRedis: undefined,
       },
     }));
   }
@@ -124,21 +124,21 @@ export class PartitionState {
    * Returns how often a partition has been closed. A pull that started before the latest closing
    * does not reopen it.
    */
-  connectionCloseCount(partition: number): number | undefined {
-    return this.#connectionCloseCounts[partition];
+  partitionCloseCount(partition: number): number | undefined {
+    return this.#partitionCloseCounts[partition];
   }
 
   /** Closes a partition on every connection, because its primary or its data may have changed. */
   close(partition: number): void {
-    this.#connectionCloseCounts[partition] = (this.#connectionCloseCounts[partition] ?? 0) + 1;
+    this.#partitionCloseCounts[partition] = (this.#partitionCloseCounts[partition] ?? 0) + 1;
   }
 
   /**
    * Records that the latest revisions came from a node that was not the primary. The next pull then
    * treats them as long past, and starts a new generation instead of refusing the real primary.
    */
-  distrustRevisions(): void {
-    for (const { log } of this.#partitions) log.seenAtMs = -Number.MAX_SAFE_INTEGER / 2;
+  markRevisionsStale(): void {
+    for (const { lastSeen } of this.#partitions) lastSeen.seenAtMs = -Number.MAX_SAFE_INTEGER / 2;
   }
 
   /**
@@ -148,9 +148,9 @@ export class PartitionState {
   scriptArguments(
     partition: number,
   ): readonly [floorMs: number, generation: number, sequence: number] {
-    const { floor, log } = this.#partitionAt(partition);
-    const clockFloorMs = Math.max(0, floor.at(this.#clock.monotonicMs()));
-    return [clockFloorMs, log.generation, log.sequence];
+    const { timeFloor, lastSeen } = this.#partitionAt(partition);
+    const clockFloorMs = Math.max(0, timeFloor.at(this.#clock.monotonicMs()));
+    return [clockFloorMs, lastSeen.generation, lastSeen.sequence];
   }
 
   /**
@@ -164,21 +164,21 @@ export class PartitionState {
           "partition's time and revision",
       );
     }
-    const [nowMs, generation, sequence, reply = null, appended] = envelope;
-    const { floor, log } = this.#partitionAt(partition);
+    const [nowMs, generation, sequence, reply = null, appendedEvents] = envelope;
+    const { timeFloor, lastSeen } = this.#partitionAt(partition);
     const monotonicMs = this.#clock.monotonicMs();
     if (typeof nowMs === "number") {
-      floor.raise(nowMs, monotonicMs);
+      timeFloor.raise(nowMs, monotonicMs);
     }
     if (typeof generation === "number" && typeof sequence === "number") {
       // A new generation may have lost events. Close the partition until they have been replayed.
-      if (generation > log.generation && log.generation > 0) this.close(partition);
-      advanceRevision(log, { generation, sequence, atMs: monotonicMs });
+      if (generation > lastSeen.generation && lastSeen.generation > 0) this.close(partition);
+      advanceRevision(lastSeen, { generation, sequence, atMs: monotonicMs });
     }
-    if (appended !== undefined) {
-      const events = decodeEvents(partition, new ReplyList(appended));
+    if (appendedEvents !== undefined) {
+      const events = decodeEvents(partition, new ReplyList(appendedEvents));
       for (const event of events) this.events.remember(event);
-      this.recordSource(partition, Number(generation));
+      this.closeIfGenerationOutdated(partition, Number(generation));
     }
     return reply;
   }
@@ -188,9 +188,9 @@ export class PartitionState {
    * may have come from a replaced primary and be missing on its successor, so the partition is
    * closed for a replay.
    */
-  recordSource(partition: number, generation: number): void {
-    if (generation < this.#partitionAt(partition).log.generation) {
-      this.events.recordStaleArrival(partition);
+  closeIfGenerationOutdated(partition: number, generation: number): void {
+    if (generation < this.#partitionAt(partition).lastSeen.generation) {
+      this.events.recordLateArrival(partition);
       this.close(partition);
     }
   }
@@ -198,10 +198,10 @@ export class PartitionState {
   /** Returns the earliest time of all partitions, or this machine's time before the first reply. */
   now(): number {
     const monotonicMs = this.#clock.monotonicMs();
-    const floors = this.#partitions
-      .map(({ floor }) => floor.at(monotonicMs))
+    const partitionTimesMs = this.#partitions
+      .map(({ timeFloor }) => timeFloor.at(monotonicMs))
       .filter(Number.isFinite);
-    return floors.length === 0 ? this.#clock.wallMs() : Math.min(...floors);
+    return partitionTimesMs.length === 0 ? this.#clock.wallMs() : Math.min(...partitionTimesMs);
   }
 
   /**
@@ -209,75 +209,81 @@ export class PartitionState {
    * machine's time in microseconds if that is higher. A restored Redis may have a slow clock, while
    * clients still hold revisions from before the restore.
    */
-  generation(partition: number): number {
-    return Math.max(this.#partitionAt(partition).log.generation, this.#clock.wallMs() * 1_000);
+  newGenerationFloor(partition: number): number {
+    return Math.max(this.#partitionAt(partition).lastSeen.generation, this.#clock.wallMs() * 1_000);
   }
 
   /**
    * True if this instance pulled the log within `withinMs`, and so would have noticed a restore.
    */
   wasPulledWithin(partition: number, withinMs: number): boolean {
-    return this.#clock.monotonicMs() - this.#partitionAt(partition).log.pulledAtMs <= withinMs;
+    return this.#clock.monotonicMs() - this.#partitionAt(partition).lastSeen.pulledAtMs <= withinMs;
   }
 
   /** Returns the state of the partition's log as this instance last saw it. */
   lastSeen(partition: number): LastSeenLog {
-    const { log } = this.#partitionAt(partition);
+    const { lastSeen } = this.#partitionAt(partition);
     return {
-      generation: log.generation,
-      sequence: log.sequence,
-      replicationId: log.replicationId,
-      ageMs: Math.floor(this.#clock.monotonicMs() - log.seenAtMs),
-      positionBeforeFailover: log.positionBeforeFailover,
-      pulled: log.storeTimeAtPullMs,
+      generation: lastSeen.generation,
+      sequence: lastSeen.sequence,
+      replicationId: lastSeen.replicationId,
+      ageMs: Math.floor(this.#clock.monotonicMs() - lastSeen.seenAtMs),
+      positionOnPreviousRedis: lastSeen.positionOnPreviousRedis,
+      storeTimeAtPullMs: lastSeen.storeTimeAtPullMs,
     };
   }
 
   /**
-   * Records the result of a pull. `before` is the state that was known when the pull was sent.
+   * Records the result of a pull. `seenBeforePull` is the state known when the pull was sent.
    *
    * A pull starts a new generation if one is needed, so it returns an outdated one only if the
    * other connection has reached a new primary in the meantime. Such a result is ignored, because
    * it would record the old primary as the most recently seen one.
    */
-  recordPull(partition: number, pulled: PulledLog, before: LastSeenLog): void {
-    const { replicationId, found, generation } = pulled;
-    const { floor, log } = this.#partitionAt(partition);
-    if (generation < log.generation) return;
-    if (found === "elsewhere") {
-      log.positionBeforeFailover ??= { generation: before.generation, sequence: before.sequence };
-    } else if (found === "begun") {
-      log.positionBeforeFailover = { generation: 0, sequence: 0 };
-    } else if (found === "returned" || log.replicationId !== replicationId) {
-      log.positionBeforeFailover = undefined;
+  recordPull(partition: number, pulledLog: PulledLog, seenBeforePull: LastSeenLog): void {
+    const { replicationId, logContinuity, generation } = pulledLog;
+    const { timeFloor, lastSeen } = this.#partitionAt(partition);
+    if (generation < lastSeen.generation) return;
+    if (logContinuity === "elsewhere") {
+      lastSeen.positionOnPreviousRedis ??= {
+        generation: seenBeforePull.generation,
+        sequence: seenBeforePull.sequence,
+      };
+    } else if (logContinuity === "begun") {
+      lastSeen.positionOnPreviousRedis = { generation: 0, sequence: 0 };
+    } else if (logContinuity === "returned" || lastSeen.replicationId !== replicationId) {
+      lastSeen.positionOnPreviousRedis = undefined;
     }
-    log.replicationId = replicationId;
-    log.pulledAtMs = this.#clock.monotonicMs();
-    log.storeTimeAtPullMs = floor.at(log.pulledAtMs);
+    lastSeen.replicationId = replicationId;
+    lastSeen.pulledAtMs = this.#clock.monotonicMs();
+    lastSeen.storeTimeAtPullMs = timeFloor.at(lastSeen.pulledAtMs);
   }
 
-  #partitionAt(partition: number): PartitionView {
-    const view = this.#partitions[partition];
-    if (view === undefined) {
+  #partitionAt(partition: number): ObservedPartition {
+    const observedPartition = this.#partitions[partition];
+    if (observedPartition === undefined) {
       throw new RangeError(
         `Partition ${partition} is out of range; expected 0 to ${PARTITION_COUNT - 1}`,
       );
     }
-    return view;
+    return observedPartition;
   }
 }
 
 /** Records a revision, unless a newer one is already known from a reply that arrived earlier. */
 function advanceRevision(
-  log: LastSeenRevision,
+  lastSeen: LastSeenRevision,
   { generation, sequence, atMs }: { generation: number; sequence: number; atMs: number },
 ): void {
-  if (generation < log.generation || (generation === log.generation && sequence < log.sequence)) {
+  if (
+    generation < lastSeen.generation ||
+    (generation === lastSeen.generation && sequence < lastSeen.sequence)
+  ) {
     return;
   }
-  log.generation = generation;
-  log.sequence = sequence;
-  log.seenAtMs = atMs;
+  lastSeen.generation = generation;
+  lastSeen.sequence = sequence;
+  lastSeen.seenAtMs = atMs;
 }
 
 /** True if the script appended or confirmed events. */

@@ -18,9 +18,9 @@ export interface RememberedEvent {
    * The event's own revision or, after a replay, the head of the log at that time. A log that
    * contains either revision also has the event's effect.
    */
-  readonly effectRevision: Revision;
+  readonly appliedRevision: Revision;
   /** The monotonic time at which the event is forgotten. */
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 interface RecentEventsOptions {
@@ -37,9 +37,9 @@ interface PartitionEvents {
   /** The events by id, in the order in which this instance learned of them. */
   readonly events: Map<string, RememberedEvent>;
   /** The generation that is known to contain all these events, or undefined if none is. */
-  generation: number | undefined;
+  generationWithAllEvents: number | undefined;
   /** The number of times that events arrived late from an outdated generation. */
-  staleArrivals: number;
+  lateArrivalCount: number;
 }
 
 /** True if the event ended sessions or a token, which would become valid again if it were lost. */
@@ -55,7 +55,11 @@ export class RecentEvents {
   readonly #onNewEvent: RecentEventsOptions["onNewEvent"];
   readonly #partitions: readonly PartitionEvents[] = Array.from(
     { length: PARTITION_COUNT },
-    () => ({ events: new Map<string, RememberedEvent>(), generation: undefined, staleArrivals: 0 }),
+    () => ({
+      events: new Map<string, RememberedEvent>(),
+      generationWithAllEvents: undefined,
+      lateArrivalCount: 0,
+    }),
   );
 
   constructor({ clock, retentionMs, capacity, onNewEvent }: RecentEventsOptions) {
@@ -69,7 +73,7 @@ export class RecentEvents {
    * True if the revision's generation is known to contain every remembered event of the partition.
    */
   generationHasAllEvents({ partition, generation }: Revision): boolean {
-    return this.#partitionAt(partition).generation === generation;
+    return this.#partitionAt(partition).generationWithAllEvents === generation;
   }
 
   /**
@@ -81,63 +85,64 @@ export class RecentEvents {
     const { partition } = event.revision;
     const { events } = this.#partitionAt(partition);
     const nowMs = this.#clock.monotonicMs();
-    const untilMs = nowMs + this.#retentionMs - ageMs;
-    if (untilMs <= nowMs || (ageMs > 0 && events.size >= this.#capacity)) return false;
+    const expiresAtMs = nowMs + this.#retentionMs - ageMs;
+    if (expiresAtMs <= nowMs || (ageMs > 0 && events.size >= this.#capacity)) return false;
     // Delete first, so that a repeated event moves to the end of the map's insertion order.
     if (!events.delete(event.eventId)) this.#onNewEvent?.(event);
-    events.set(event.eventId, { event, effectRevision: event.revision, untilMs });
-    for (const [eventId, oldest] of events) {
-      if (oldest.untilMs > nowMs && events.size <= this.#capacity) break;
+    events.set(event.eventId, { event, appliedRevision: event.revision, expiresAtMs });
+    for (const [eventId, oldestEvent] of events) {
+      if (oldestEvent.expiresAtMs > nowMs && events.size <= this.#capacity) break;
       events.delete(eventId);
     }
     return true;
   }
 
   /** Records that an event arrived from an outdated generation, so the current one may lack it. */
-  recordStaleArrival(partition: number): void {
+  recordLateArrival(partition: number): void {
     const partitionEvents = this.#partitionAt(partition);
-    partitionEvents.generation = undefined;
-    partitionEvents.staleArrivals += 1;
+    partitionEvents.generationWithAllEvents = undefined;
+    partitionEvents.lateArrivalCount += 1;
   }
 
-  staleArrivals(partition: number): number {
-    return this.#partitionAt(partition).staleArrivals;
+  lateArrivalCount(partition: number): number {
+    return this.#partitionAt(partition).lateArrivalCount;
   }
 
   /**
-   * Lists a partition's remembered events, newest first by `effectRevision` and then by their own
+   * Lists a partition's remembered events, newest first by `appliedRevision` and then by their own
    * revision.
    */
-  latestFirst(partition: number): readonly RememberedEvent[] {
+  listNewestFirst(partition: number): readonly RememberedEvent[] {
     const nowMs = this.#clock.monotonicMs();
     return [...this.#partitionAt(partition).events.values()]
-      .filter(({ untilMs }) => untilMs > nowMs)
+      .filter(({ expiresAtMs }) => expiresAtMs > nowMs)
       .sort((one, other) => {
-        const order = compareRevisions(other.effectRevision, one.effectRevision);
+        const order = compareRevisions(other.appliedRevision, one.appliedRevision);
         return order === 0 ? compareRevisions(other.event.revision, one.event.revision) : order;
       });
   }
 
   /**
-   * Records a completed replay: from revision `effectRevision` on, the log has the effect of the
-   * events in `replayedEvents`. The generation counts as complete only if no stale event has
-   * arrived since the caller read the count `staleArrivals`.
+   * Records a completed replay: from revision `appliedRevision` on, the log has the effect of the
+   * events in `replayedEvents`. The generation counts as complete only if no late event has
+   * arrived since the caller read the count `lateArrivalCount`.
    */
   recordReplay(
-    effectRevision: Revision,
+    appliedRevision: Revision,
     replayedEvents: readonly RememberedEvent[],
-    staleArrivals: number,
+    lateArrivalCount: number,
   ): void {
-    const partitionEvents = this.#partitionAt(effectRevision.partition);
-    if (partitionEvents.staleArrivals === staleArrivals)
-      partitionEvents.generation = effectRevision.generation;
-    for (const { event, untilMs } of replayedEvents) {
+    const partitionEvents = this.#partitionAt(appliedRevision.partition);
+    if (partitionEvents.lateArrivalCount === lateArrivalCount)
+      partitionEvents.generationWithAllEvents = appliedRevision.generation;
+    for (const { event, expiresAtMs } of replayedEvents) {
       // A replayed event was remembered again when it was appended, so keep its later expiry.
-      const existingUntilMs = partitionEvents.events.get(event.eventId)?.untilMs ?? untilMs;
+      const existingExpiryMs =
+        partitionEvents.events.get(event.eventId)?.expiresAtMs ?? expiresAtMs;
       partitionEvents.events.set(event.eventId, {
         event,
-        effectRevision,
-        untilMs: Math.max(untilMs, existingUntilMs),
+        appliedRevision,
+        expiresAtMs: Math.max(expiresAtMs, existingExpiryMs),
       });
     }
   }

@@ -4,7 +4,7 @@ import type { Revision } from "../../../../session/revision.js";
 /**
  * The maximum number of mappings per partition, which limits the memory that a bulk import takes.
  */
-const CAPACITY = 10_000;
+const MAPPINGS_PER_PARTITION_MAX = 10_000;
 
 /** An import mapping that this instance wrote. */
 export interface WrittenMapping {
@@ -22,28 +22,28 @@ interface RecentImportsOptions {
   /** The time for which a mapping is remembered, in ms. */
   readonly retentionMs: number;
   /** Called for each mapping that is remembered. */
-  readonly onNew?: (mapping: WrittenMapping) => void;
+  readonly onNewMapping?: (mapping: WrittenMapping) => void;
 }
 
 /** The recent import mappings that this authority instance can replay after a failover. */
 export class RecentImports {
   readonly #options: RecentImportsOptions;
-  readonly #partitions = new Map<number, Set<WrittenMapping & { readonly untilMs: number }>>();
+  readonly #partitions = new Map<number, Set<WrittenMapping & { readonly expiresAtMs: number }>>();
 
   constructor(options: RecentImportsOptions) {
     this.#options = options;
   }
 
   remember(mapping: WrittenMapping): void {
-    const { clock, retentionMs, onNew } = this.#options;
-    onNew?.(mapping);
+    const { clock, retentionMs, onNewMapping } = this.#options;
+    onNewMapping?.(mapping);
     const { partition } = mapping.revision;
     const mappings = this.#partitions.get(partition) ?? new Set();
     this.#partitions.set(partition, mappings);
     const nowMs = clock.monotonicMs();
-    mappings.add({ ...mapping, untilMs: nowMs + retentionMs });
+    mappings.add({ ...mapping, expiresAtMs: nowMs + retentionMs });
     for (const oldest of mappings) {
-      if (oldest.untilMs > nowMs && mappings.size <= CAPACITY) break;
+      if (oldest.expiresAtMs > nowMs && mappings.size <= MAPPINGS_PER_PARTITION_MAX) break;
       mappings.delete(oldest);
     }
   }
@@ -51,6 +51,8 @@ export class RecentImports {
   /** Lists a partition's remembered mappings, oldest first. */
   of(partition: number): readonly WrittenMapping[] {
     const nowMs = this.#options.clock.monotonicMs();
-    return [...(this.#partitions.get(partition) ?? [])].filter(({ untilMs }) => untilMs > nowMs);
+    return [...(this.#partitions.get(partition) ?? [])].filter(
+      ({ expiresAtMs }) => expiresAtMs > nowMs,
+    );
   }
 }

@@ -44,8 +44,8 @@ describe("replayed events", () => {
       PARTITION,
     );
 
-    const [remembered] = events.latestFirst(PARTITION);
-    expect(remembered?.effectRevision.generation).toBe(1);
+    const [remembered] = events.listNewestFirst(PARTITION);
+    expect(remembered?.appliedRevision.generation).toBe(1);
     expect(
       events.generationHasAllEvents({ partition: PARTITION, generation: 3, sequence: 0 }),
     ).toBe(false);

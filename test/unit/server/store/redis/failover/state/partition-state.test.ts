@@ -16,7 +16,7 @@ function start(): { clock: ManualClock; state: PartitionState } {
 function pull(state: PartitionState, replicationId: string, found = ""): void {
   const before = state.lastSeen(PARTITION);
   const { generation } = before;
-  state.recordPull(PARTITION, { replicationId, found, generation }, before);
+  state.recordPull(PARTITION, { replicationId, logContinuity: found, generation }, before);
 }
 
 describe("an instance's lower bound on the store's time (R6)", () => {
@@ -134,7 +134,7 @@ describe("the revision at which an instance left a timeline", () => {
     pull(state, "wrong");
     pull(state, "wrong again", "elsewhere");
 
-    expect(state.lastSeen(PARTITION).positionBeforeFailover).toEqual({
+    expect(state.lastSeen(PARTITION).positionOnPreviousRedis).toEqual({
       generation: 2,
       sequence: 7,
     });
@@ -148,7 +148,7 @@ describe("the revision at which an instance left a timeline", () => {
 
     pull(state, replicationId, found);
 
-    expect(state.lastSeen(PARTITION).positionBeforeFailover).toBeUndefined();
+    expect(state.lastSeen(PARTITION).positionOnPreviousRedis).toBeUndefined();
   });
 });
 

@@ -28,7 +28,7 @@ function event(sequence: number, generation = 1): RevocationEvent {
 }
 
 function remembered(events: RecentEvents): readonly number[] {
-  return events.latestFirst(PARTITION).map(({ event: { revision } }) => revision.sequence);
+  return events.listNewestFirst(PARTITION).map(({ event: { revision } }) => revision.sequence);
 }
 
 describe("an instance's recent events", () => {
@@ -68,21 +68,21 @@ describe("an instance's recent events", () => {
     events.remember(event(7));
     events.remember(event(1, 2));
 
-    const effectRevision = { partition: PARTITION, generation: 2, sequence: 3 };
-    events.recordReplay(effectRevision, [...events.latestFirst(PARTITION)].slice(1), 0);
+    const appliedRevision = { partition: PARTITION, generation: 2, sequence: 3 };
+    events.recordReplay(appliedRevision, [...events.listNewestFirst(PARTITION)].slice(1), 0);
 
-    expect(events.latestFirst(PARTITION).map((each) => each.effectRevision)).toEqual([
-      effectRevision,
+    expect(events.listNewestFirst(PARTITION).map((each) => each.appliedRevision)).toEqual([
+      appliedRevision,
       event(1, 2).revision,
     ]);
-    expect(events.generationHasAllEvents(effectRevision)).toBe(true);
-    expect(events.generationHasAllEvents({ ...effectRevision, generation: 3 })).toBe(false);
+    expect(events.generationHasAllEvents(appliedRevision)).toBe(true);
+    expect(events.generationHasAllEvents({ ...appliedRevision, generation: 3 })).toBe(false);
   });
 
   it("get a new retention period when they are replayed", () => {
     const { clock, events } = start();
     events.remember(event(1));
-    const lost = events.latestFirst(PARTITION);
+    const lost = events.listNewestFirst(PARTITION);
 
     clock.advance(RETENTION_MS - 1_000);
     const again = { ...event(1), revision: event(5, 2).revision };
@@ -95,17 +95,17 @@ describe("an instance's recent events", () => {
 
   it("must be checked again after a replaced primary has reported one", () => {
     const { events } = start();
-    const effectRevision = { partition: PARTITION, generation: 2, sequence: 0 };
-    events.recordReplay(effectRevision, [], 0);
+    const appliedRevision = { partition: PARTITION, generation: 2, sequence: 0 };
+    events.recordReplay(appliedRevision, [], 0);
 
-    events.recordStaleArrival(PARTITION);
-    expect(events.generationHasAllEvents(effectRevision)).toBe(false);
-    const staleArrivals = events.staleArrivals(PARTITION);
-    events.recordStaleArrival(PARTITION);
-    events.recordReplay(effectRevision, [], staleArrivals);
-    expect(events.generationHasAllEvents(effectRevision)).toBe(false);
+    events.recordLateArrival(PARTITION);
+    expect(events.generationHasAllEvents(appliedRevision)).toBe(false);
+    const lateArrivalCount = events.lateArrivalCount(PARTITION);
+    events.recordLateArrival(PARTITION);
+    events.recordReplay(appliedRevision, [], lateArrivalCount);
+    expect(events.generationHasAllEvents(appliedRevision)).toBe(false);
 
-    events.recordReplay(effectRevision, [], events.staleArrivals(PARTITION));
-    expect(events.generationHasAllEvents(effectRevision)).toBe(true);
+    events.recordReplay(appliedRevision, [], events.lateArrivalCount(PARTITION));
+    expect(events.generationHasAllEvents(appliedRevision)).toBe(true);
   });
 });
