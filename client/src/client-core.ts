@@ -1,5 +1,5 @@
 import { instantOf } from "./base/instant.js";
-import type { Changes } from "./cache/log-follower.js";
+import type { LogChanges } from "./cache/log-follower.js";
 import { ValidationCache } from "./cache/validation-cache.js";
 import { ExpiryTracker, type EndedSession } from "./follow/expiry-tracker.js";
 import { Followers } from "./follow/followers.js";
@@ -206,7 +206,7 @@ export class ClientCore {
     });
   }
 
-  readonly #onChanges = (changes: Changes): void => {
+  readonly #onChanges = (changes: LogChanges): void => {
     this.followers.onChanges(changes);
     this.#expiryTracker.onChanges(changes);
     this.revocationListeners.onChanges(changes, () => this.#cache.position());

@@ -51,7 +51,7 @@ export class ObservedStore {
   /** Resolves once a fresh read of the log shows that every partition is open. */
   async untilReady(): Promise<void> {
     await eventually(async () => {
-      const heads = await this.#hub.freshHeads(MAX_STALENESS_MS);
+      const heads = await this.#hub.pullHeads(MAX_STALENESS_MS);
       if (heads.size < PARTITION_COUNT) return false;
       const { isConnected, openPartitions } = this.store.health();
       return isConnected && openPartitions === PARTITION_COUNT;

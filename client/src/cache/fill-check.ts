@@ -67,9 +67,9 @@ export function findFillRefusal(
   { state, entries, revocations, order, denial }: CacheState,
 ): FillRefusal | undefined {
   if (!reply.cacheable) return "not-cacheable";
-  if (state.applied === undefined) return "no-position";
-  if (asOf.generation !== state.applied.generation) return "other-generation";
-  if (isOlderThan(asOf, state.floor)) return "below-floor";
+  if (state.appliedRevision === undefined) return "no-position";
+  if (asOf.generation !== state.appliedRevision.generation) return "other-generation";
+  if (isOlderThan(asOf, state.minCacheableRevision)) return "below-floor";
   if (isOlderThan(asOf, revocations.lastChangeRevisionOf(session.sessionId))) return "marked";
   if (isOlderThan(asOf, revocations.latestCutoffCovering(session, asOf.partition)))
     return "below-cutoff";

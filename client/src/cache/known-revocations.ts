@@ -17,7 +17,7 @@ interface Tombstone {
 /** The maximum number of records of each kind. */
 interface KnownRevocationLimits {
   readonly tombstonesMax: number;
-  readonly marksMax: number;
+  readonly changedSessionsMax: number;
   readonly cutoffsMax: number;
 }
 
@@ -39,7 +39,7 @@ export class KnownRevocations {
     this.#tombstones = new BoundedMap(limits.tombstonesMax, (tombstone) => {
       onEvict(tombstone.revision);
     });
-    this.#lastChangeRevisions = new BoundedMap(limits.marksMax, onEvict);
+    this.#lastChangeRevisions = new BoundedMap(limits.changedSessionsMax, onEvict);
     this.#cutoffs = new Cutoffs(limits.cutoffsMax, onEvict);
   }
 

@@ -11,7 +11,7 @@ import { leaseHolds, PartitionState } from "./partition-state.js";
 type ResetCause = "first" | "gap" | "new-generation" | "too-old" | "history-forked";
 
 /** The new events and partition resets from one message, for followers and listeners. */
-export interface Changes {
+export interface LogChanges {
   /** The events that were not already known, in the order in which they were applied. */
   readonly events: RevocationEvent[];
   /** The partitions in which events may have been missed. */
@@ -37,17 +37,17 @@ interface LeaseGrant {
 }
 
 export interface SyncResult {
-  readonly changes: Changes;
+  readonly changes: LogChanges;
   /** The number of partitions whose lease it renewed. */
-  readonly renewedLeases: number;
+  readonly renewedLeaseCount: number;
   /**
    * True if the log has more events than the response held, so the next Sync should follow
    * immediately.
    */
-  readonly hasMore: boolean;
+  readonly hasMoreEvents: boolean;
 }
 
-function noChanges(): Changes {
+function noChanges(): LogChanges {
   return { events: [], resets: [] };
 }
 
@@ -82,11 +82,11 @@ export class LogFollower {
    * Returns the client's log position: the last applied revision of each partition that has one.
    */
   position(): readonly Revision[] {
-    return this.partitions.flatMap((partitionState) => partitionState.applied ?? []);
+    return this.partitions.flatMap((partitionState) => partitionState.appliedRevision ?? []);
   }
 
   /** Applies a watch stream message. It can advance log positions but never renews a lease. */
-  applyMessage(message: WatchMessage): Changes {
+  applyMessage(message: WatchMessage): LogChanges {
     const changes = noChanges();
     switch (message.kind) {
       case "opened":
@@ -121,8 +121,8 @@ export class LogFollower {
     const changes = noChanges();
     for (const reset of reply.resets) this.#applyReset(reset, changes);
     this.#applyRanges(reply.ranges, reply.events, changes);
-    let renewedLeases = 0;
-    let hasMore = false;
+    let renewedLeaseCount = 0;
+    let hasMoreEvents = false;
     for (const head of reply.heads) {
       const partitionState = this.partition(head.partition);
       this.#resetIfNewGeneration(partitionState, head, changes);
@@ -130,12 +130,12 @@ export class LogFollower {
         partitionState.recordHead(head) && isAtOrAfterPosition(head, request.position);
       if (isCurrentHead && partitionState.hasReached(head)) {
         this.#renewLease(partitionState, { sentAt: request.sentAt, leaseDurationMs });
-        if (leaseHolds({ sentAt: request.sentAt, leaseDurationMs }, now)) renewedLeases += 1;
+        if (leaseHolds({ sentAt: request.sentAt, leaseDurationMs }, now)) renewedLeaseCount += 1;
       } else if (isCurrentHead) {
-        hasMore = true;
+        hasMoreEvents = true;
       }
     }
-    return { changes, renewedLeases, hasMore };
+    return { changes, renewedLeaseCount, hasMoreEvents };
   }
 
   /** True if every partition's lease holds at `now`. */
@@ -158,8 +158,8 @@ export class LogFollower {
   }
 
   /** Resets a partition to `head` if it has no position yet or `head` is in a newer generation. */
-  #resetIfNewGeneration(partitionState: PartitionState, head: Revision, changes: Changes): void {
-    const { applied: appliedRevision } = partitionState;
+  #resetIfNewGeneration(partitionState: PartitionState, head: Revision, changes: LogChanges): void {
+    const { appliedRevision } = partitionState;
     if (appliedRevision !== undefined && head.generation <= appliedRevision.generation) return;
     if (partitionState.reset(head)) {
       const cause = appliedRevision === undefined ? "first" : "new-generation";
@@ -167,10 +167,10 @@ export class LogFollower {
     }
   }
 
-  #applyReset(reset: Reset, changes: Changes): void {
+  #applyReset(reset: Reset, changes: LogChanges): void {
     for (const resetRevision of reset.at) {
       const partitionState = this.partition(resetRevision.partition);
-      const cause = resetCause(reset, partitionState.applied, resetRevision);
+      const cause = resetCause(reset, partitionState.appliedRevision, resetRevision);
       if (partitionState.reset(resetRevision))
         changes.resets.push({ partition: resetRevision.partition, cause });
     }
@@ -179,7 +179,7 @@ export class LogFollower {
   #applyRanges(
     ranges: readonly RevisionRange[],
     events: readonly RevocationEvent[],
-    changes: Changes,
+    changes: LogChanges,
   ): void {
     for (const range of ranges) {
       const { partition } = range.through;
@@ -188,9 +188,9 @@ export class LogFollower {
     }
   }
 
-  #applyRange(range: RevisionRange, events: readonly RevocationEvent[], changes: Changes): void {
+  #applyRange(range: RevisionRange, events: readonly RevocationEvent[], changes: LogChanges): void {
     const partitionState = this.partition(range.through.partition);
-    const { applied: appliedRevision } = partitionState;
+    const { appliedRevision } = partitionState;
     if (appliedRevision !== undefined && compareRevisions(range.through, appliedRevision) <= 0)
       return;
     // Events after a gap are still true, and applying them can only reject sessions sooner.

@@ -28,7 +28,7 @@ type Position =
   | { readonly state: "none" }
   | {
       readonly state: "reached";
-      readonly applied: Revision;
+      readonly appliedRevision: Revision;
       readonly resetFloor: Revision;
       readonly lease: Lease | undefined;
     };
@@ -47,15 +47,15 @@ export class PartitionState {
   #minCacheableRevision: Revision | undefined;
   #highestHead: Revision | undefined;
 
-  get applied(): Revision | undefined {
-    return this.#position.state === "reached" ? this.#position.applied : undefined;
+  get appliedRevision(): Revision | undefined {
+    return this.#position.state === "reached" ? this.#position.appliedRevision : undefined;
   }
 
   get lease(): Lease | undefined {
     return this.#position.state === "reached" ? this.#position.lease : undefined;
   }
 
-  get floor(): Revision | undefined {
+  get minCacheableRevision(): Revision | undefined {
     return this.#minCacheableRevision;
   }
 
@@ -64,7 +64,7 @@ export class PartitionState {
    * generation.
    */
   advance(through: Revision): void {
-    this.#position = { ...this.#reached(), applied: through };
+    this.#position = { ...this.#reached(), appliedRevision: through };
   }
 
   /**
@@ -73,8 +73,9 @@ export class PartitionState {
    * usable until its own lease expires, and is then revalidated individually.
    */
   reset(at: Revision): boolean {
-    if (this.applied !== undefined && compareRevisions(at, this.applied) <= 0) return false;
-    this.#position = { state: "reached", applied: at, resetFloor: at, lease: undefined };
+    if (this.appliedRevision !== undefined && compareRevisions(at, this.appliedRevision) <= 0)
+      return false;
+    this.#position = { state: "reached", appliedRevision: at, resetFloor: at, lease: undefined };
     this.#minCacheableRevision = laterRevision(this.#minCacheableRevision, at);
     return true;
   }
@@ -107,8 +108,11 @@ export class PartitionState {
 
   /** True if everything up to `head` has been applied, in the same generation. */
   hasReached(head: Revision): boolean {
-    const { applied } = this;
-    return applied?.generation === head.generation && compareRevisions(applied, head) >= 0;
+    const { appliedRevision } = this;
+    return (
+      appliedRevision?.generation === head.generation &&
+      compareRevisions(appliedRevision, head) >= 0
+    );
   }
 
   /** Stores a newer lease. The caller must have checked that the partition has caught up. */

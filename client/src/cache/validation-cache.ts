@@ -34,7 +34,7 @@ import { type CacheEntry, EntryTable } from "./entry-table.js";
 import { EventApplier, type HitsAfterRevocation } from "./event-applier.js";
 import { Denials, findFillRefusal } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
-import { LogFollower, type Changes, type PendingSync, type SyncResult } from "./log-follower.js";
+import { LogFollower, type LogChanges, type PendingSync, type SyncResult } from "./log-follower.js";
 import { MutationApplier, type OwnMutation } from "./mutation-applier.js";
 import { MutationOrder } from "./mutation-order.js";
 import { type Lease, leaseHolds, type PartitionState } from "./partition-state.js";
@@ -46,7 +46,7 @@ import {
   type PendingValidation,
   snapshotOf,
   type TokenLookup,
-  type Verdict,
+  type ResponseVerdict,
 } from "./verdict.js";
 
 /**
@@ -58,7 +58,7 @@ const UNCACHED_RESPONSE_AGE_MAX_MS = 3_000;
 export interface CacheLimits {
   readonly entriesMax: number;
   readonly tombstonesMax: number;
-  readonly marksMax: number;
+  readonly changedSessionsMax: number;
   readonly cutoffsMax: number;
   /** The number of sessions for which this client's latest mutation is remembered. */
   readonly ownMutationsMax: number;
@@ -198,7 +198,7 @@ export class ValidationCache {
 
   /** Starts a validation that is sent at `now`. */
   beginValidation(sessionId: string, now: Instant): PendingValidation {
-    const { applied: appliedRevision, floor: minCacheableRevision } = this.#logFollower.partition(
+    const { appliedRevision, minCacheableRevision } = this.#logFollower.partition(
       partitionOf(sessionId),
     );
     return {
@@ -212,7 +212,7 @@ export class ValidationCache {
   }
 
   /** True if a new caller may share the response to this request in flight. */
-  isJoinable(request: PendingValidation): boolean {
+  canShareResponse(request: PendingValidation): boolean {
     const {
       sessionId,
       sendSequence,
@@ -227,7 +227,7 @@ export class ValidationCache {
       return false;
     // The response may miss a change that arrived after the request was sent (I10). A change to a
     // group of sessions raises the minimum, and a change to one session is recorded for it.
-    const { floor: minCacheableRevision } = this.#logFollower.partition(partitionOf(sessionId));
+    const { minCacheableRevision } = this.#logFollower.partition(partitionOf(sessionId));
     if (
       minCacheableRevision !== undefined &&
       (minCacheableRevisionAtSend === undefined ||
@@ -246,7 +246,7 @@ export class ValidationCache {
   /**
    * Decides at `now` whether to accept, deny or discard a response. It does not change the cache.
    */
-  checkResponse(request: PendingValidation, reply: ValidationReply, now: Instant): Verdict {
+  checkResponse(request: PendingValidation, reply: ValidationReply, now: Instant): ResponseVerdict {
     const responseAgeMs = ageMs(request.sentAt, now);
     if (responseAgeMs > this.#maxResponseAgeMs(reply)) return { kind: "discard", cause: "too-old" };
     if (request.cacheClearCount !== this.#cacheClearCount || isReplyOutdated(request, reply)) {
@@ -276,7 +276,7 @@ export class ValidationCache {
    * Caches a response if that is safe. Call it once per request. Returns the reason if an accepted
    * response was not cached, and undefined otherwise.
    */
-  fill(
+  cacheResponse(
     request: PendingValidation,
     response: { readonly digest: string; readonly reply: ValidationReply },
     now: Instant,
@@ -313,7 +313,7 @@ export class ValidationCache {
   }
 
   /** Applies a message of the stream, which arrived at `now`. It renews no lease. */
-  applyMessage(message: WatchMessage, now: Instant): Changes {
+  applyMessage(message: WatchMessage, now: Instant): LogChanges {
     this.#lastContactAt = now;
     return this.#logFollower.applyMessage(message);
   }
@@ -331,7 +331,7 @@ export class ValidationCache {
   }
 
   /** Applies the effect of one of this client's own calls, before its promise resolves. */
-  applyOwnMutation(mutation: OwnMutation): Changes {
+  applyOwnMutation(mutation: OwnMutation): LogChanges {
     const event = this.#mutationApplier.apply(mutation);
     return { events: event === undefined ? [] : [event], resets: [] };
   }
@@ -419,6 +419,7 @@ function meetsMinRevision(
 
 function hasApplied(partitionState: PartitionState, revision: Revision): boolean {
   return (
-    partitionState.applied !== undefined && compareRevisions(partitionState.applied, revision) >= 0
+    partitionState.appliedRevision !== undefined &&
+    compareRevisions(partitionState.appliedRevision, revision) >= 0
   );
 }

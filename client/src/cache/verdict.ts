@@ -48,7 +48,7 @@ export type LookupResult =
   | { readonly kind: "miss" };
 
 /** The cache's decision about a response from the authority. */
-export type Verdict =
+export type ResponseVerdict =
   | {
       readonly kind: "accept";
       readonly snapshot: SessionSnapshot;

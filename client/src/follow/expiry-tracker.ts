@@ -7,9 +7,9 @@ import type { Session, SessionEnd, ValidationReply } from "../base/session.js";
 import { Cutoffs } from "../cache/cutoffs.js";
 import { EntryTable, type SessionSnapshot } from "../cache/entry-table.js";
 import { sessionEndOf } from "../cache/event-applier.js";
-import type { Changes } from "../cache/log-follower.js";
+import type { LogChanges } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
-import { isOlderThan, type PendingValidation, type Verdict } from "../cache/verdict.js";
+import { isOlderThan, type PendingValidation, type ResponseVerdict } from "../cache/verdict.js";
 import type { FollowTarget } from "../validation/validation-input.js";
 import type { SourceEntry } from "../validation/validation.js";
 import { mayAffect } from "./followers.js";
@@ -107,7 +107,7 @@ export class ExpiryTracker {
   /**
    * Reports the sessions that events have ended, and polls those whose event may have been missed.
    */
-  onChanges({ events, resets }: Changes): void {
+  onChanges({ events, resets }: LogChanges): void {
     if (this.#sessions.size === 0) return;
     for (const event of events) this.#onEvent(event);
     for (const { partition } of resets) {
@@ -180,7 +180,7 @@ export class ExpiryTracker {
     // immediately.
     const isBelowFloor = isOlderThan(
       snapshot.asOf,
-      cache.partitions[snapshot.asOf.partition]?.floor,
+      cache.partitions[snapshot.asOf.partition]?.minCacheableRevision,
     );
     tracked.retryMs = RETRY_MIN_MS;
     this.#schedulePoll(
@@ -191,7 +191,7 @@ export class ExpiryTracker {
 
   #onDenied(
     tracked: TrackedSession,
-    { outcome, ended }: Extract<Verdict, { kind: "deny" }>,
+    { outcome, ended }: Extract<ResponseVerdict, { kind: "deny" }>,
     recoverableForMs = 0,
   ): void {
     if (recoverableForMs > 0) {

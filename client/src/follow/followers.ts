@@ -5,7 +5,7 @@ import type { Randomness } from "../base/random.js";
 import { partitionOf, type Revision } from "../base/revision.js";
 import type { Session } from "../base/session.js";
 import { sessionIdOf, Token } from "../base/token.js";
-import type { Changes } from "../cache/log-follower.js";
+import type { LogChanges } from "../cache/log-follower.js";
 import type { PartitionState } from "../cache/partition-state.js";
 import { Backoff } from "../sync/backoff.js";
 import { callService, inBackground } from "../telemetry/tracing/background.js";
@@ -34,7 +34,7 @@ interface FollowersOptions {
   readonly unprovenMaxMs: number;
   readonly queries: SessionQueries;
   /** Returns the cache's log position and lease for each partition. */
-  partitions(): readonly Pick<PartitionState, "applied" | "lease">[];
+  partitions(): readonly Pick<PartitionState, "appliedRevision" | "lease">[];
   /** Returns the current staleness bound, in ms. */
   boundMs(): number;
   /**
@@ -147,7 +147,7 @@ export class Followers {
   }
 
   /** Rechecks the followers that log events or resets affect. */
-  onChanges(changes: Changes): void {
+  onChanges(changes: LogChanges): void {
     for (const event of changes.events) this.#onEvent(event);
     const resets = new Set(changes.resets.map(({ partition }) => partition));
     if (resets.size > 0) this.#recheckPartitions(resets);
@@ -206,7 +206,7 @@ export class Followers {
       const partition = partitionOf(follower.sessionId);
       if (!partitions.has(partition)) continue;
       markOutdated(follower);
-      follower.minRevision = this.#options.partitions()[partition]?.applied;
+      follower.minRevision = this.#options.partitions()[partition]?.appliedRevision;
       // The reset may have hidden a defensive rotation. Assume one until the token is confirmed.
       follower.rotation = "defensive";
       if (!follower.isAfterReset) this.#scheduleCheck(follower, randomness.fraction() * boundMs);
@@ -282,7 +282,8 @@ export class Followers {
     const remainingMs = this.#remainingMs(session, sourceEntry, follower.authorityTime);
     // Syncs may be rejected because of another tenant. Without a log position no events arrive, so
     // poll.
-    const { applied } = this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
+    const { appliedRevision: applied } =
+      this.#options.partitions()[partitionOf(follower.sessionId)] ?? {};
     const delayMs = applied && this.#options.isCovered(follower.tenantId) ? remainingMs : 0;
     this.#scheduleCheck(follower, Math.max(delayMs, this.#options.boundMs()));
   }

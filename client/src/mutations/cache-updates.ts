@@ -22,7 +22,7 @@ import type {
 /**
  * Returns the cache updates for the sessions that a creation evicted because of a session limit.
  */
-export function afterCreate(
+export function updatesAfterCreate(
   reply: Pick<CreateReply, "evicted" | "revision">,
 ): readonly OwnMutation[] {
   const { revision } = reply;
@@ -37,7 +37,7 @@ export function afterCreate(
 }
 
 /** Returns the cache update for a rotation, which changed, revoked or replaced the session. */
-export function afterRotate(sessionId: string, reply: RotateReply): readonly OwnMutation[] {
+export function updatesAfterRotate(sessionId: string, reply: RotateReply): readonly OwnMutation[] {
   const { revision, replacedRevision, ended } = reply;
   if (replacedRevision !== undefined) {
     const sessionEnd = sessionEndFor("replaced");
@@ -55,11 +55,14 @@ export function afterRotate(sessionId: string, reply: RotateReply): readonly Own
 }
 
 /** Returns the cache updates for a recovery, which replaces the old session with a new one. */
-export function afterRecover(sessionId: string, reply: RecoverReply): readonly OwnMutation[] {
+export function updatesAfterRecover(
+  sessionId: string,
+  reply: RecoverReply,
+): readonly OwnMutation[] {
   const { outcome, revision } = reply;
   if (outcome !== "valid" || revision === undefined) return [{ kind: "uncertain", sessionId }];
   const sessionEnd = sessionEndFor("replaced");
-  return [{ kind: "revoked", sessionId, revision, sessionEnd }, ...afterCreate(reply)];
+  return [{ kind: "revoked", sessionId, revision, sessionEnd }, ...updatesAfterCreate(reply)];
 }
 
 /**
@@ -68,7 +71,7 @@ export function afterRecover(sessionId: string, reply: RecoverReply): readonly O
  * reason, so the cache entry is invalidated without a tombstone. The same applies if the authority
  * has no record of the session.
  */
-export function afterRevoke(
+export function updatesAfterRevoke(
   requestedSessionId: string,
   reply: RevokeReply,
   sessionEnd: SessionEnd,
@@ -85,7 +88,7 @@ export function updatesAfterRevokeImported(
   requestedSessionId: string,
   reply: RevokeReply,
 ): readonly OwnMutation[] {
-  return afterRevoke(requestedSessionId, reply, {
+  return updatesAfterRevoke(requestedSessionId, reply, {
     ...sessionEndFor("user-logout"),
     initiatingEntity: "user",
   });
@@ -112,7 +115,7 @@ export function updatesAfterRevokeProvider(
  * by device invalidates all of the subject's entries instead, because the response does not list
  * the affected sessions.
  */
-export function afterRevokeSubject(
+export function updatesAfterRevokeSubject(
   call: RevokeSubjectCall,
   reply: RevokeSubjectReply,
 ): readonly OwnMutation[] {
@@ -146,7 +149,7 @@ export function afterRevokeSubject(
  * invalidates the tenant's entries instead: the authority may have adjusted that time to its own
  * clock, and only the log has the final value.
  */
-export function afterRevokeTenant(
+export function updatesAfterRevokeTenant(
   call: RevokeTenantCall,
   { revisions }: Pick<RevokeTenantReply, "revisions">,
 ): readonly OwnMutation[] {

@@ -14,10 +14,10 @@ import type {
   RecoverReply,
 } from "../transport/transport.js";
 import {
-  afterCreate,
-  afterRecover,
+  updatesAfterCreate,
+  updatesAfterRecover,
   updatesAfterRevokeImported,
-  afterRotate,
+  updatesAfterRotate,
 } from "./cache-updates.js";
 import type {
   CreateOptions,
@@ -81,7 +81,7 @@ export class Mutations {
     const options = readOptions(rawOptions, CREATE);
     const call = this.#buildCreateCall(options);
     const reply = await this.#calls.transport.create(call, this.#calls.callOptions(options));
-    this.#calls.apply(afterCreate(reply));
+    this.#calls.apply(updatesAfterCreate(reply));
     const { privateAttributes = new Map(), provider } = call;
     await this.#revokeIfOptionIgnored(
       findIgnored({ privateAttributes, provider }, reply),
@@ -220,7 +220,7 @@ export class Mutations {
       kind: "uncertain",
       sessionId,
     });
-    this.#calls.apply(afterRotate(sessionId, reply));
+    this.#calls.apply(updatesAfterRotate(sessionId, reply));
     const { outcome, session, ended } = reply;
     if (outcome !== "valid") {
       return { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) };
@@ -263,7 +263,7 @@ export class Mutations {
       if (isSessionStillLive) return { kind: "live" };
       throw thrown;
     }
-    this.#calls.apply(afterRecover(sessionId, reply));
+    this.#calls.apply(updatesAfterRecover(sessionId, reply));
     const { outcome, session, ended } = reply;
     if (outcome !== "valid") {
       return { kind: "invalid", outcome, ...(ended === undefined ? {} : { ended }) };
@@ -285,7 +285,7 @@ export class Mutations {
     );
     const reply = await this.#calls.transport.exchange(...callArguments);
     if (reply === undefined) return { kind: "invalid", outcome: "not-found" };
-    this.#calls.apply(afterRotate(reply.sessionId, reply));
+    this.#calls.apply(updatesAfterRotate(reply.sessionId, reply));
     const { session, ended } = reply;
     if (reply.outcome !== "valid" || session === undefined) {
       const outcome = reply.outcome === "valid" ? "not-found" : reply.outcome;

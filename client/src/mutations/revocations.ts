@@ -4,10 +4,10 @@ import { unsupported } from "../transport/custom-transport.js";
 import { NOTHING_FOUND } from "../transport/owned-session.js";
 import type { CallOptions, RevocationWords } from "../transport/transport.js";
 import {
-  afterRevoke,
+  updatesAfterRevoke,
   updatesAfterRevokeProvider,
-  afterRevokeSubject,
-  afterRevokeTenant,
+  updatesAfterRevokeSubject,
+  updatesAfterRevokeTenant,
 } from "./cache-updates.js";
 import type {
   RevokeOptions,
@@ -74,7 +74,7 @@ export class Revocations {
       kind: "uncertain",
       sessionId: resolved.sessionId,
     });
-    this.#calls.apply(afterRevoke(resolved.sessionId, reply, endOf(fields)));
+    this.#calls.apply(updatesAfterRevoke(resolved.sessionId, reply, endOf(fields)));
     return reply;
   }
 
@@ -96,7 +96,7 @@ export class Revocations {
       this.#trackPropagation(this.#calls.transport.revokeSubject(call, this.#callOptions(options))),
       { kind: "subject-uncertain", tenantId, subject, revision: undefined },
     );
-    this.#calls.apply(afterRevokeSubject(call, reply));
+    this.#calls.apply(updatesAfterRevokeSubject(call, reply));
     return reply;
   }
 
@@ -132,7 +132,7 @@ export class Revocations {
       this.#trackPropagation(this.#calls.transport.revokeTenant(call, this.#callOptions(options))),
       { kind: "tenant-uncertain", tenantId, revisions: [] },
     );
-    this.#calls.apply(afterRevokeTenant(call, reply));
+    this.#calls.apply(updatesAfterRevokeTenant(call, reply));
     return reply;
   }
 

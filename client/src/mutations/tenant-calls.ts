@@ -1,5 +1,5 @@
 import { toSessionAuthorityError } from "../base/errors.js";
-import type { Changes } from "../cache/log-follower.js";
+import type { LogChanges } from "../cache/log-follower.js";
 import type { OwnMutation } from "../cache/mutation-applier.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { ResolvedOptions } from "../options/client-options.js";
@@ -25,7 +25,7 @@ interface TenantCallContext {
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly synchronizer: CacheSynchronizer;
-  readonly onChanges: (changes: Changes) => void;
+  readonly onChanges: (changes: LogChanges) => void;
   /** The options that the client has already logged a warning about. */
   readonly warned: Set<string>;
 }
@@ -40,7 +40,7 @@ export class TenantCalls {
   readonly transport: Transport;
   readonly synchronizer: CacheSynchronizer;
   readonly #cache: ValidationCache;
-  readonly #onChanges: (changes: Changes) => void;
+  readonly #onChanges: (changes: LogChanges) => void;
   readonly #warned: Set<string>;
 
   constructor({ options, transport, synchronizer, cache, onChanges, warned }: TenantCallContext) {

@@ -344,7 +344,7 @@ export function resolveOptions(input: SessionClientOptions): ResolvedOptions {
     cache: {
       entriesMax,
       tombstonesMax: entriesMax,
-      marksMax: entriesMax,
+      changedSessionsMax: entriesMax,
       cutoffsMax: CUTOFFS_MAX,
       ownMutationsMax: OWN_MUTATIONS_MAX,
       maxStalenessMs,

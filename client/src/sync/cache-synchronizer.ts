@@ -4,7 +4,7 @@ import { type Instant, instantOf } from "../base/instant.js";
 import type { Logger } from "../base/logger.js";
 import type { Randomness } from "../base/random.js";
 import { PARTITION_COUNT } from "../base/revision.js";
-import type { Changes } from "../cache/log-follower.js";
+import type { LogChanges } from "../cache/log-follower.js";
 import { leaseHolds, type PartitionState } from "../cache/partition-state.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import { inBackground } from "../telemetry/tracing/background.js";
@@ -39,7 +39,7 @@ interface CacheSynchronizerOptions {
    * lease.
    */
   readonly minStalenessMs: number;
-  readonly onChanges: (changes: Changes) => void;
+  readonly onChanges: (changes: LogChanges) => void;
   /** Called when a Sync was applied or failed. */
   readonly onSynced: () => void;
 }
@@ -308,7 +308,7 @@ export class CacheSynchronizer {
     this.#reportState();
   }
 
-  #report(changes: Changes): void {
+  #report(changes: LogChanges): void {
     const { resets } = this.counters;
     for (const { cause } of changes.resets) resets[cause] = (resets[cause] ?? 0) + 1;
     if (changes.events.length > 0 || changes.resets.length > 0) this.#options.onChanges(changes);
@@ -341,7 +341,7 @@ function notReadyError(
 export type Freshness = "fresh" | "jeopardy" | "cold";
 
 export function partitionFreshness(state: PartitionState, now: Instant): Freshness {
-  if (state.applied === undefined) return "cold";
+  if (state.appliedRevision === undefined) return "cold";
   const { lease } = state;
   if (lease === undefined) return "jeopardy";
   return leaseHolds(lease, now) ? "fresh" : "jeopardy";
@@ -350,5 +350,7 @@ export function partitionFreshness(state: PartitionState, now: Instant): Freshne
 /** Returns the overall state: fresh or cold if every partition is, and jeopardy otherwise. */
 function cacheFreshness(cache: ValidationCache, now: Instant): Freshness {
   if (cache.isFresh(now)) return "fresh";
-  return cache.partitions.every((state) => state.applied === undefined) ? "cold" : "jeopardy";
+  return cache.partitions.every((state) => state.appliedRevision === undefined)
+    ? "cold"
+    : "jeopardy";
 }

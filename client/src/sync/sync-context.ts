@@ -3,7 +3,7 @@ import type { SessionAuthorityError } from "../base/errors.js";
 import type { SyncReply } from "../base/event.js";
 import type { Logger } from "../base/logger.js";
 import type { Randomness } from "../base/random.js";
-import type { Changes } from "../cache/log-follower.js";
+import type { LogChanges } from "../cache/log-follower.js";
 import type { ValidationCache } from "../cache/validation-cache.js";
 import type { Transport, WatchCall } from "../transport/transport.js";
 import type { FailureTracker } from "./failure-tracker.js";
@@ -43,7 +43,7 @@ export interface SyncContext {
   /** Clears the cache and the log position, because the authority does not accept the position. */
   startOver(cause: string): void;
   /** Passes log events and partition resets on to followers and listeners. */
-  report(changes: Changes): void;
+  report(changes: LogChanges): void;
 }
 
 /**

@@ -117,7 +117,7 @@ export class SyncLoop {
     if (!this.#context.checkSource(reply)) return;
     this.#context.failures.recordSuccess("sync");
     const previousPosition = cache.position();
-    const { changes, hasMore: hasMoreEvents } = cache.applySync(request, reply, instantOf(clock));
+    const { changes, hasMoreEvents } = cache.applySync(request, reply, instantOf(clock));
     this.#context.updateBound(reply.maxStalenessMs);
     this.#backoff.reset();
     this.#context.report(changes);

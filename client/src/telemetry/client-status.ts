@@ -170,7 +170,7 @@ export function readStatus(context: StatusContext, now: Instant): ClientStatus {
     partitions: cache.partitions.map((state, partition) => ({
       partition,
       state: partitionFreshness(state, now),
-      applied: state.applied,
+      applied: state.appliedRevision,
       leaseAgeMs: state.lease && ageMs(state.lease.sentAt, now),
     })),
     counters: {

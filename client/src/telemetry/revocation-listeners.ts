@@ -2,10 +2,10 @@ import type { Clock } from "../base/clock.js";
 import type { GapReason, RevocationEvent, RevocationGap } from "../base/event.js";
 import type { Logger } from "../base/logger.js";
 import type { Revision } from "../base/revision.js";
-import type { Changes } from "../cache/log-follower.js";
+import type { LogChanges } from "../cache/log-follower.js";
 import { Listeners } from "./listeners.js";
 
-type ResetCause = Changes["resets"][number]["cause"];
+type ResetCause = LogChanges["resets"][number]["cause"];
 
 const REASONS: Readonly<Record<ResetCause, GapReason>> = {
   first: "unspecified",
@@ -53,7 +53,7 @@ export class RevocationListeners {
    * Notifies the listeners. A partition without a position is starting over, and its gap is
    * reported once it has one, because events are missed until then.
    */
-  onChanges({ events, resets }: Changes, position: () => readonly Revision[]): void {
+  onChanges({ events, resets }: LogChanges, position: () => readonly Revision[]): void {
     for (const event of events) {
       if (event.kind === "revoked") this.#revoked.notify(event);
     }

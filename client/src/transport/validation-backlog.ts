@@ -22,11 +22,11 @@ const EXPIRED = new SessionAuthorityError({
 
 /** A validation that is queued, waiting for a retry or outstanding on a stream. */
 export interface PendingItem {
-  readonly outgoing: OutgoingValidation;
+  readonly validation: OutgoingValidation;
   /** The deadline, on the monotonic clock. */
-  readonly endsAtMs: number;
+  readonly deadlineAtMs: number;
   /** The caller's span. It is saved because the item is written in another caller's context. */
-  readonly parents: readonly Span[] | undefined;
+  readonly parentSpans: readonly Span[] | undefined;
   readonly resolve: (reply: ValidationReply) => void;
   readonly reject: (error: SessionAuthorityError) => void;
   /** The number of attempts that have failed. */
@@ -57,7 +57,7 @@ export class ValidationBacklog {
   }
 
   add(item: PendingItem): void {
-    this.#queues[item.outgoing.partition]?.push(item);
+    this.#queues[item.validation.partition]?.push(item);
     this.#size += 1;
   }
 
@@ -78,7 +78,7 @@ export class ValidationBacklog {
         continue;
       this.#size -= 1;
       const isCongested =
-        oldest.endsAtMs - nowMs < oldest.outgoing.deadlineMs * (1 - LIFO_AFTER_FRACTION);
+        oldest.deadlineAtMs - nowMs < oldest.validation.deadlineMs * (1 - LIFO_AFTER_FRACTION);
       return isCongested ? queue.pop() : queue.shift();
     }
     return undefined;
@@ -90,7 +90,7 @@ export class ValidationBacklog {
     for (const queue of this.#queues) {
       let retainedCount = 0;
       for (const item of queue) {
-        if (item.endsAtMs <= untilMs) due.push(item);
+        if (item.deadlineAtMs <= untilMs) due.push(item);
         else queue[retainedCount++] = item;
       }
       queue.length = retainedCount;
@@ -103,7 +103,7 @@ export class ValidationBacklog {
   nextDeadlineMs(): number {
     let nextMs = Infinity;
     for (const queue of this.#queues) {
-      for (const { endsAtMs } of queue) nextMs = Math.min(nextMs, endsAtMs);
+      for (const { deadlineAtMs } of queue) nextMs = Math.min(nextMs, deadlineAtMs);
     }
     return nextMs;
   }

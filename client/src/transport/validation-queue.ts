@@ -80,9 +80,9 @@ export class ValidationQueue {
     const parentSpans = this.#context.tracer && activeSpans();
     return new Promise((resolve, reject) => {
       const item: PendingItem = {
-        outgoing: validation,
-        endsAtMs: deadlineAtMs,
-        parents: parentSpans,
+        validation,
+        deadlineAtMs,
+        parentSpans,
         resolve,
         reject,
         failures: 0,
@@ -95,7 +95,7 @@ export class ValidationQueue {
 
   #enqueue(item: PendingItem): void {
     this.#backlog.add(item);
-    this.#scheduleExpiry(item.endsAtMs);
+    this.#scheduleExpiry(item.deadlineAtMs);
     this.#flushSoon();
   }
 
@@ -228,7 +228,7 @@ export class ValidationQueue {
     for (const item of items) {
       item.failures += 1;
       item.mayHaveApplied ||= error.applied === "unknown";
-      if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.endsAtMs)
+      if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.deadlineAtMs)
         retryItems.push(item);
       else item.reject(withAppliedUnknown(error, item.mayHaveApplied));
     }
@@ -249,8 +249,8 @@ export class ValidationQueue {
    * the first attempt. Unlike a stream, a unary retry goes to the next authority instance (P-113).
    */
   #sendUnary(item: PendingItem, failure?: SessionAuthorityError): void {
-    const { outgoing: validation, parents: parentSpans } = item;
-    const remainingMs = item.endsAtMs - this.#clock.monotonicMs();
+    const { validation, parentSpans } = item;
+    const remainingMs = item.deadlineAtMs - this.#clock.monotonicMs();
     if (remainingMs <= 0) {
       item.reject(failure ?? expiredInQueue(item));
       return;

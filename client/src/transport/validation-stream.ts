@@ -166,13 +166,13 @@ export class ValidationStream {
     while (messageBytes < MESSAGE_BYTES_MAX) {
       const item = backlog.take(this, nowMs);
       if (item === undefined) break;
-      if (item.endsAtMs <= nowMs || !item.outgoing.isNeeded()) {
+      if (item.deadlineAtMs <= nowMs || !item.validation.isNeeded()) {
         item.reject(expiredInQueue(item));
         continue;
       }
       channelCall ??= this.#context.channel.call();
       items.push(this.#registerItem(item, channelCall, nowMs));
-      messageBytes += maxEncodedBytes(item.outgoing.call);
+      messageBytes += maxEncodedBytes(item.validation.call);
     }
     if (items.length === 0) return false;
     const message = Buffer.from(StreamValidationsRequest.encode({ items }).finish());
@@ -187,8 +187,8 @@ export class ValidationStream {
     let nextDeadlineMs = Infinity;
     for (const sentItem of this.#outstandingItems.values()) {
       if (sentItem.isExpired) continue;
-      if (sentItem.item.endsAtMs <= nowMs) this.#timeOutItem(sentItem);
-      else nextDeadlineMs = Math.min(nextDeadlineMs, sentItem.item.endsAtMs);
+      if (sentItem.item.deadlineAtMs <= nowMs) this.#timeOutItem(sentItem);
+      else nextDeadlineMs = Math.min(nextDeadlineMs, sentItem.item.deadlineAtMs);
     }
     return nextDeadlineMs;
   }
@@ -221,7 +221,7 @@ export class ValidationStream {
     sentAtMs: number,
   ): StreamValidationsRequest["items"][number] {
     const { tracer } = this.#context;
-    const { outgoing: validation, parents: parentSpans } = item;
+    const { validation, parentSpans } = item;
     const span = tracer && parentSpans && startCallSpan(tracer, SPAN_NAME, parentSpans);
     const id = ++this.#lastItemId;
     this.#outstandingItems.set(id, { item, channelCall, sentAtMs, span, isExpired: false });
@@ -230,7 +230,7 @@ export class ValidationStream {
     return {
       id,
       request: toValidateRequest(validation.call),
-      timeoutMs: Math.ceil(item.endsAtMs - sentAtMs),
+      timeoutMs: Math.ceil(item.deadlineAtMs - sentAtMs),
       traceparent: span?.traceparent ?? "",
     };
   }
@@ -262,10 +262,10 @@ export class ValidationStream {
     const { item, channelCall, span } = sentItem;
     // Even an error proves that the connection works.
     channelCall.recordEnd(this.#address, null);
-    const reply = decodeResult(result, item.outgoing.call);
+    const reply = decodeResult(result, item.validation.call);
     const isFailure = reply instanceof SessionAuthorityError;
     if (sentItem.isExpired) {
-      if (!isFailure) item.outgoing.onLate(reply);
+      if (!isFailure) item.validation.onLate(reply);
       return;
     }
     span?.end(Code[result?.$case === "status" ? result.value.code : Code.OK] ?? "UNKNOWN");
@@ -279,14 +279,14 @@ export class ValidationStream {
 
   #timeOutItem(sentItem: SentItem): void {
     const { item, sentAtMs } = sentItem;
-    const { deadlineMs } = item.outgoing;
+    const { deadlineMs } = item.validation;
     sentItem.isExpired = true;
     this.#expiredCount += 1;
     sentItem.span?.end(Code[Code.DEADLINE_EXCEEDED]);
     // A timeout says nothing about the connection if the peer has responded since the item was
     // written, or if the item spent most of its deadline in the queue (P-116).
     const isPeerUnresponsive =
-      this.#lastResponseAtMs <= sentAtMs && item.endsAtMs - sentAtMs >= deadlineMs / 2;
+      this.#lastResponseAtMs <= sentAtMs && item.deadlineAtMs - sentAtMs >= deadlineMs / 2;
     if (isPeerUnresponsive) {
       sentItem.channelCall.recordTimeout(this.#address);
       // The next stream goes to the next authority instance.
@@ -310,7 +310,7 @@ export class ValidationStream {
     this.end(toCallError(METHOD, error, { client, call: this.#call }), error.code);
   }
 
-  #adjustOutstandingCount({ outgoing: { partition } }: PendingItem, delta: number): void {
+  #adjustOutstandingCount({ validation: { partition } }: PendingItem, delta: number): void {
     this.#outstandingByPartition[partition] =
       (this.#outstandingByPartition[partition] ?? 0) + delta;
   }

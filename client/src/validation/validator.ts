@@ -282,7 +282,9 @@ export class Validator {
   /** Joins the token's request in flight, or starts one; undefined if `inFlightMax` is reached. */
   #joinOrStartFlight(input: ValidationInput, flightKey: string): InFlightValidation | undefined {
     const { cache, options } = this.#context;
-    const existingFlight = this.#flights.find(flightKey, (request) => cache.isJoinable(request));
+    const existingFlight = this.#flights.find(flightKey, (request) =>
+      cache.canShareResponse(request),
+    );
     if (existingFlight !== undefined && input.minRevision === undefined) return existingFlight;
     if (this.#flights.count >= options.inFlightMax) return undefined;
     const sendState: SendState = {
@@ -375,7 +377,7 @@ export class Validator {
     const reply = this.#uncacheableIfTenantUnwatched(
       restrictToTenants(response, allowedTenantIds ?? [tenantId]),
     );
-    const notCachedReason = cache.fill(request, { digest, reply }, instantOf(this.#clock));
+    const notCachedReason = cache.cacheResponse(request, { digest, reply }, instantOf(this.#clock));
     if (notCachedReason !== undefined) countOne(counters.fillsRefused, notCachedReason);
     this.#context.onResponse(request, reply);
     return { request, reply };

@@ -114,7 +114,7 @@ export class RunningAuthority implements Authority {
       await this.#serveHealth();
       await store.start();
       hub.start();
-      await hub.freshHeads(START_GRACE_MS);
+      await hub.pullHeads(START_GRACE_MS);
       health.start(() => {
         this.#context.watchers.reportStoreLost();
       });

@@ -81,7 +81,7 @@ export const CONFIGURATIONS: readonly Configuration[] = [
     scope: { ...BASE_SCOPE, changes: 2, validations: 2, syncs: 0, ticks: 0 },
     deepScope: { syncs: 1 },
     isStreaming: true,
-    cacheLimits: { marksMax: 1 },
+    cacheLimits: { changedSessionsMax: 1 },
   },
   {
     ...DEFAULTS,

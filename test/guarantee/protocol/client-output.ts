@@ -2,10 +2,10 @@ import type { RevocationEvent } from "#client/base/event.js";
 import { ageMs, type Instant } from "#client/base/instant.js";
 import type { Revision } from "#client/base/revision.js";
 import type { SessionEnd } from "#client/base/session.js";
-import type { Changes } from "#client/cache/log-follower.js";
+import type { LogChanges } from "#client/cache/log-follower.js";
 import type { PartitionState } from "#client/cache/partition-state.js";
 import type { ValidationCache } from "#client/cache/validation-cache.js";
-import type { Verdict } from "#client/cache/verdict.js";
+import type { ResponseVerdict } from "#client/cache/verdict.js";
 import { partitionFreshness } from "#client/sync/cache-synchronizer.js";
 import type { ConditionVerdict } from "#client/validation/conditions.js";
 
@@ -13,7 +13,7 @@ import type { SessionTable } from "./client-messages.js";
 import { byPartition, showPosition, showTime } from "./notation.js";
 
 export function showChanges(
-  { events, resets }: Changes,
+  { events, resets }: LogChanges,
   sessions: SessionTable,
 ): readonly string[] {
   const lines = [
@@ -53,7 +53,7 @@ export function showHit(responseAgeMs: number, verdict: ConditionVerdict): strin
 }
 
 /** Formats the verdict on a response, and whether the response was cached. */
-export function showVerdict(verdict: Verdict, refusal: string | undefined): string {
+export function showVerdict(verdict: ResponseVerdict, refusal: string | undefined): string {
   switch (verdict.kind) {
     case "accept":
       return `valid, ${showTime(verdict.ageMs)} old; ${refusal === undefined ? "kept" : `not kept: ${refusal}`}`;
@@ -72,7 +72,9 @@ export function showState(
 ): readonly string[] {
   const lines = byPartition(
     cache.partitions.flatMap((state, partition) => {
-      return state.applied === undefined ? [] : [[partition, showOne(state, state.applied, now)]];
+      return state.appliedRevision === undefined
+        ? []
+        : [[partition, showOne(state, state.appliedRevision, now)]];
     }),
   );
   const cached = [...cache.entries()].map(({ snapshot }) =>
@@ -86,7 +88,7 @@ export function showState(
 }
 
 function showOne(state: PartitionState, applied: Revision, now: Instant): string {
-  const { floor } = state;
+  const { minCacheableRevision: floor } = state;
   const below = floor === undefined ? "" : `, floor ${showPosition(floor)}`;
   return `${partitionFreshness(state, now)}, ${showLease(state, now)}; applied ${showPosition(applied)}${below}`;
 }

@@ -63,7 +63,7 @@ export class ClientRunner {
     this.#cache = new ValidationCache({
       entriesMax: directive.count("entries") ?? UNLIMITED,
       tombstonesMax: directive.count("tombstones") ?? UNLIMITED,
-      marksMax: directive.count("marks") ?? UNLIMITED,
+      changedSessionsMax: directive.count("marks") ?? UNLIMITED,
       cutoffsMax: directive.count("cutoffs") ?? UNLIMITED,
       ownMutationsMax: directive.count("own-mutations") ?? UNLIMITED,
       maxStalenessMs: directive.time("bound") ?? BOUND_MAX_MS,
@@ -145,8 +145,8 @@ export class ClientRunner {
     const answer = parseSync(directive, body, this.#sessions);
     const {
       changes,
-      renewedLeases: renewed,
-      hasMore,
+      renewedLeaseCount: renewed,
+      hasMoreEvents: hasMore,
     } = this.#cache.applySync(request, answer, this.#now());
     const changeCount = changes.events.length + changes.resets.length;
     return [
@@ -193,12 +193,12 @@ export class ClientRunner {
     const digest = digestOf(sessionName, token);
     const reply = parseValidationReply(directive, this.#sessions.find(sessionName), this.#sessions);
     const verdict = this.#cache.checkResponse(request, reply, this.#now());
-    const refusal = this.#cache.fill(request, { digest, reply }, this.#now());
+    const refusal = this.#cache.cacheResponse(request, { digest, reply }, this.#now());
     return [showVerdict(verdict, refusal)];
   }
 
   #join(directive: Directive): readonly string[] {
-    return [this.#cache.isJoinable(this.#validationOf(directive).request) ? "yes" : "no"];
+    return [this.#cache.canShareResponse(this.#validationOf(directive).request) ? "yes" : "no"];
   }
 
   #validationOf(directive: Directive): {

@@ -1,11 +1,11 @@
 import type { OwnMutation } from "#client/cache/mutation-applier.js";
 import {
-  afterCreate,
-  afterRecover,
-  afterRevoke,
-  afterRevokeSubject,
-  afterRevokeTenant,
-  afterRotate,
+  updatesAfterCreate,
+  updatesAfterRecover,
+  updatesAfterRevoke,
+  updatesAfterRevokeSubject,
+  updatesAfterRevokeTenant,
+  updatesAfterRotate,
 } from "#client/mutations/cache-updates.js";
 import type {
   CreateReply,
@@ -52,7 +52,7 @@ export function parseOwnMutations(
     case "update":
       return update(directive, sessions);
     case "create":
-      return afterCreate(createReply(directive, sessions));
+      return updatesAfterCreate(createReply(directive, sessions));
     case "revoke-subject":
       return revokeSubject(directive, sessions);
     case "revoke-tenant":
@@ -85,7 +85,7 @@ function revoke(directive: Directive, sessions: SessionTable): readonly OwnMutat
     recoveredAs: directive.names("recovered-as").map((name) => sessions.find(name).sessionId)[0],
   };
   const end = { reason: "user-logout", atMs: undefined, initiatingEntity: "user" } as const;
-  return afterRevoke(sessionId, reply, { ...end, reasonUser: "" });
+  return updatesAfterRevoke(sessionId, reply, { ...end, reasonUser: "" });
 }
 
 function rotate(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
@@ -104,7 +104,7 @@ function rotate(directive: Directive, sessions: SessionTable): readonly OwnMutat
       ? { reason: "token-reuse", atMs: undefined, initiatingEntity: "system", reasonUser: "" }
       : undefined,
   };
-  return afterRotate(presented.sessionId, reply);
+  return updatesAfterRotate(presented.sessionId, reply);
 }
 
 function recover(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
@@ -115,7 +115,7 @@ function recover(directive: Directive, sessions: SessionTable): readonly OwnMuta
     outcome: created.revision === undefined ? "expired-idle" : "valid",
     ended: undefined,
   };
-  return afterRecover(sessionId, reply);
+  return updatesAfterRecover(sessionId, reply);
 }
 
 function update(directive: Directive, sessions: SessionTable): readonly OwnMutation[] {
@@ -150,7 +150,7 @@ function revokeSubject(directive: Directive, sessions: SessionTable): readonly O
     revokedCountEstimate: 1,
     revision: directive.revision("at"),
   };
-  return afterRevokeSubject(call, reply);
+  return updatesAfterRevokeSubject(call, reply);
 }
 
 function revokeTenant(directive: Directive): readonly OwnMutation[] {
@@ -162,7 +162,7 @@ function revokeTenant(directive: Directive): readonly OwnMutation[] {
     dryRun: directive.has("dry-run"),
     ...CAUSE,
   };
-  return afterRevokeTenant(call, { revisions: revision === undefined ? [] : [revision] });
+  return updatesAfterRevokeTenant(call, { revisions: revision === undefined ? [] : [revision] });
 }
 
 function scopeOf(

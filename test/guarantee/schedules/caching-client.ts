@@ -60,7 +60,7 @@ export class CachingClient {
     this.cache = new ValidationCache({
       entriesMax: options.isTiny ? 3 : 1_000,
       tombstonesMax: limit,
-      marksMax: limit,
+      changedSessionsMax: limit,
       cutoffsMax: limit,
       ownMutationsMax: limit,
       maxStalenessMs: L_MS,

@@ -1,8 +1,8 @@
 import { compareRevisions } from "#client/base/revision.js";
 import type { SessionEnd } from "#client/base/session.js";
-import type { Changes } from "#client/cache/log-follower.js";
+import type { LogChanges } from "#client/cache/log-follower.js";
 import type { OwnMutation } from "#client/cache/mutation-applier.js";
-import { afterRevoke, afterRevokeSubject } from "#client/mutations/cache-updates.js";
+import { updatesAfterRevoke, updatesAfterRevokeSubject } from "#client/mutations/cache-updates.js";
 import type { StreamState } from "#server/revocations/stream/stream-state.js";
 
 import type { AuthorityInstance } from "./authority-instance.js";
@@ -174,7 +174,7 @@ export class ClientCalls {
         if (reply === undefined) return;
         const now = this.client.now();
         const verdict = cache.checkResponse(request, reply, now);
-        cache.fill(request, { digest: sessionId, reply }, now);
+        cache.cacheResponse(request, { digest: sessionId, reply }, now);
         if (verdict.kind === "deny" && reply.outcome === "valid") checkRefused(session);
         if (verdict.kind !== "accept") return;
         seen.add("an accepted response");
@@ -202,7 +202,7 @@ export class ClientCalls {
       (reply) => {
         const uncertain = { kind: "uncertain", sessionId } as const;
         this.#applyOwnMutations(
-          reply === undefined ? [uncertain] : afterRevoke(sessionId, reply, END),
+          reply === undefined ? [uncertain] : updatesAfterRevoke(sessionId, reply, END),
         );
         if (reply?.found === true && !reply.alreadyRevoked) this.client.ended.add(sessionId);
       },
@@ -258,7 +258,7 @@ export class ClientCalls {
         this.#applyOwnMutations(
           reply === undefined
             ? [{ kind: "subject-uncertain", tenantId, subject, revision: undefined }]
-            : afterRevokeSubject(
+            : updatesAfterRevokeSubject(
                 { ...REVOKE_OPTIONS, tenantId, subject, scope },
                 { ...REPLY, ...reply },
               ),
@@ -294,7 +294,7 @@ export class ClientCalls {
         checkTenantIsolation(this.client, response.reply);
         const result = cache.applySync(request, response.reply, this.client.now());
         this.#recordChanges(result.changes);
-        if (result.renewedLeases === 0) return;
+        if (result.renewedLeaseCount === 0) return;
         seen.add("a lease renewed");
         if (this.#streams.some(({ instance }) => instance !== response.instance)) {
           seen.add("a Sync and a stream on different instances");
@@ -340,7 +340,7 @@ export class ClientCalls {
       this.#recordChanges(this.client.cache.applyOwnMutation(mutation));
   }
 
-  #recordChanges({ events, resets }: Changes): void {
+  #recordChanges({ events, resets }: LogChanges): void {
     const { authority, seen } = this.#environment;
     this.client.applied.push(...events);
     if (resets.length > 0) seen.add("a reset");

@@ -74,7 +74,7 @@ export function checkCache(client: CachingClient, partitions: readonly Partition
     }
   }
   for (const partition of PARTITIONS) {
-    const { applied, lease } = client.cache.partitions[partition] ?? {};
+    const { appliedRevision: applied, lease } = client.cache.partitions[partition] ?? {};
     const known = partitions[partition];
     if (applied === undefined || lease === undefined || known === undefined) continue;
     // The cache returns the instant unchanged, and only this check reads `trueMs`.

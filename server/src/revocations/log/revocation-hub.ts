@@ -106,7 +106,7 @@ export class RevocationHub {
    * Reads each partition's head with a pull that starts after this call. A partition is omitted if
    * its pull fails or takes longer than `timeoutMs`.
    */
-  async freshHeads(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
+  async pullHeads(timeoutMs: number): Promise<ReadonlyMap<number, Revision>> {
     return await collectWithTimeout(
       this.tails.map(async (tail) => await tail.freshHead()),
       { clock: this.#context.clock, timeoutMs },

@@ -125,7 +125,7 @@ export class Watcher {
       this.#wakeWriteLoop();
     });
     try {
-      const heads = await hub.freshHeads(options.maxStalenessMs / 6);
+      const heads = await hub.pullHeads(options.maxStalenessMs / 6);
       if (heads.size === 0) {
         throw new StoreUnavailableError(
           "Cannot open a watch stream: no partition could be read in time",

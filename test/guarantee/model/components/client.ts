@@ -88,7 +88,7 @@ export class ClientComponent {
       case "send-validation": {
         const { slot, session } = input;
         this.#stream.write(slot, () => this.#cache.beginValidation(session.id, this.#now()));
-        const { applied } = this.#cache.partitions[session.partition] ?? {};
+        const { appliedRevision: applied } = this.#cache.partitions[session.partition] ?? {};
         this.#validations.set(slot, { session, applied });
         return { sent: { kind: "validate", slot, session } };
       }
@@ -152,7 +152,7 @@ export class ClientComponent {
       this.#expectAlive(session, hit.entry.snapshot);
     }
     this.#expectSafeEntries();
-    const leases = this.#cache.partitions.flatMap(({ applied, lease }) =>
+    const leases = this.#cache.partitions.flatMap(({ appliedRevision: applied, lease }) =>
       applied === undefined || lease === undefined
         ? []
         : [{ applied, age: (now.monotonicMs - lease.sentAt.monotonicMs) / this.#options.tickMs }],
@@ -160,8 +160,11 @@ export class ClientComponent {
     // Had only resets raised the floor, the lease would not cover a revision just below it.
     const hasEvicted = this.#cache.partitions.some(
       (state) =>
-        state.floor !== undefined &&
-        state.covers({ ...state.floor, sequence: state.floor.sequence - 1 }),
+        state.minCacheableRevision !== undefined &&
+        state.covers({
+          ...state.minCacheableRevision,
+          sequence: state.minCacheableRevision.sequence - 1,
+        }),
     );
     return { hits, refused, hasEvicted, leases, violation: this.#violation };
   }
@@ -183,7 +186,7 @@ export class ClientComponent {
     const now = this.#now();
     const verdict = this.#cache.checkResponse(request, reply, now);
     const cached = this.#entryOf(session);
-    const refusal = this.#cache.fill(request, { digest: session.id, reply }, now);
+    const refusal = this.#cache.cacheResponse(request, { digest: session.id, reply }, now);
     if (verdict.kind === "deny" && reply.outcome === "valid") return { refused: session };
     if (verdict.kind !== "accept") return NO_OUTPUT;
     const { snapshot } = verdict;

@@ -20,7 +20,7 @@ export function createComponents(configuration: Configuration): Components {
   const limits = {
     entriesMax: UNLIMITED,
     tombstonesMax: UNLIMITED,
-    marksMax: UNLIMITED,
+    changedSessionsMax: UNLIMITED,
     cutoffsMax: UNLIMITED,
     ownMutationsMax: UNLIMITED,
     maxStalenessMs: L_MS,

@@ -6,11 +6,11 @@
 /** Fields of the real objects that do not affect behaviour in the model. */
 const IGNORED_FIELDS = new Set<string>([
   // Diagnostics.
-  ...["$lastContactAt", "$lateAccepts", "lastHitWallMs", "counters", "identity"],
+  ...["$lastContactAt", "$hitsAfterRevocation", "lastHitWallMs", "counters", "identity"],
   // The LRU order of a cache that never fills, and an index that only token parsing uses.
-  ...["lastPromotion", "$promotionCount", "$byDigest"],
+  ...["lastLruPromotion", "$lruPromotionCount", "$byDigest"],
   // Ids and timestamps that events and sessions only carry along.
-  ...["eventId", "atMs", "revokedAtMs", "end", "ended", "reason", "initiatingEntity"],
+  ...["eventId", "atMs", "revokedAtMs", "end", "sessionEnd", "ended", "reason", "initiatingEntity"],
   // Constants of a run, and dependencies that hold no state of the component.
   ...["$limits", "$context", "$alarm", "$sink", "filter", "$deploymentId"],
   // Timestamps of the authority instance, whose clock is frozen.
@@ -20,7 +20,7 @@ const IGNORED_FIELDS = new Set<string>([
 ]);
 
 /** Values of monotonic counters. Only their relative order matters. */
-const COUNTER_FIELDS = new Set(["$tick", "$floorTick", "tick", "sendOrder"]);
+const COUNTER_FIELDS = new Set(["$lastSequence", "$allSessionsCompletedAt", "sendSequence"]);
 
 /** A capacity at which the model never evicts anything. */
 export const UNLIMITED = 100;
@@ -131,8 +131,8 @@ class StateWriter {
     this.#tokens.push("(");
     for (const [key, each] of entries) {
       this.write(key, "");
-      // The ticks of completed mutations are the values of a map.
-      this.write(each, "tick");
+      // The sequence numbers of completed mutations are the values of a map.
+      this.write(each, "sendSequence");
     }
     this.#tokens.push(")");
   }

@@ -69,7 +69,7 @@ export class StreamedRequests {
 
   #newItem(slot: number, capture: () => PendingValidation): PendingItem {
     return {
-      outgoing: {
+      validation: {
         call: { tenantId: "", token: String(slot), touch: false, minRevision: undefined },
         partition: 0,
         deadlineMs: 1,
@@ -77,8 +77,8 @@ export class StreamedRequests {
         onSend: () => this.captures.set(slot, capture()),
         onLate: fail,
       },
-      endsAtMs: 1,
-      parents: undefined,
+      deadlineAtMs: 1,
+      parentSpans: undefined,
       resolve: () => (this.#paired = slot),
       reject: fail,
       failures: 0,

@@ -96,7 +96,11 @@ describe("the log", () => {
     });
     cache.applyMessage({ kind: "reset", reset: { at: [rev(3)], reason: "too-old" } }, at(0));
 
-    const refusal = cache.fill(request, { digest: DIGEST, reply: reply({ asOf: rev(5) }) }, at(1));
+    const refusal = cache.cacheResponse(
+      request,
+      { digest: DIGEST, reply: reply({ asOf: rev(5) }) },
+      at(1),
+    );
 
     expect(refusal).toBe("below-floor");
   });
@@ -110,11 +114,11 @@ describe("a cache without capacity for tombstones, marks or cutoffs", () => {
     ["a tenant revocation", revoked(rev(1), { target: TENANT_TARGET })],
     ["a revocation of all sessions", revoked(rev(1), { target: { kind: "all" }, tenantId: "" })],
   ])("does not serve a response from before %s", (_, event) => {
-    const cache = warmedCache(0, { tombstonesMax: 0, marksMax: 0, cutoffsMax: 0 });
+    const cache = warmedCache(0, { tombstonesMax: 0, changedSessionsMax: 0, cutoffsMax: 0 });
     const request = cache.beginValidation(SESSION_ID, at(0));
 
     push(cache, range(0, 1), event);
-    cache.fill(request, { digest: DIGEST, reply: reply() }, at(1));
+    cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1));
     sync(cache, rev(1), at(1_000));
 
     expect(hit(cache, at(1_000))).toBe("miss");
@@ -157,7 +161,9 @@ describe("a cutoff", () => {
 
     expect(hit(cache, at(0))).toBe("hit");
     expect(cache.checkResponse(request, reply(), at(1)).kind).toBe("accept");
-    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-cutoff");
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
+      "below-cutoff",
+    );
   });
 
   it("does not exempt a session that an earlier cutoff ended (I2)", () => {

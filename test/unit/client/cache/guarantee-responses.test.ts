@@ -28,7 +28,7 @@ describe("a validation response", () => {
   it("ages from when its request was sent, not from its arrival (F-08)", () => {
     const cache = openedCache();
     const request = cache.beginValidation(SESSION_ID, at(0));
-    cache.fill(request, { digest: DIGEST, reply: reply() }, at(2_000));
+    cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(2_000));
 
     expect(hit(cache, at(L_MS))).toBe("hit");
     expect(hit(cache, at(L_MS + 1))).toBe("miss");
@@ -100,7 +100,7 @@ describe("a validation response", () => {
     const cache = openedCache();
     const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), revoked(rev(1)));
-    cache.fill(request, { digest: DIGEST, reply: reply() }, at(1));
+    cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1));
 
     expect(cache.checkResponse(request, reply(), at(1))).toMatchObject({
       kind: "deny",
@@ -136,7 +136,7 @@ describe("a validation response", () => {
     const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), revoked(rev(1), { kind: "changed", trigger: "login" }));
 
-    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("marked");
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("marked");
     expect(hit(cache, at(1))).toBe("miss");
     warm(cache, { reply: reply({ asOf: rev(1) }) });
     expect(hit(cache, at(1))).toBe("hit");
@@ -145,12 +145,16 @@ describe("a validation response", () => {
   it("is not cached before the first position, or from another generation", () => {
     const cache = createCache();
     const early = cache.beginValidation(SESSION_ID, at(0));
-    expect(cache.fill(early, { digest: DIGEST, reply: reply() }, at(0))).toBe("no-position");
+    expect(cache.cacheResponse(early, { digest: DIGEST, reply: reply() }, at(0))).toBe(
+      "no-position",
+    );
 
     open(cache, rev(0));
     const other = cache.beginValidation(SESSION_ID, at(0));
     const later = reply({ asOf: rev(0, 2) });
-    expect(cache.fill(other, { digest: DIGEST, reply: later }, at(0))).toBe("other-generation");
+    expect(cache.cacheResponse(other, { digest: DIGEST, reply: later }, at(0))).toBe(
+      "other-generation",
+    );
     expect(hit(cache, at(0))).toBe("miss");
   });
 
@@ -173,7 +177,9 @@ describe("a validation response", () => {
     const earlier = cache.beginValidation(SESSION_ID, at(0));
     warm(cache, { now: at(1_000) });
 
-    expect(cache.fill(earlier, { digest: DIGEST, reply: reply() }, at(1_500))).toBe("newer-answer");
+    expect(cache.cacheResponse(earlier, { digest: DIGEST, reply: reply() }, at(1_500))).toBe(
+      "newer-answer",
+    );
     expect(hit(cache, at(1_000 + L_MS))).toBe("hit");
   });
 });
@@ -185,9 +191,13 @@ describe("two concurrent responses", () => {
       cache.beginValidation(SESSION_ID, at(0)),
       cache.beginValidation(SESSION_ID, at(0)),
     ];
-    cache.fill(first, { digest: DIGEST, reply: reply({ asOf: rev(2) }) }, at(1));
+    cache.cacheResponse(first, { digest: DIGEST, reply: reply({ asOf: rev(2) }) }, at(1));
 
-    const refusal = cache.fill(second, { digest: DIGEST, reply: reply({ asOf: rev(1) }) }, at(1));
+    const refusal = cache.cacheResponse(
+      second,
+      { digest: DIGEST, reply: reply({ asOf: rev(1) }) },
+      at(1),
+    );
 
     expect(refusal).toBe("newer-answer");
   });
@@ -204,17 +214,21 @@ describe("an evicted revocation record", () => {
       revoked(rev(2), { target: { kind: "session", sessionId: "00bbbbbbbbbbbbbbbbbbbbbb" } }),
     );
 
-    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
+      "below-floor",
+    );
     sync(cache, rev(2), at(1_000));
     expect(hit(cache, at(2_000))).toBe("miss");
   });
 
   it("leaves a floor when it was a mark", () => {
-    const cache = openedCache(0, { marksMax: 0 });
+    const cache = openedCache(0, { changedSessionsMax: 0 });
     const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), revoked(rev(1), { kind: "changed", trigger: "login" }));
 
-    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
+      "below-floor",
+    );
   });
 
   it("leaves a floor when it was a cutoff", () => {
@@ -222,7 +236,9 @@ describe("an evicted revocation record", () => {
     const request = cache.beginValidation(SESSION_ID, at(0));
     push(cache, range(0, 1), subjectRevoked(rev(1)));
 
-    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
+      "below-floor",
+    );
   });
 });
 
@@ -249,8 +265,10 @@ describe("the client's own mutation", () => {
     const request = cache.beginValidation(SESSION_ID, at(0));
     cache.applyOwnMutation({ kind: "changed", sessionId: SESSION_ID, revision: rev(0) });
 
-    expect(cache.isJoinable(request)).toBe(false);
-    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("own-mutation");
+    expect(cache.canShareResponse(request)).toBe(false);
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
+      "own-mutation",
+    );
     expect(hit(cache, at(1))).toBe("miss");
     warm(cache);
     expect(hit(cache, at(1))).toBe("hit");
@@ -268,8 +286,8 @@ describe("the client's own mutation", () => {
     const request = cache.beginValidation(SESSION_ID, at(0));
     cache.applyOwnMutation({ kind: "uncertain", sessionId: "00bbbbbbbbbbbbbbbbbbbbbb" });
 
-    expect(cache.isJoinable(request)).toBe(false);
-    expect(cache.isJoinable(cache.beginValidation(SESSION_ID, at(1)))).toBe(true);
+    expect(cache.canShareResponse(request)).toBe(false);
+    expect(cache.canShareResponse(cache.beginValidation(SESSION_ID, at(1)))).toBe(true);
   });
 
   it("on some sessions of a subject drops all of them", () => {
@@ -283,7 +301,9 @@ describe("the client's own mutation", () => {
     });
 
     expect(hit(cache, at(1))).toBe("miss");
-    expect(cache.isJoinable(request)).toBe(false);
-    expect(cache.fill(request, { digest: DIGEST, reply: reply() }, at(1))).toBe("below-floor");
+    expect(cache.canShareResponse(request)).toBe(false);
+    expect(cache.cacheResponse(request, { digest: DIGEST, reply: reply() }, at(1))).toBe(
+      "below-floor",
+    );
   });
 });

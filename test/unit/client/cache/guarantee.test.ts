@@ -156,7 +156,7 @@ describe("a Sync", () => {
       at(2_001),
     );
 
-    expect(result).toMatchObject({ renewedLeases: 0, hasMore: true });
+    expect(result).toMatchObject({ renewedLeaseCount: 0, hasMoreEvents: true });
     expect(hit(cache, at(L_MS + 1))).toBe("miss");
   });
 
@@ -165,7 +165,7 @@ describe("a Sync", () => {
     sync(cache, rev(9), at(0));
     const result = cache.applySync(cache.beginSync(at(2_000)), syncReply(rev(0)), at(2_001));
 
-    expect(result.renewedLeases).toBe(0);
+    expect(result.renewedLeaseCount).toBe(0);
     expect(hit(cache, at(L_MS + 1))).toBe("miss");
   });
 
@@ -173,7 +173,7 @@ describe("a Sync", () => {
     const cache = warmedCache(5);
     const result = cache.applySync(cache.beginSync(at(2_000)), syncReply(rev(4)), at(2_001));
 
-    expect(result.renewedLeases).toBe(0);
+    expect(result.renewedLeaseCount).toBe(0);
     expect(hit(cache, at(L_MS + 1))).toBe("miss");
   });
 
@@ -182,7 +182,7 @@ describe("a Sync", () => {
     const request = cache.beginSync(at(1_000));
     push(cache, range(0, 1));
 
-    expect(cache.applySync(request, syncReply(rev(0)), at(1_001)).renewedLeases).toBe(1);
+    expect(cache.applySync(request, syncReply(rev(0)), at(1_001)).renewedLeaseCount).toBe(1);
   });
 
   it("does not renew the lease of a partition whose head is missing", () => {
@@ -250,7 +250,11 @@ describe("the cache", () => {
     const cache = warmedCache(0, { entriesMax: 1 });
     const other = "00bbbbbbbbbbbbbbbbbbbbbb";
     const response = reply({ session: session({ sessionId: other }) });
-    cache.fill(cache.beginValidation(other, at(0)), { digest: "d2", reply: response }, at(0));
+    cache.cacheResponse(
+      cache.beginValidation(other, at(0)),
+      { digest: "d2", reply: response },
+      at(0),
+    );
 
     expect(cache.size).toBe(1);
     expect(hit(cache, at(0))).toBe("miss");

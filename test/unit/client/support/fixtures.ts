@@ -15,7 +15,7 @@ export const DIGEST = "d1";
 const LARGE_LIMITS: CacheLimits = {
   entriesMax: 100,
   tombstonesMax: 100,
-  marksMax: 100,
+  changedSessionsMax: 100,
   cutoffsMax: 100,
   ownMutationsMax: 100,
   maxStalenessMs: L_MS,
@@ -154,7 +154,7 @@ export function warm(
 ): PendingValidation {
   const now = options.now ?? at(0);
   const request = cache.beginValidation(SESSION_ID, now);
-  cache.fill(request, { digest: DIGEST, reply: options.reply ?? reply() }, now);
+  cache.cacheResponse(request, { digest: DIGEST, reply: options.reply ?? reply() }, now);
   return request;
 }
 

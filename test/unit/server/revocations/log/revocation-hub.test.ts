@@ -48,7 +48,7 @@ describe("RevocationHub", () => {
     await bench.pass(100);
     // The pull in flight has read the head already; this event is not in it.
     bench.log.append(5);
-    const heads = bench.hub.freshHeads(500);
+    const heads = bench.hub.pullHeads(500);
 
     bench.log.releaseHeld();
     await bench.pass(20);
@@ -60,9 +60,9 @@ describe("RevocationHub", () => {
     const bench = await new WatchBench({ pullIntervalMs: 100_000 }).start();
     bench.log.notifies = false;
     bench.log.held.add(5);
-    const first = bench.hub.freshHeads(500);
+    const first = bench.hub.pullHeads(500);
     bench.log.append(5);
-    const second = bench.hub.freshHeads(500);
+    const second = bench.hub.pullHeads(500);
 
     bench.log.releaseHeld();
     await bench.pass(40);
@@ -76,7 +76,7 @@ describe("RevocationHub", () => {
     const before = bench.log.pulls.length;
 
     const results = Promise.all(
-      Array.from({ length: 100 }, async () => await bench.hub.freshHeads(500)),
+      Array.from({ length: 100 }, async () => await bench.hub.pullHeads(500)),
     );
     await bench.pass(20);
 
@@ -90,7 +90,7 @@ describe("RevocationHub", () => {
     const before = bench.log.pullsOf(0);
 
     for (let ms = 0; ms < 200; ms += 1) {
-      bench.hub.freshHeads(500).catch(() => undefined);
+      bench.hub.pullHeads(500).catch(() => undefined);
       await bench.pass(1);
     }
 
@@ -100,7 +100,7 @@ describe("RevocationHub", () => {
   it("omits an unresponsive partition and returns the others (F-17)", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(9);
-    const heads = bench.hub.freshHeads(500);
+    const heads = bench.hub.pullHeads(500);
 
     await bench.pass(500);
 
@@ -111,7 +111,7 @@ describe("RevocationHub", () => {
   it("omits a partition whose pull fails", async () => {
     const bench = await new WatchBench().start();
     bench.log.broken.add(1);
-    const heads = bench.hub.freshHeads(500);
+    const heads = bench.hub.pullHeads(500);
 
     await bench.pass(0);
 
@@ -220,7 +220,7 @@ describe("RevocationHub", () => {
   it("holds no timer, no listener and no waiting sync after it stops", async () => {
     const bench = await new WatchBench().start();
     bench.log.held.add(1);
-    const heads = bench.hub.freshHeads(500);
+    const heads = bench.hub.pullHeads(500);
 
     bench.hub.stop();
     await bench.pass(500);
