@@ -5,7 +5,6 @@ import { ROOT, startProcess } from "../../test/kit/process/child.js";
 const MODULE = "github.com/bojand/ghz/cmd/ghz@v0.121.0";
 const INSTALL_FOLDER = `${ROOT}node_modules/.cache/ghz`;
 
-/** The result of one ghz process. */
 export interface GhzReport {
   readonly count: number;
   readonly seconds: number;

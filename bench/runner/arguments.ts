@@ -95,7 +95,6 @@ export function formatSelection({ parts, options }: Selection): string {
   return [...parts, ...flags].join(" ");
 }
 
-/** Returns the text of `--help` for the named scenarios. */
 export async function helpText(names: readonly string[]): Promise<string> {
   const lines = [USAGE];
   for (const name of names) {

@@ -27,7 +27,6 @@ export async function interleave<Name extends string, Result>(
   return results;
 }
 
-/** The work of one round. */
 interface Work {
   readonly count: number;
   /** The time that it took. @default the time of the whole call */

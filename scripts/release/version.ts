@@ -22,7 +22,6 @@ export function readVersion(root: string): string {
   return readManifest(root).version;
 }
 
-/** True if the changelog has a section for the version. */
 export function isInChangelog(root: string, version: string): boolean {
   return readFileSync(join(root, "CHANGELOG.md"), "utf8").includes(`\n## ${version} - `);
 }

@@ -17,7 +17,6 @@ interface RunMetadata {
   readonly loadAverage: number;
 }
 
-/** The result of one scenario. */
 export interface Result extends Findings, RunMetadata {
   readonly question: string;
   /** Only the figures of a full run mean anything. */

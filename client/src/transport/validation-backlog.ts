@@ -29,7 +29,6 @@ export interface PendingItem {
   readonly parentSpans: readonly Span[] | undefined;
   readonly resolve: (reply: ValidationReply) => void;
   readonly reject: (error: SessionAuthorityError) => void;
-  /** The number of attempts that have failed. */
   failures: number;
   /** True if a failed attempt may have taken effect (P-87). */
   mayHaveApplied: boolean;

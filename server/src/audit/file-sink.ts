@@ -24,7 +24,6 @@ const TURN_BATCHES_MAX = 10;
 /** How a feed's turn ended. A store failure is logged elsewhere. */
 type TurnResult = "empty" | "more" | "store-failed";
 
-/** Lines to be written. */
 export interface LineBatch {
   readonly lines: readonly string[];
   /** The number of entries that were discarded before any instance exported them. */

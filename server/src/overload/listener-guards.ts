@@ -49,7 +49,6 @@ export interface ListenerContext {
   readonly kindOf: (path: string) => CallKind;
 }
 
-/** The arguments of the event "stream". */
 type StreamEvent = [
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,

@@ -50,7 +50,6 @@ export interface StatisticsQuery {
   readonly days: number;
 }
 
-/** The statistics of one partition for one day. */
 interface DayCounts {
   readonly counts: Counts;
   /** The number of distinct subjects that got a session. In Redis it is a HyperLogLog estimate. */

@@ -24,7 +24,6 @@ export interface Store {
    * partition.
    */
   exportArchive(step: ArchiveStep): Promise<ArchiveBatch | undefined>;
-  /** Reads the daily statistics of one partition. */
   readStatistics(query: StatisticsQuery): Promise<PartitionStatistics>;
   /**
    * Connects to the store. It also resolves if the store is unreachable, in which case calls fail

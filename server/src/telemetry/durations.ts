@@ -45,7 +45,6 @@ class Series {
 export class Durations {
   readonly #series = new Map<string, Map<string, Series>>();
 
-  /** Counts one duration. */
   add(firstLabel: string, secondLabel: string, durationMs: number): void {
     let bySecond = this.#series.get(firstLabel);
     if (bySecond === undefined) {

@@ -4,7 +4,6 @@ import type { Durations } from "./durations.js";
 /** A value and its labels, in the order the instrument names them. */
 export type Sample = readonly [value: number, ...labels: readonly string[]];
 
-/** Counts by name. */
 export type Counts = ReadonlyMap<string, number>;
 
 /** This instance's view of one partition's revocation log. */

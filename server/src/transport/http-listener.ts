@@ -15,7 +15,6 @@ export interface Listener {
   close(): Promise<void>;
 }
 
-/** The options of an `HttpListener`. */
 interface HttpListenerOptions {
   /** Node's size limits and timeouts. */
   readonly limits: ServerOptions;

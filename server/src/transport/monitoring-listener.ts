@@ -18,7 +18,6 @@ const LIMITS = {
   keepAliveTimeout: 65_000,
 };
 
-/** The options of a listener. */
 export interface MonitoringListenerOptions {
   readonly listen: ListenAddress;
   /** What is served, phrased to follow "Cannot serve". */

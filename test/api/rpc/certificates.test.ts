@@ -31,7 +31,6 @@ const server = ca.issue({ names: SERVER_NAMES });
 const loginCert = ca.issue({ names: `URI:${LOGIN}` });
 const configuration = suite.configurationFile(callersSection(CALLERS));
 
-/** Creates TLS credentials that trust a CA. */
 function tlsCredentials(trusted: TestCa, clientCert?: Certificate): ChannelCredentials {
   return credentials.createSsl(trusted.cert, clientCert?.key ?? null, clientCert?.cert ?? null);
 }

@@ -34,7 +34,6 @@ import { TestWatch } from "./watch-client.js";
 // Longer than any test.
 const rateWindowMs = 3_600_000;
 
-/** A service key and its hash. */
 function makeKey(): { readonly key: string; readonly hash: string } {
   const key = randomBytes(32).toString("hex");
   return { key, hash: `sha256:${createHash("sha256").update(key).digest("hex")}` };

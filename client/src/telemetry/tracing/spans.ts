@@ -24,7 +24,6 @@ interface TracedResult {
   };
 }
 
-/** The span of one attempt at a call. */
 interface CallSpan {
   /** The W3C Trace Context header that identifies the span. */
   readonly traceparent: string;

@@ -59,7 +59,6 @@ export class Summary {
   readonly #staleness = createHistogram();
   readonly #latency = createHistogram();
 
-  /** The number of rounds with each result. */
   get results(): Readonly<Record<RoundResult, number>> {
     return this.#results;
   }

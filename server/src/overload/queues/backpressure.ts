@@ -28,7 +28,6 @@ interface ArrivingCall {
   refuse(): void;
 }
 
-/** The delays of one sampling interval, in ms. */
 interface DelaySample {
   readonly eventLoopMs: number;
   /** The store's lowest response time. */

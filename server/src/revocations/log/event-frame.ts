@@ -10,7 +10,6 @@ export interface EventFrame {
   readonly through: Revision;
   /** Undefined if all events were filtered out, so that there is nothing to send. */
   readonly bytes: Uint8Array | undefined;
-  /** The number of events in the message. */
   readonly events: number;
 }
 
@@ -41,7 +40,6 @@ export type FrameResult =
       readonly reason: "too-old" | "history-forked";
     };
 
-/** The input of `assembleFrame`. */
 interface FrameSource {
   /** The last revision sent to the client, after which the message's range starts. */
   readonly announced: Revision;

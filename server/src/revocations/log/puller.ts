@@ -15,7 +15,6 @@ import {
 
 /** The outcome of one successful pull. */
 export interface PullUpdate {
-  /** The head of the log. */
   readonly head: Revision;
   /** True if the log has more events than this pull returned. */
   readonly hasMore: boolean;

@@ -85,7 +85,6 @@ export async function batchRevokeSessions(
   };
 }
 
-/** Adds the result of one revocation. */
 function add(
   totals: Totals,
   result: Extract<RevokeResult, { readonly revision: Revision }>,

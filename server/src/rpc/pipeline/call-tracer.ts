@@ -58,7 +58,6 @@ interface CallTracerOptions {
 
 /** Decides which calls are traced, and keeps their spans until they end. */
 export class CallTracer {
-  /** The number of calls that were traced. */
   traced = 0;
   readonly #options: CallTracerOptions;
   readonly #spans = new Map<TracedCall, CallSpan>();

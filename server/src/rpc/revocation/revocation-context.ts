@@ -6,7 +6,6 @@ import type { WatcherRegistry } from "../../revocations/stream/watcher-registry.
 import type { SyncClientRegistry } from "../../revocations/sync/sync-client-registry.js";
 
 export interface RevocationCounters {
-  /** The number of Syncs served. */
   syncs: number;
   /** The number of stale validation results that clients reported having accepted. */
   staleAccepts: number;

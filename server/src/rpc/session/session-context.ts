@@ -22,7 +22,6 @@ interface SessionCounters {
   countEvents(events: number): void;
   /** Counts revoked sessions. For a bulk revocation, the number is the store's estimate. */
   countEnded(reason: RevocationReason, sessions: number): void;
-  /** Counts the outcome of a RecoverSession call. */
   countRecovery(outcome: ValidationOutcome): void;
 }
 

@@ -26,7 +26,6 @@ const BINDING_FIELDS: readonly string[] = ["ip_address", "user_agent", "device_i
 /** The number of validation outcomes, each of which may be reported once. */
 const COUNTS_MAX = 10;
 
-/** The rules of ReportRefusals as a whole. */
 export const REPORT_RULES = rulesOf<ReportRefusalsRequest>({
   tenantId: [identifier("tenant_id", (m) => m.tenantId, { bytesMin: 1, bytesMax: 128 })],
   items: [itemCount("items", (m) => m.items, REFUSAL_ITEMS_MAX)],

@@ -1,7 +1,6 @@
 import type { SessionEnd } from "../../session/outcome.js";
 import type { Revision } from "../../session/revision.js";
 
-/** A session as the store returns it. */
 export interface SessionRecord {
   readonly sessionId: string;
   /**

@@ -8,7 +8,6 @@ export type Row<Given, Expected> = readonly [name: string, given: Given, expecte
 
 /** A table of cases and the two implementations to run them on. Inputs and results are JSON. */
 interface RuleTable<Given, Expected> {
-  /** The title of the group of tests. */
   readonly title: string;
   /** The TypeScript file's base name. The Lua library has the same name with underscores. */
   readonly fileName: string;
@@ -35,7 +34,6 @@ export interface Rule {
   }[];
 }
 
-/** Converts a typed table to a `Rule`. */
 export function rule<Given, Expected>(table: RuleTable<Given, Expected>): Rule {
   const { title, fileName, after = [], lua, typescript } = table;
   return {

@@ -43,7 +43,6 @@ interface CreatedSession {
   readonly subject: string;
   readonly tenantId: string;
   readonly tokens: string[];
-  /** The digest of its recovery token. */
   recoveryDigest: string | undefined;
   /** The session's cursor in the listing of its subject's sessions. */
   readonly cursor: ListCursor;

@@ -79,7 +79,6 @@ export class WatchBench {
   readonly log: ScriptedLog;
   readonly hub: RevocationHub;
   readonly watchers: WatcherRegistry;
-  /** The number of events and batches that the codec has encoded. */
   readonly encoded = { events: 0, batches: 0 };
   readonly ends: CloseCause[] = [];
   listeners = 0;

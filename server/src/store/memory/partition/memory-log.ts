@@ -51,7 +51,6 @@ export class MemoryLog {
     return this.#events.length;
   }
 
-  /** Appends an event and returns its revision. */
   append({ cutoff, ...event }: NewEvent): Revision {
     const revision = { ...this.#head, sequence: this.#head.sequence + 1 };
     this.#head = revision;

@@ -55,7 +55,6 @@ interface IndexedSession {
 export class SubjectIndex {
   readonly #entries: ListCursor[] = [];
 
-  /** The number of ids. */
   get size(): number {
     return this.#entries.length;
   }

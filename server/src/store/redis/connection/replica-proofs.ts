@@ -161,7 +161,6 @@ interface OffsetSample {
   readonly offset: number;
 }
 
-/** The proof of one primary. */
 class ReplicaProof {
   /** The monotonic time until which the primary's replies are trusted. */
   untilMs = -Infinity;

@@ -12,7 +12,6 @@ export interface Finding {
   readonly isTemporary?: boolean;
 }
 
-/** Creates the finding of a passed check. */
 export function ok(check: string, detail: string): Finding {
   return { check, level: "ok", detail };
 }

@@ -61,7 +61,6 @@ export class PermissionMonitor {
     }
   }
 
-  /** Stops logging. */
   stop(): void {
     this.#report.stop();
   }

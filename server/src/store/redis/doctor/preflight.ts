@@ -115,7 +115,6 @@ export class Preflight {
     await this.#checking;
   }
 
-  /** Stops logging. */
   stop(): void {
     this.#report.stop();
   }

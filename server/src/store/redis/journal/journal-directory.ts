@@ -40,7 +40,6 @@ export interface Segment extends SegmentSummary {
   readonly createdMs: number;
 }
 
-/** The content of a journal directory. */
 export interface JournalScan {
   /** The readable segments, oldest first. */
   readonly segments: readonly Segment[];
@@ -77,7 +76,6 @@ export class JournalDirectory {
     return `${this.#prefix}${nowMs}-${randomBase62(8)}.journal`;
   }
 
-  /** Returns the file name of a marker. */
   markerName(name: string): string {
     return `${this.#prefix}${name}.incomplete`;
   }

@@ -79,7 +79,6 @@ const ENTITIES: readonly InitiatingEntity[] = ["unspecified", "admin", "user", "
 
 const STATES = ["active", "revoked", "expired"] as const;
 
-/** Converts a numeric code to its validation outcome. */
 export function decodeOutcome(code: number | undefined): ValidationOutcome {
   const outcome = OUTCOMES[code ?? -1];
   if (outcome === undefined) {

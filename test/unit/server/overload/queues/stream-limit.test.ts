@@ -50,7 +50,6 @@ function request(count: number): ClientHttp2Stream[] {
   return Array.from({ length: count }, () => client.request().on("error", () => undefined));
 }
 
-/** Returns the number of streams that were refused. */
 async function countRefused(streams: readonly ClientHttp2Stream[]): Promise<number> {
   await eventually(() => streams.every((stream) => stream.resume().destroyed));
   return streams.filter(({ rstCode }) => rstCode === constants.NGHTTP2_REFUSED_STREAM).length;
