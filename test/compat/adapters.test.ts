@@ -3,7 +3,6 @@
 
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
 import { promisify } from "node:util";
 
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
@@ -16,6 +15,7 @@ import express, { type Request } from "express";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { suiteDeployment } from "../kit/deployment/vitest.js";
+import { listenDuringTest } from "../kit/network/listen.js";
 import { type Application, SITES } from "./support/applications.js";
 import { Build, CURRENT } from "./support/build.js";
 import { releasesSince } from "./support/releases.js";
@@ -255,12 +255,7 @@ async function connect(build: Build): Promise<SessionClient> {
 
 /** Serves a site, and returns a function that posts to it. */
 async function serve(site: RequestListener | undefined) {
-  const server = createServer(site).listen(0, "127.0.0.1");
-  onTestFinished(() => {
-    server.close().closeAllConnections();
-  });
-  await once(server, "listening");
-  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const origin = `http://127.0.0.1:${await listenDuringTest(createServer(site))}`;
 
   return async (path: string, sent: HeaderValues) => {
     const response = await fetch(origin + path, { method: "POST", headers: sent });

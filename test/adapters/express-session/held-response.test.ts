@@ -21,7 +21,9 @@ import compression from "compression";
 import express, { type ErrorRequestHandler, type RequestHandler } from "express";
 import fc from "fast-check";
 import onHeaders from "on-headers";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
+
+import { listenDuringTest } from "../../kit/network/listen.js";
 
 type Step = (response: ServerResponse, done: (error?: unknown) => void) => unknown;
 type Prepare = (response: ServerResponse) => Promise<void> | undefined;
@@ -73,11 +75,8 @@ const STEPS: Record<string, Step> = {
 const STATE = ["headersSent", "writableEnded", "finished", "statusCode", "statusMessage"] as const;
 
 async function listen(listener?: RequestListener): Promise<Server> {
-  const server = createServer(listener).listen(0, "127.0.0.1");
-  onTestFinished(() => {
-    server.close().closeAllConnections();
-  });
-  await once(server, "listening");
+  const server = createServer(listener);
+  await listenDuringTest(server);
   return server;
 }
 

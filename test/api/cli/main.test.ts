@@ -7,6 +7,7 @@ import { SERVER_VERSION } from "#server/base/version.js";
 import { RevocationServiceService } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
+import { openCall } from "../../kit/clients/http2-streams.js";
 import { failure } from "../../kit/clients/session-api.js";
 import { hashOfKey, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
@@ -50,13 +51,7 @@ describe("npm start", () => {
     // headers.
     const stuck = connect(`http://127.0.0.1:${port}`, { settings: { initialWindowSize: 0 } });
     stuck.on("error", () => undefined);
-    const watch = stuck.request({
-      ":method": "POST",
-      ":path": RevocationServiceService.watchRevocations.path,
-      "content-type": "application/grpc",
-      te: "trailers",
-    });
-    watch.on("error", () => undefined);
+    const watch = openCall(stuck, RevocationServiceService.watchRevocations.path);
     watch.end(Buffer.alloc(5));
     await once(watch, "response");
     const stopped = new AbortController();

@@ -14,6 +14,8 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 
+import { grpcMessage } from "../../kit/clients/http2-frames.js";
+import { openCall } from "../../kit/clients/http2-streams.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 import { wrappedStore } from "../../kit/store/wrapped-store.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -57,31 +59,20 @@ async function open(): Promise<ClientHttp2Session> {
   return connection;
 }
 
-function request(connection: ClientHttp2Session, path: string, headers: object = {}) {
-  const grpc = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };
-  return connection.request({ ...grpc, ":path": path, ...headers }).on("error", () => undefined);
-}
-
-function framed(message: Buffer): Buffer {
-  const head = Buffer.alloc(5);
-  head.writeUInt32BE(message.length, 1);
-  return Buffer.concat([head, message]);
-}
-
 /** Sends a unary request, and returns its gRPC status or NaN if the stream was reset. */
-async function statusOf(stream: ReturnType<typeof request>, message: Buffer): Promise<number> {
+async function statusOf(stream: ReturnType<typeof openCall>, message: Buffer): Promise<number> {
   let code = NaN;
   for (const event of ["response", "trailers"]) {
     stream.on(event, (headers: IncomingHttpHeaders) => (code = Number(headers["grpc-status"])));
   }
-  stream.resume().end(framed(message));
+  stream.resume().end(grpcMessage(message));
   await new Promise((resolve) => stream.once("close", resolve));
   return code;
 }
 
 function validate(connection: ClientHttp2Session, count: number, headers: object = {}) {
   return Array.from({ length: count }, () =>
-    statusOf(request(connection, validateSession.path, headers), validation),
+    statusOf(openCall(connection, validateSession.path, headers), validation),
   );
 }
 
@@ -107,7 +98,7 @@ describe("clients that send more than the budget", () => {
     const revocation = revokeSubjectSessions.requestSerialize(
       RevokeSubjectSessionsRequest.create({ tenantId: "acme", subject: "nobody", reason: 1 }),
     );
-    expect(await statusOf(request(revoker, revokeSubjectSessions.path), revocation)).toBe(0);
+    expect(await statusOf(openCall(revoker, revokeSubjectSessions.path), revocation)).toBe(0);
     expect(limitOf(revoker)).toBe(32);
 
     isHolding = false;
@@ -137,8 +128,8 @@ describe("a connection with streaming calls", () => {
     await start({ streamsPerConnectionMax: 4 });
     const connection = await open();
     const watches = Array.from({ length: 6 }, () =>
-      request(connection, RevocationServiceService.watchRevocations.path).end(
-        framed(Buffer.alloc(0)),
+      openCall(connection, RevocationServiceService.watchRevocations.path).end(
+        grpcMessage(Buffer.alloc(0)),
       ),
     );
     await Promise.all(watches.map((watch) => once(watch, "response")));
@@ -149,7 +140,7 @@ describe("a connection with streaming calls", () => {
 
   it("gets its share of the budget as the credit of a validation stream", async () => {
     await start({ callsInFlightMax: 100 });
-    const stream = request(await open(), streamValidations.path);
+    const stream = openCall(await open(), streamValidations.path);
     const [greeting] = (await once(stream, "data")) as [Buffer];
 
     expect(StreamValidationsResponse.decode(greeting.subarray(5)).credit).toBe(45);

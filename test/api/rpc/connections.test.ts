@@ -8,6 +8,7 @@ import { Status, ErrorInfo, ValidationOutcome } from "@coatcheck/proto";
 import { credentials } from "@grpc/grpc-js";
 import { beforeEach, describe, expect, it } from "vitest";
 
+import { openCall } from "../../kit/clients/http2-streams.js";
 import { failure } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
@@ -219,14 +220,7 @@ function call(
   path: string,
   extra: Readonly<Record<string, string>>,
 ) {
-  const stream = connection.request({
-    ":method": "POST",
-    ":path": path,
-    "content-type": "application/grpc",
-    te: "trailers",
-    ...extra,
-  });
-  stream.on("error", () => undefined);
+  const stream = openCall(connection, path, extra);
   const response = new Promise<IncomingHttpHeaders>((resolve) => {
     stream.once("response", resolve);
   });

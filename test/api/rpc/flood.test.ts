@@ -13,6 +13,7 @@ import {
 import { status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { grpcMessage } from "../../kit/clients/http2-frames.js";
 import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { deployment } from "../../kit/deployment/vitest.js";
@@ -47,13 +48,6 @@ beforeEach(async () => {
 afterEach(() => {
   connection.destroy();
 });
-
-function grpcFrame(message: Uint8Array, isCompressed = false): Buffer {
-  const head = Buffer.alloc(5);
-  head.writeUInt8(isCompressed ? 1 : 0, 0);
-  head.writeUInt32BE(message.length, 1);
-  return Buffer.concat([head, message]);
-}
 
 function headersOf(path: string, extra: Readonly<Record<string, string>> = {}) {
   return {
@@ -90,7 +84,7 @@ async function expectAlive(): Promise<void> {
 
 describe("a compressed request", () => {
   it("that expands to 64 MiB is refused at the limit, without allocating 64 MiB", async () => {
-    const bomb = grpcFrame(gzipSync(Buffer.alloc(64 * 1024 * 1024)), true);
+    const bomb = grpcMessage(gzipSync(Buffer.alloc(64 * 1024 * 1024)), true);
     const before = process.memoryUsage().arrayBuffers;
 
     const statuses = await Promise.all(
@@ -105,7 +99,7 @@ describe("a compressed request", () => {
   it.each(["gzip", "deflate", "identity", "br", "nosuch"])(
     "that is not valid %s fails without affecting other calls (CVE-2026-48069)",
     async (encoding) => {
-      const garbage = grpcFrame(Buffer.from("no such thing"), true);
+      const garbage = grpcMessage(Buffer.from("no such thing"), true);
 
       expect(await call(VALIDATE, garbage, { "grpc-encoding": encoding })).toMatch(/^[1-9]/);
       await expectAlive();
@@ -116,7 +110,7 @@ describe("a compressed request", () => {
     const request = ValidateSessionRequest.create({ tenantId: "acme", token });
     const compressed = gzipSync(ValidateSessionRequest.encode(request).finish());
 
-    expect(await call(VALIDATE, grpcFrame(compressed, true), { "grpc-encoding": "gzip" })).toBe(
+    expect(await call(VALIDATE, grpcMessage(compressed, true), { "grpc-encoding": "gzip" })).toBe(
       "0",
     );
   });
@@ -125,7 +119,7 @@ describe("a compressed request", () => {
 describe("a flood of calls that are reset at once (CVE-2023-44487)", () => {
   it("gets its connection closed, leaves nothing in flight, and affects no other client", async () => {
     const request = ValidateSessionRequest.create({ tenantId: "acme", token });
-    const body = grpcFrame(ValidateSessionRequest.encode(request).finish());
+    const body = grpcMessage(ValidateSessionRequest.encode(request).finish());
     const before = storeCalls;
     let sent = 0;
     while (!connection.destroyed && sent < 10_000) {
@@ -148,7 +142,7 @@ describe("a flood of calls that are reset at once (CVE-2023-44487)", () => {
 
 describe("a flood of streams that are opened and cancelled", () => {
   it("leaks neither watchers nor memory (S-40)", async () => {
-    const body = grpcFrame(
+    const body = grpcMessage(
       WatchRevocationsRequest.encode(WatchRevocationsRequest.create({ clientName: "x" })).finish(),
     );
     async function open(floodConnection: ClientHttp2Session): Promise<void> {
@@ -255,7 +249,7 @@ describe("an unauthenticated peer without mutual TLS", () => {
     const stream = keylessConnection.request(headersOf("/grpc.health.v1.Health/Check"));
     const headers = await new Promise<IncomingHttpHeaders>((resolve) => {
       stream.on("response", resolve);
-      stream.end(grpcFrame(new Uint8Array()));
+      stream.end(grpcMessage(new Uint8Array()));
     });
     const caller = deployment.api(keyedAuthority, { serviceKey: key });
 

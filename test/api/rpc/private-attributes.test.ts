@@ -5,16 +5,11 @@ import { inspect } from "node:util";
 
 import { ROLES } from "#server/configuration/callers/caller.js";
 import type { Store } from "#server/store/store.js";
-import {
-  ListAuditEventsRequest,
-  type ReencryptSessionsResponse,
-  RotationTrigger,
-  SessionState,
-} from "@coatcheck/proto";
+import { ListAuditEventsRequest, RotationTrigger, SessionState } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
 import { importOne } from "../../kit/clients/migration.js";
-import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
+import { failure, invoke, reencrypt, type SessionApi } from "../../kit/clients/session-api.js";
 import { callersSection, newServiceKey } from "../../kit/deployment/callers.js";
 import { keyedConfiguration } from "../../kit/deployment/encryption-keys.js";
 import { deployment } from "../../kit/deployment/vitest.js";
@@ -54,17 +49,6 @@ async function start(sections: object = {}) {
   }
   const subject = randomUUID();
   return { api, address: authority.address, archivePath, subject, useKeys, create, read, stored };
-}
-
-async function reencrypt({ admin }: SessionApi, keyId: string): Promise<void> {
-  let pageToken = "";
-  do {
-    const page: ReencryptSessionsResponse = await invoke(admin.reencryptSessions.bind(admin), {
-      keyId,
-      pageToken,
-    });
-    pageToken = page.nextPageToken;
-  } while (pageToken !== "");
 }
 
 describe("private attributes", () => {

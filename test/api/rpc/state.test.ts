@@ -3,17 +3,11 @@
 import { systemClock } from "#server/base/clock.js";
 import { createMemoryStore } from "#server/store/memory/memory-store.js";
 import type { Store } from "#server/store/store.js";
-import {
-  ImportOutcome,
-  type ReencryptSessionsResponse,
-  RotationTrigger,
-  TouchMode,
-  ValidationOutcome,
-} from "@coatcheck/proto";
+import { ImportOutcome, RotationTrigger, TouchMode, ValidationOutcome } from "@coatcheck/proto";
 import { describe, expect, it } from "vitest";
 
 import { exchange, importOne } from "../../kit/clients/migration.js";
-import { failure, invoke } from "../../kit/clients/session-api.js";
+import { failure, reencrypt } from "../../kit/clients/session-api.js";
 import { keyedConfiguration, type Keys } from "../../kit/deployment/encryption-keys.js";
 import { deployment } from "../../kit/deployment/vitest.js";
 
@@ -248,26 +242,12 @@ describe("encrypted attributes, S-58", () => {
 
   it("are re-encrypted only with the named key, and counted if no key decrypts them", async () => {
     const { api, useKeys, stored, sessionId } = await start();
-    async function reencrypt(keyId: string) {
-      const total = { rewritten: 0, unreadable: 0 };
-      let pageToken = "";
-      do {
-        const page: ReencryptSessionsResponse = await invoke(
-          api.admin.reencryptSessions.bind(api.admin),
-          { keyId, pageToken },
-        );
-        total.rewritten += page.rewritten;
-        total.unreadable += page.unreadable;
-        pageToken = page.nextPageToken;
-      } while (pageToken !== "");
-      return total;
-    }
 
     useKeys(OTHER_KEY);
-    expect(await reencrypt("b")).toEqual({ rewritten: 0, unreadable: 1 });
+    expect(await reencrypt(api, "b")).toEqual({ rewritten: 0, unreadable: 1 });
     useKeys({ ids: ["a"] });
-    expect((await failure(reencrypt("a"))).metadata).toMatchObject({ field: "key_id" });
-    expect(await reencrypt("")).toEqual({ rewritten: 1, unreadable: 0 });
+    expect((await failure(reencrypt(api, "a"))).metadata).toMatchObject({ field: "key_id" });
+    expect(await reencrypt(api, "")).toEqual({ rewritten: 1, unreadable: 0 });
     expect(await stored(sessionId)).toContain("midnight");
   });
 });

@@ -30,6 +30,7 @@ import {
   WINDOW_MAX,
   windowUpdate,
 } from "../../kit/clients/http2-frames.js";
+import { openCall } from "../../kit/clients/http2-streams.js";
 import type { SessionApi } from "../../kit/clients/session-api.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { storeUnderTest, wrappedStore } from "../../kit/store/wrapped-store.js";
@@ -121,7 +122,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
   describe("unread replies", () => {
     it("are reset, oldest first, when they exceed the caller's byte limit", async () => {
       await start({ transferWaitMaxMs: 60_000, heldBytesPerCallerMax: 10 * MIB });
-      const streams = Array.from({ length: 12 }, () => request(connect(), BATCH));
+      const streams = Array.from({ length: 12 }, () => openCall(connect(), BATCH));
       for (const stream of streams) stream.end(batch());
 
       // Each reply is slightly over 2 MiB, so fewer than five fit.
@@ -138,7 +139,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     it("are reset at the transfer timeout, while a client that reads is still served", async () => {
       await start({ transferWaitMaxMs: 1000 });
       const connection = connect();
-      const streams = Array.from({ length: 4 }, () => request(connection, BATCH));
+      const streams = Array.from({ length: 4 }, () => openCall(connection, BATCH));
       for (const stream of streams) stream.end(batch());
       const codes = Promise.all(streams.map(codeOf));
       await expectAlive();
@@ -158,13 +159,13 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       await start({ transferWaitMaxMs: 1000 });
       // Less than the first message of a watch.
       const connection = connect(16);
-      const watch = request(connection, WATCH);
+      const watch = openCall(connection, WATCH);
       watch.end(
         grpcMessage(WatchRevocationsRequest.encode(WatchRevocationsRequest.create()).finish()),
       );
       await new Promise((resolve) => watch.once("response", resolve));
 
-      const later = request(connection, BATCH);
+      const later = openCall(connection, BATCH);
       later.end(batch());
 
       expect(await codeOf(later)).toBe(ENHANCE_YOUR_CALM);
@@ -226,7 +227,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       );
       const connections = Array.from({ length: 10 }, () => connect());
       const streams = connections.flatMap((connection) =>
-        Array.from({ length: 10 }, () => request(connection, VALIDATE)),
+        Array.from({ length: 10 }, () => openCall(connection, VALIDATE)),
       );
       for (const stream of streams) stream.end(padded());
 
@@ -258,7 +259,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
       for (let connections = 0; connections < 2; connections += 1) {
         const connection = connect();
         for (let call = 0; call < 50; call += 1) {
-          const stream = request(connection, VALIDATE);
+          const stream = openCall(connection, VALIDATE);
           stream.write(partial);
           streams.push(stream);
         }
@@ -278,7 +279,7 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     it("are reset at the transfer timeout, whether or not any bytes have arrived", async () => {
       await start({ transferWaitMaxMs: 1000 });
       const connection = connect();
-      const [headOnly, partial] = [request(connection, VALIDATE), request(connection, VALIDATE)];
+      const [headOnly, partial] = [openCall(connection, VALIDATE), openCall(connection, VALIDATE)];
       partial.write(batch().subarray(0, 1000));
 
       expect(await Promise.all([codeOf(headOnly), codeOf(partial)])).toEqual([
@@ -290,17 +291,6 @@ describe.each(["plaintext", "TLS"] as const)("over %s", (transport) => {
     });
   });
 });
-
-function request(connection: ClientHttp2Session, path: string): ClientHttp2Stream {
-  const stream = connection.request({
-    ":method": "POST",
-    ":path": path,
-    "content-type": "application/grpc",
-    te: "trailers",
-  });
-  stream.on("error", () => undefined);
-  return stream;
-}
 
 async function codeOf(stream: ClientHttp2Stream): Promise<number | undefined> {
   if (!stream.closed) await new Promise((resolve) => stream.once("close", resolve));

@@ -1,15 +1,14 @@
 // Chromium decides which cookies a request carries after a move from express-session.
 
-import { once } from "node:events";
 import type { RequestListener } from "node:http";
 import { createServer } from "node:https";
-import type { AddressInfo } from "node:net";
 
 import { chromium } from "playwright-core";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
 import { openMigration } from "../../adapters/express-session/shop.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { listenDuringTest } from "../../kit/network/listen.js";
 import { serve } from "./two-shops.js";
 
 it("keeps a moved session through plain-HTTP visits and a cross-site POST", async () => {
@@ -36,11 +35,7 @@ it("keeps a moved session through plain-HTTP visits and a cross-site POST", asyn
     deployment.certificateAuthority().issue({ names: "DNS:shop.test" }),
     route,
   );
-  await once(tls.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => {
-    tls.close().closeAllConnections();
-  });
-  const https = `https://shop.test:${(tls.address() as AddressInfo).port}`;
+  const https = `https://shop.test:${await listenDuringTest(tls)}`;
   const http = `http://shop.test:${await serve(route)}`;
   const provider = await serve((_request, response) => {
     response.setHeader("content-type", "text/html");

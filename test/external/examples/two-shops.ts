@@ -1,15 +1,13 @@
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
 
 import type { SessionClient } from "@coatcheck/client";
 import type { TOTP } from "otpauth";
-import { onTestFinished } from "vitest";
 
 import { createShop } from "../../../examples/shop/app.js";
 import { Users } from "../../../examples/shop/users.js";
 import { deployment } from "../../kit/deployment/vitest.js";
+import { listenDuringTest } from "../../kit/network/listen.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { PASSWORD } from "./shopper.js";
 
@@ -46,12 +44,7 @@ export async function startTwoShops(users = new Users()): Promise<TwoShops> {
 
 /** Serves on a free port until the test ends, and returns the port. */
 export async function serve(listener: RequestListener): Promise<number> {
-  const server = createServer({ keepAliveTimeout: 120_000 }, listener).listen(0, "127.0.0.1");
-  onTestFinished(() => {
-    server.close().closeAllConnections();
-  });
-  await once(server, "listening");
-  return (server.address() as AddressInfo).port;
+  return await listenDuringTest(createServer({ keepAliveTimeout: 120_000 }, listener));
 }
 
 function connect(target: string): SessionClient {

@@ -16,13 +16,12 @@ import { sign } from "#client/web/signatures.js";
 import { call, connect } from "#server/cli/common/connection.js";
 import type { CreateOptions, SessionClient } from "@coatcheck/client";
 import { ImportSessionsRequest } from "@coatcheck/proto";
-import { onTestFinished } from "vitest";
 import { parseDocument } from "yaml";
 
 import type { Deployment } from "../../kit/deployment/deployment.js";
+import { listenDuringTest } from "../../kit/network/listen.js";
 import type { TcpProxy } from "../../kit/network/tcp-proxy.js";
 import { type Child, ROOT, startChild, startProcess } from "../../kit/process/child.js";
-import { listeningPort } from "../../kit/process/free-port.js";
 import { python, traefik } from "../../kit/reverse-proxies/programs.js";
 import {
   type Ports,
@@ -117,12 +116,7 @@ function writeRules(folder: string): string {
 
 /** Starts a server that ends with the test, and returns its port. */
 export async function startHttpServer(listener: RequestListener): Promise<number> {
-  const server = createServer(listener);
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => {
-    server.close().closeAllConnections();
-  });
-  return listeningPort(server.address());
+  return await listenDuringTest(createServer(listener));
 }
 
 export interface HttpRequest {

@@ -416,3 +416,20 @@ function isKind<T extends { readonly kind: string }, K extends T["kind"]>(
 ): result is T & { readonly kind: K } {
   return result.kind === kind;
 }
+
+/** Counts the live sessions of all tenants in `PARTITION`. */
+export async function liveCount(world: Pick<World, "store">): Promise<number | undefined> {
+  const sizes = await world.store.measure();
+  return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
+}
+
+export async function reapAll(world: World): Promise<void> {
+  while ((await world.store.sessions.reap(PARTITION, 1_000)) > 0) {
+    // Until nothing is due.
+  }
+}
+
+export async function revokeTimes(world: World, count: number): Promise<Revision> {
+  for (let event = 0; event < count; event += 1) await world.revokeSubject();
+  return await world.head();
+}

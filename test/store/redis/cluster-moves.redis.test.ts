@@ -11,6 +11,7 @@ import { suiteDeployment } from "../../kit/deployment/vitest.js";
 import { SlotMigration } from "../../kit/redis/slot-migration.js";
 import { eventually } from "../../kit/time/eventually.js";
 import {
+  liveCount,
   PARTITION,
   request,
   type SessionCredential,
@@ -57,12 +58,6 @@ describe("a slot that is being migrated, J-30", () => {
       ({ kind, target }) =>
         kind === "revoked" && target.kind === "session" && target.sessionId === sessionId,
     ).length;
-  }
-
-  /** Counts the live sessions, including the one of another tenant. */
-  async function liveCount(): Promise<number | undefined> {
-    const sizes = await world.store.measure();
-    return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
   }
 
   it("validates a session that has not moved, even in a batch with sessions that have", async () => {
@@ -193,7 +188,7 @@ describe("a slot that is being migrated, J-30", () => {
     await expect(sweep()).rejects.toMatchObject({ applied: "no" });
     await move.finish();
     expect(await eventually(sweep)).toMatchObject({ swept: 1 });
-    expect(await liveCount()).toBe(1);
+    expect(await liveCount(world)).toBe(1);
   });
 
   it("reaps no session partially", async () => {
@@ -208,7 +203,7 @@ describe("a slot that is being migrated, J-30", () => {
     await expect(reap()).rejects.toMatchObject({ applied: "no" });
     await move.finish();
     expect(await eventually(reap)).toBe(1);
-    expect(await liveCount()).toBe(1);
+    expect(await liveCount(world)).toBe(1);
   });
 
   it("does not block the reaper in other partitions", async () => {

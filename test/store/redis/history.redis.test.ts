@@ -1,20 +1,14 @@
 // Redis only: restores of older data, and replaced primaries (F-23, J-07).
 
-import type { Revision } from "#server/session/revision.js";
 import { describe, expect, it } from "vitest";
 
 import { deployment } from "../../kit/deployment/vitest.js";
 import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
 import { eventually } from "../../kit/time/eventually.js";
-import { mustBe, PARTITION, type World } from "../contract/world.js";
+import { mustBe, PARTITION, revokeTimes } from "../contract/world.js";
 import { joinWorld } from "./fixtures.js";
 
 const DEBUG = { "enable-debug-command": "yes" };
-
-async function revokeTimes(world: World, count: number): Promise<Revision> {
-  for (let event = 0; event < count; event += 1) await world.revokeSubject();
-  return await world.head();
-}
 
 describe("older data restored into the same Redis process, F-23", () => {
   it("opens a generation with a fork where the older data ends", async () => {

@@ -3,7 +3,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 
 import type { RedisHarness } from "../../kit/redis/harness.js";
-import { PARTITION, type World } from "../contract/world.js";
+import { liveCount, PARTITION, type World } from "../contract/world.js";
 import { openWorld, startHarness } from "./fixtures.js";
 
 let harness: RedisHarness;
@@ -19,11 +19,6 @@ beforeEach(async () => {
   await world.revokeTenant();
 });
 
-async function live(): Promise<number | undefined> {
-  const sizes = await other.store.measure();
-  return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
-}
-
 describe("a sweep", () => {
   it("is continued by another instance after one stops", async () => {
     const first = await harness.store.sessions.sweep(PARTITION, 0);
@@ -38,7 +33,7 @@ describe("a sweep", () => {
 
     expect(first.swept).toBeGreaterThan(0);
     expect(first.swept + swept).toBe(400);
-    expect(await live()).toBe(0);
+    expect(await liveCount(other)).toBe(0);
     await harness.store.start();
   });
 
@@ -70,6 +65,6 @@ describe("a sweep", () => {
 
     while ((await other.store.sessions.sweep(PARTITION, 0)).nextInMs !== undefined);
 
-    expect(await live()).toBe(0);
+    expect(await liveCount(other)).toBe(0);
   });
 });

@@ -12,7 +12,7 @@ import { dumpKeys, restoreKeys } from "../../kit/redis/snapshots.js";
 import type { RedisServer } from "../../kit/redis/start-redis.js";
 import { eventually } from "../../kit/time/eventually.js";
 import { ManualClock } from "../../kit/time/manual-clock.js";
-import { PARTITION, type SessionCredential, World } from "../contract/world.js";
+import { PARTITION, revokeTimes, type SessionCredential, World } from "../contract/world.js";
 import { startHarness } from "./fixtures.js";
 
 interface Follower {
@@ -43,11 +43,6 @@ async function startInstance(
   // On a busy machine the connection may come up after the start.
   await eventually(async () => await log.pull(PARTITION, undefined, 1).catch(() => undefined));
   return { harness, stop, world: await World.join(harness) };
-}
-
-async function revokeTimes(world: World, count: number): Promise<Revision> {
-  for (let event = 0; event < count; event += 1) await world.revokeSubject();
-  return await world.head();
 }
 
 async function verdictOn({ world }: Follower, position: Revision): Promise<string> {

@@ -6,6 +6,7 @@ import {
   freshDigest,
   mustBe,
   PARTITION,
+  reapAll,
   request,
   type SessionCredential,
   START_MS,
@@ -71,12 +72,6 @@ export function describeRecover(test: ContractCase): void {
     const recoveryDigest = freshDigest();
     const result = await tryRecover(world, former, { ...overrides, recoveryDigest });
     return { ...mustBe(result, "created"), recoveryDigest };
-  }
-
-  async function reap(world: World): Promise<void> {
-    while ((await world.store.sessions.reap(PARTITION, 1_000)) > 0) {
-      // Until nothing is due.
-    }
   }
 
   describe("recovering an idle-expired session", () => {
@@ -401,7 +396,7 @@ export function describeRecover(test: ContractCase): void {
       const third = await recover(world, second);
       for (const turn of [2.5, 3, 3.5, 4]) {
         await world.setTime(turn * IDLE_MS);
-        await reap(world);
+        await reapAll(world);
         await world.touch(third);
       }
 
@@ -409,11 +404,11 @@ export function describeRecover(test: ContractCase): void {
 
       expect(recoveredAs).toBe(third.sessionId);
       await world.setTime(4 * IDLE_MS + POLICY.retentionMs - 1);
-      await reap(world);
+      await reapAll(world);
       expect(await world.state(first)).toBe("revoked");
       // The reaper next checks the replaced sessions at the newest session's former idle deadline.
       await world.setTime(5 * IDLE_MS);
-      await reap(world);
+      await reapAll(world);
       expect(await Promise.all([first, second, third].map((each) => world.state(each)))).toEqual([
         "gone",
         "gone",

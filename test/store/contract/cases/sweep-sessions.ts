@@ -1,6 +1,12 @@
 import { describe, expect } from "vitest";
 
-import { type ContractCase, PARTITION, type SessionCredential, type World } from "../world.js";
+import {
+  type ContractCase,
+  liveCount,
+  PARTITION,
+  type SessionCredential,
+  type World,
+} from "../world.js";
 
 /** More sessions than one sweep step scans. */
 const MANY = 330;
@@ -144,11 +150,6 @@ async function createMany(
   return await Promise.all(
     Array.from({ length: number }, () => world.create({ ...overrides, policy: UNLIMITED })),
   );
-}
-
-async function liveCount(world: World): Promise<number | undefined> {
-  const sizes = await world.store.measure();
-  return sizes.find(({ partition }) => partition === PARTITION)?.liveSessions;
 }
 
 function first(sessions: readonly SessionCredential[]): SessionCredential {

@@ -1,6 +1,14 @@
 import { describe, expect } from "vitest";
 
-import { type ContractCase, mustBe, PARTITION, request, START_MS, type World } from "../world.js";
+import {
+  type ContractCase,
+  mustBe,
+  PARTITION,
+  reapAll,
+  request,
+  START_MS,
+  type World,
+} from "../world.js";
 
 // A cap of 33 allows 3 sessions in each of the 16 partitions: 33 / 16, rounded up.
 const CAP = 33;
@@ -38,12 +46,6 @@ export function describeTenantCap(test: ContractCase): void {
         world.create({ tenantId: "globex", subject: `user-${index}` }),
       ),
     );
-  }
-
-  async function reap(world: World): Promise<void> {
-    while ((await world.store.sessions.reap(PARTITION, 1_000)) > 0) {
-      // Until nothing is due.
-    }
   }
 
   describe("a tenant's cap on active sessions", () => {
@@ -132,15 +134,15 @@ export function describeTenantCap(test: ContractCase): void {
 
       await world.setTime(60_000);
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
-      await reap(world);
+      await reapAll(world);
       expect((await tryCreate(world, { policy })).kind).toBe("created");
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
 
       // Delete every record, including the first one, whose expiry was recorded long ago.
       await world.setTime(900_000);
-      await reap(world);
+      await reapAll(world);
       await world.setTime(1_800_000);
-      await reap(world);
+      await reapAll(world);
       await fill(world, { policy });
       expect((await tryCreate(world, { policy })).kind).toBe("tenant-full");
     });
@@ -224,10 +226,10 @@ export function describeTenantCap(test: ContractCase): void {
       await fill(world, { policy });
 
       await world.setTime(659_999);
-      await reap(world);
+      await reapAll(world);
       expect((await tryCreate(world)).kind).toBe("tenant-full");
       await world.setTime(660_000);
-      await reap(world);
+      await reapAll(world);
 
       await fill(world);
       expect((await tryCreate(world)).kind).toBe("tenant-full");
@@ -246,7 +248,7 @@ export function describeTenantCap(test: ContractCase): void {
       await create(world);
       await create(world);
       await world.setTime(60_000);
-      await reap(world);
+      await reapAll(world);
 
       await world.revoke(first);
 
