@@ -1,13 +1,10 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { compare } from "../../../bench/runner/report/compare.js";
 import { formatVerdict } from "../../../bench/runner/report/format.js";
 import { readResults, recordResult, type Result } from "../../../bench/runner/report/results.js";
 import type { Figure } from "../../../bench/runner/scenario.js";
+import { testFolder } from "../../kit/process/test-folder.js";
 
 const FIGURE: Figure = { name: "f", unit: "×", better: "higher", samples: [99, 100, 101] };
 
@@ -63,10 +60,7 @@ describe("the comparison of two benchmark results", () => {
 
 describe("recorded benchmark results", () => {
   it("are updated one scenario at a time, and a failed run keeps the earlier figures", () => {
-    const folder = mkdtempSync(join(tmpdir(), "coatcheck-results-"));
-    onTestFinished(() => {
-      rmSync(folder, { recursive: true });
-    });
+    const folder = testFolder();
 
     recordResult(folder, "a", result());
     recordResult(folder, "b", result({}, { failure: "at first" }));

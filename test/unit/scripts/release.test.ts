@@ -1,8 +1,7 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { auditOf } from "../../../scripts/release/dependencies.js";
 import { relink } from "../../../scripts/release/links.js";
@@ -15,15 +14,12 @@ import {
 } from "../../../scripts/release/record.js";
 import { readVersion, setVersion } from "../../../scripts/release/version.js";
 import { ROOT, startChild } from "../../kit/process/child.js";
+import { testFolder } from "../../kit/process/test-folder.js";
 
 let folder: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-release-"));
-});
-
-afterEach(() => {
-  rmSync(folder, { recursive: true });
+  folder = testFolder();
 });
 
 describe("a new version", () => {

@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { toCommandError } from "#server/cli/common/call-error.js";
@@ -10,6 +9,7 @@ import { CONNECTION_FAILURES } from "@coatcheck/proto";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
+import { testFolder } from "../../../kit/process/test-folder.js";
 import { TestCa } from "../../../kit/tls/certificates.js";
 
 let stdout = "";
@@ -107,11 +107,7 @@ describe("a usage error", () => {
   let folder = "";
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "coatcheck-cli-"));
-  });
-
-  afterEach(() => {
-    rmSync(folder, { recursive: true });
+    folder = testFolder();
   });
 
   function fileWith(name: string, text: string): string {
@@ -200,11 +196,7 @@ describe("config check", () => {
   let folder = "";
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "coatcheck-cli-"));
-  });
-
-  afterEach(() => {
-    rmSync(folder, { recursive: true });
+    folder = testFolder();
   });
 
   async function check(text: string, ...options: readonly string[]): Promise<number> {

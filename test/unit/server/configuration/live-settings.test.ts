@@ -1,10 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import type { Log } from "#server/base/log.js";
 import { openSettings } from "#server/configuration/live-settings.js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { testFolder } from "../../../kit/process/test-folder.js";
 
 let folder = "";
 let warnings: unknown[] = [];
@@ -17,12 +18,8 @@ const log: Log = {
 };
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-settings-"));
+  folder = testFolder();
   warnings = [];
-});
-
-afterEach(() => {
-  rmSync(folder, { recursive: true });
 });
 
 function open(tenants: readonly string[], listed: readonly string[]): void {

@@ -1,22 +1,19 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { type Log, silentLog } from "#server/base/log.js";
 import { PasswordFileError, redisCredentials } from "#server/configuration/redis-credentials.js";
 import { CertificateError } from "#server/transport/certificate-files.js";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { testFolder } from "../../../kit/process/test-folder.js";
 
 let folder = "";
 let passwordPath = "";
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-password-"));
+  folder = testFolder();
   passwordPath = join(folder, "password");
-});
-
-afterEach(() => {
-  rmSync(folder, { recursive: true });
 });
 
 function read(text: string | Buffer, log: Log = silentLog): ReturnType<typeof redisCredentials> {

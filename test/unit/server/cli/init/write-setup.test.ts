@@ -1,18 +1,17 @@
 import {
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { type Entry, writeSetup } from "#server/cli/init/write-setup.js";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { beforeEach, expect, it } from "vitest";
+
+import { testFolder } from "../../../../kit/process/test-folder.js";
 
 const ENTRIES: readonly Entry[] = [
   { path: "secrets", isPrivate: true },
@@ -23,11 +22,7 @@ const ENTRIES: readonly Entry[] = [
 let folder: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "coatcheck-setup-"));
-});
-
-afterEach(() => {
-  rmSync(folder, { recursive: true });
+  folder = testFolder();
 });
 
 it.each([0o000, 0o777])("sets the same permissions under the umask %d", (umask) => {

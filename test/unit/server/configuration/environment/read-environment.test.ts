@@ -1,9 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { readEnvironment } from "#server/configuration/environment/read-environment.js";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
+
+import { testFolder } from "../../../../kit/process/test-folder.js";
 
 describe("readEnvironment", () => {
   it("has defaults that are safe on any machine", () => {
@@ -297,10 +298,7 @@ describe("environment variables with common formatting variations", () => {
   });
 
   it("keep a path whose file really ends in a space", () => {
-    const folder = mkdtempSync(join(tmpdir(), "coatcheck-environment-"));
-    onTestFinished(() => {
-      rmSync(folder, { recursive: true });
-    });
+    const folder = testFolder();
     const path = join(folder, "audit ");
     writeFileSync(path, "");
 
