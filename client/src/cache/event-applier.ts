@@ -5,7 +5,7 @@ import type { CacheEntry, EntryTable } from "./entry-table.js";
 import type { KnownRevocations } from "./known-revocations.js";
 
 /** The sessions that the cache accepted after their revocation, before the event arrived (S-14). */
-export interface HitsAfterRevocation {
+export interface LateAccepts {
   readonly count: number;
   /**
    * The longest time from a revocation to such a cache hit, in ms. It compares the wall clocks of
@@ -19,7 +19,7 @@ export class EventApplier {
   readonly #entries: EntryTable;
   readonly #revocations: KnownRevocations;
   readonly #raiseMinCacheableRevision: (revision: Revision) => void;
-  #hitsAfterRevocation: HitsAfterRevocation = { count: 0, maxMsAfterRevocation: 0 };
+  #lateAccepts: LateAccepts = { count: 0, maxMsAfterRevocation: 0 };
 
   constructor(
     entries: EntryTable,
@@ -31,8 +31,8 @@ export class EventApplier {
     this.#raiseMinCacheableRevision = raiseMinCacheableRevision;
   }
 
-  get lateAccepts(): HitsAfterRevocation {
-    return this.#hitsAfterRevocation;
+  get lateAccepts(): LateAccepts {
+    return this.#lateAccepts;
   }
 
   /** Applies one event. Returns false if it is a revocation that was already known. */
@@ -86,8 +86,8 @@ export class EventApplier {
     if (lastHitWallMs === undefined || event.revokedAtMs === undefined) return;
     const msAfterRevocation = lastHitWallMs - event.revokedAtMs;
     if (msAfterRevocation <= 0) return;
-    const { count, maxMsAfterRevocation } = this.#hitsAfterRevocation;
-    this.#hitsAfterRevocation = {
+    const { count, maxMsAfterRevocation } = this.#lateAccepts;
+    this.#lateAccepts = {
       count: count + 1,
       maxMsAfterRevocation: Math.max(maxMsAfterRevocation, msAfterRevocation),
     };

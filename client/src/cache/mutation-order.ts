@@ -10,14 +10,14 @@ import { BoundedMap } from "../base/bounded-map.js";
  */
 export class MutationOrder {
   #lastSequence = 0;
-  #allSessionsCompletedAt = 0;
+  #lastGlobalMutationSequence = 0;
   readonly #completedAt: BoundedMap<string, number>;
 
   /** Remembers the last completion for `capacity` sessions. */
   constructor(capacity: number) {
     this.#completedAt = new BoundedMap(capacity, (sequence) => {
       // After a completion is evicted, conservatively assume that it applied to every session.
-      this.#allSessionsCompletedAt = Math.max(this.#allSessionsCompletedAt, sequence);
+      this.#lastGlobalMutationSequence = Math.max(this.#lastGlobalMutationSequence, sequence);
     });
   }
 
@@ -33,13 +33,13 @@ export class MutationOrder {
 
   /** Records a completed mutation that may affect any session. */
   recordCompletionForAll(): void {
-    this.#allSessionsCompletedAt = this.nextSequence();
+    this.#lastGlobalMutationSequence = this.nextSequence();
   }
 
   /** True if a request was sent after every mutation of the session completed. */
   isAfterMutations(sessionId: string, sendSequence: number): boolean {
     return (
-      sendSequence > this.#allSessionsCompletedAt &&
+      sendSequence > this.#lastGlobalMutationSequence &&
       sendSequence > (this.#completedAt.get(sessionId) ?? 0)
     );
   }

@@ -31,7 +31,7 @@ import { ageMs, type Instant } from "../base/instant.js";
 import { compareRevisions, partitionOf, type Revision } from "../base/revision.js";
 import type { ValidationReply } from "../base/session.js";
 import { type CacheEntry, EntryTable } from "./entry-table.js";
-import { EventApplier, type HitsAfterRevocation } from "./event-applier.js";
+import { EventApplier, type LateAccepts } from "./event-applier.js";
 import { Denials, findFillRefusal } from "./fill-check.js";
 import { KnownRevocations } from "./known-revocations.js";
 import { LogFollower, type LogChanges, type PendingSync, type SyncResult } from "./log-follower.js";
@@ -111,7 +111,7 @@ export class ValidationCache {
     return this.#revocations.tombstoneCount;
   }
 
-  get lateAccepts(): HitsAfterRevocation {
+  get lateAccepts(): LateAccepts {
     return this.#eventApplier.lateAccepts;
   }
 

@@ -74,7 +74,7 @@ export type FillRefusal =
   | "own-mutation"
   | "newer-answer";
 
-/** True if a revision is before `bound`; false if `bound` is undefined. */
+/** True if a revision is before `minRevision`; false if `minRevision` is undefined. */
 export function isOlderThan(revision: Revision, minRevision: Revision | undefined): boolean {
   return minRevision !== undefined && compareRevisions(revision, minRevision) < 0;
 }

@@ -76,7 +76,7 @@ export interface AuthorityContext {
   readonly hub: RevocationHub;
   readonly watchers: WatcherRegistry;
   readonly health: HealthService;
-  readonly latencyMetrics: LatencyMetrics;
+  readonly latencyMetrics: RecordedMetrics;
   readonly counters: Counters<ValidationOutcome>;
   readonly revocationCounters: RevocationCounters;
   /** Exports the audit trail to a file, if one is configured. */
@@ -92,7 +92,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     log = silentLog,
     maxStalenessMs = MAX_STALENESS_MS.default,
   } = options;
-  const latencyMetrics = new LatencyMetrics();
+  const latencyMetrics = new RecordedMetrics();
   const reauthorizer = new StreamReauthorizer();
   const settings = openSettings({
     path: options.configurationPath,
@@ -297,7 +297,7 @@ class DeploymentIdReader {
 }
 
 /** Records the durations of calls and Redis scripts. Other metrics are read at collection time. */
-class LatencyMetrics {
+class RecordedMetrics {
   readonly callStatistics = new CallStatistics();
   /** The durations of scripts, by name and result. */
   readonly scriptDurations = new Durations();

@@ -54,7 +54,7 @@ function addServices(server: Server, context: AuthorityContext): void {
     ...createSessionService(sessions, pipeline),
     ...createMigrationHandlers(sessions, pipeline),
     streamValidations: streamValidations({
-      sessions,
+      sessionContext: sessions,
       pipeline,
       streams: context.validationStreams,
       queue: context.overloadControl.backpressure.queue,

@@ -114,7 +114,7 @@ export class RevocationHub {
   }
 
   /** Calls `listener` whenever a partition has new events. Returns a function that unsubscribes. */
-  onNewEvents(listener: () => void): () => void {
+  onHeadChanged(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => {
       this.#listeners.delete(listener);

@@ -66,7 +66,7 @@ export class Watcher {
   readonly #tenantCoverage: Coverage;
   readonly #sink: WatchSink;
   readonly #state: StreamState;
-  readonly #alarm: Alarm;
+  readonly #deadlineAlarm: Alarm;
   #resumeWriteLoop: (() => void) | undefined;
   #mustReportStoreOutage = false;
 
@@ -83,7 +83,7 @@ export class Watcher {
     this.#tenantCoverage = watchStart.filter.coverage;
     this.#deploymentId = watchStart.deploymentId;
     this.#sink = sink;
-    this.#alarm = new Alarm(clock, () => {
+    this.#deadlineAlarm = new Alarm(clock, () => {
       this.#onAlarm();
     });
     this.#state = createStreamState({
@@ -121,7 +121,7 @@ export class Watcher {
    */
   async run(): Promise<CloseCause> {
     const { hub, options } = this.#context;
-    const unsubscribe = hub.onNewEvents(() => {
+    const unsubscribe = hub.onHeadChanged(() => {
       this.#wakeWriteLoop();
     });
     try {
@@ -146,7 +146,7 @@ export class Watcher {
   /** Tells the client to reconnect within `withinMs`, and ends the stream after that. */
   goaway(withinMs: number): void {
     if (requestReconnect(this.#state, withinMs, this.#nowMs())) {
-      this.#alarm.set(nextDeadlineMs(this.#state));
+      this.#deadlineAlarm.set(nextDeadlineMs(this.#state));
       this.#wakeWriteLoop();
     }
   }
@@ -160,7 +160,7 @@ export class Watcher {
   /** Ends the stream. Only the first cause counts. */
   close(cause: CloseCause): void {
     if (closeStream(this.#state, cause)) {
-      this.#alarm.cancel();
+      this.#deadlineAlarm.cancel();
       this.#sink.release();
       this.#wakeWriteLoop();
     }
@@ -186,7 +186,7 @@ export class Watcher {
       if (nextStep.kind === "write") {
         await this.#write(nextStep.message);
       } else {
-        this.#alarm.set(Math.min(nextStep.untilMs, nextDeadlineMs(this.#state)));
+        this.#deadlineAlarm.set(Math.min(nextStep.untilMs, nextDeadlineMs(this.#state)));
         await new Promise<void>((resolve) => {
           this.#resumeWriteLoop = resolve;
         });
@@ -240,7 +240,7 @@ export class Watcher {
 
   async #write(message: StreamMessage): Promise<void> {
     startWriting(this.#state, message, this.#nowMs());
-    this.#alarm.set(nextDeadlineMs(this.#state));
+    this.#deadlineAlarm.set(nextDeadlineMs(this.#state));
     if (await this.#sink.write(this.#encode(message))) {
       finishWriting(this.#state, this.#nowMs());
     } else {
@@ -282,7 +282,7 @@ export class Watcher {
       this.close(deadline);
     }
     if (this.#state.phase.kind !== "closed") {
-      this.#alarm.set(nextDeadlineMs(this.#state));
+      this.#deadlineAlarm.set(nextDeadlineMs(this.#state));
     }
     this.#wakeWriteLoop();
   }

@@ -44,12 +44,12 @@ interface AdmissionContext {
 /** Runs the admission checks in a fixed order and throws if a call must be rejected. */
 export class AdmissionControl {
   readonly #authentication: Authentication;
-  readonly #connectionClaims: AdmissionContext["connections"];
+  readonly #callerConnections: AdmissionContext["connections"];
   readonly #shedder: LoadShedder;
 
   constructor({ authentication, connections, shedder }: AdmissionContext) {
     this.#authentication = authentication;
-    this.#connectionClaims = connections;
+    this.#callerConnections = connections;
     this.#shedder = shedder;
   }
 
@@ -62,7 +62,7 @@ export class AdmissionControl {
   /** Authenticates the caller and attributes the connection to it. */
   identifyCaller(call: IncomingCall): Caller {
     const caller = this.#authentication.identify(call);
-    this.#connectionClaims.claim(call, caller);
+    this.#callerConnections.claim(call, caller);
     return caller;
   }
 

@@ -23,7 +23,7 @@ import {
 } from "../validation/field-rules.js";
 import { providerLogin } from "../validation/provider-rules.js";
 import { REASON_BYTES } from "../validation/revoke-rules.js";
-import { TENANT_ID_SIZE } from "../validation/session-rules.js";
+import { TENANT_ID_BOUNDS } from "../validation/session-rules.js";
 import { indexesOfLogout, type LogoutIndex, type ProviderContext } from "./provider-index.js";
 
 /** How long a logout refuses logins whose ID token was issued before it. */
@@ -31,7 +31,7 @@ const LOGOUT_RETENTION_MS = 3_600_000;
 
 const LOGOUT_RULES = rulesOf<RevokeProviderSessionsRequest>(
   {
-    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_SIZE)],
+    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
     logout: providerLogin<RevokeProviderSessionsRequest>("logout", (m) => m.logout),
     reason: [knownEnum("reason", (m) => m.reason, RevocationReason)],
     initiatingEntity: [knownEnum("initiating_entity", (m) => m.initiatingEntity, InitiatingEntity)],

@@ -46,7 +46,7 @@ const REQUEST_BYTES_PER_ITEM = 1024;
 type StreamCall = ValidationCall<StreamValidationsRequest>;
 
 interface StreamContext {
-  readonly sessions: SessionContext;
+  readonly sessionContext: SessionContext;
   readonly pipeline: PipelineContext;
   readonly streams: ValidationStreamRegistry;
   readonly queue: CallQueue;
@@ -156,7 +156,7 @@ class StreamItemReader {
     const { items } = message;
     if (items.length === 0) return;
     const { queue, shedder } = this.#context;
-    const queueCost =
+    const queueCostInCalls =
       QUEUE_COST_PER_ITEM *
       Math.max(items.length, Math.ceil(requestSize(message) / REQUEST_BYTES_PER_ITEM));
     this.#stream.acceptItems(items.length);
@@ -165,7 +165,7 @@ class StreamItemReader {
         this.#serveItem(this.#toPendingItem(item, arrivedAtMs), item.traceparent);
       return true;
     };
-    if (queue.tryStart(queueCost)) {
+    if (queue.tryStart(queueCostInCalls)) {
       serveItems();
       return;
     }
@@ -173,7 +173,11 @@ class StreamItemReader {
       for (const item of items)
         this.#rejectItem(this.#toPendingItem(item, arrivedAtMs), shedder.shed(UNARY_METHOD_PATH));
     };
-    queue.add(this.#identity.callerKey, { cost: queueCost, start: serveItems, refuse: shedItems });
+    queue.add(this.#identity.callerKey, {
+      cost: queueCostInCalls,
+      start: serveItems,
+      refuse: shedItems,
+    });
   }
 
   /** Throws if a message violates the stream's protocol. None of its items is then processed. */
@@ -236,9 +240,9 @@ class StreamItemReader {
       throw new NotStartedError(this.#call.cancelled);
     }
     return item.span === undefined
-      ? validateSession(this.#context.sessions, request, identity)
+      ? validateSession(this.#context.sessionContext, request, identity)
       : item.span.run(() =>
-          validateSession(withTracedStore(this.#context.sessions), request, identity),
+          validateSession(withTracedStore(this.#context.sessionContext), request, identity),
         );
   }
 

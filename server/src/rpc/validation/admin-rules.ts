@@ -27,7 +27,7 @@ import {
 } from "./field-rules.js";
 import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
 import { adminCause } from "./revoke-rules.js";
-import { IP_ADDRESS_SIZE, NAME_SIZE } from "./session-rules.js";
+import { IP_ADDRESS_BOUNDS, NAME_BOUNDS } from "./session-rules.js";
 
 /** The confirmation phrase that RevokeAllSessions requires, to prevent accidental calls. */
 const CONFIRM_REVOKE_ALL = "revoke all sessions";
@@ -44,7 +44,7 @@ const INCIDENT_MS_MAX = 7 * 24 * 3_600_000;
 export const GET_STATS_RULES = rulesOf<GetStatsRequest>({
   days: [inRange("days", (m) => m.days, { min: 0, max: STATISTICS_DAYS_MAX })],
   tenantId: [
-    identifier("tenant_id", (m) => m.tenantId, NAME_SIZE),
+    identifier("tenant_id", (m) => m.tenantId, NAME_BOUNDS),
     mustBe("tenant_id", "empty if days is 0", (m) => m.tenantId === "" || m.days > 0),
   ],
 });
@@ -83,12 +83,12 @@ export const LIST_AUDIT_RULES = rulesOf<ListAuditEventsRequest>({
 });
 
 export const FIND_RULES = rulesOf<FindSessionsRequest>({
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, NAME_SIZE)],
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, NAME_BOUNDS)],
   subject: [identifier("subject", (m) => m.subject, { bytesMax: SUBJECT_BYTES_MAX })],
-  clientId: [identifier("client_id", (m) => m.clientId, NAME_SIZE)],
-  deviceId: [identifier("device_id", (m) => m.deviceId, NAME_SIZE)],
-  ipAddress: [freeText("ip_address", (m) => m.ipAddress, IP_ADDRESS_SIZE)],
-  origin: [identifier("origin", (m) => m.origin, NAME_SIZE)],
+  clientId: [identifier("client_id", (m) => m.clientId, NAME_BOUNDS)],
+  deviceId: [identifier("device_id", (m) => m.deviceId, NAME_BOUNDS)],
+  ipAddress: [freeText("ip_address", (m) => m.ipAddress, IP_ADDRESS_BOUNDS)],
+  origin: [identifier("origin", (m) => m.origin, NAME_BOUNDS)],
   state: [knownEnum("state", (m) => m.state, SessionState)],
   createdBefore: [instant("created_before", (m) => m.createdBefore)],
   pageSize: [inRange("page_size", (m) => m.pageSize, { min: 0, max: FIND_PAGE_MAX })],

@@ -15,7 +15,7 @@ import {
   rulesOf,
   type RuleTable,
 } from "./field-rules.js";
-import { TENANT_ID_SIZE } from "./session-rules.js";
+import { TENANT_ID_BOUNDS } from "./session-rules.js";
 
 /** The maximum batch size. A batch's scripts are queued in Redis together and delay other calls. */
 const IMPORT_ITEMS_MAX = 64;
@@ -24,7 +24,7 @@ const IMPORT_ITEMS_MAX = 64;
 const FOREIGN_ID_BYTES = { bytesMin: 16, bytesMax: 512 };
 
 export const IMPORT_RULES = rulesOf<ImportSessionsRequest>({
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_SIZE)],
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
   items: [itemCount("items", (m) => m.items, IMPORT_ITEMS_MAX)],
   // Both true and false are valid.
   dryRun: [],
@@ -61,7 +61,7 @@ export const IMPORT_ITEM_RULES: RuleTable<ForeignSession> = [
 ];
 
 export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_SIZE)],
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
   // The id comes from a cookie and is only hashed. An invalid id is simply not found.
   foreignId: [],
   requestId: [requestId((m) => m.requestId)],
@@ -70,7 +70,7 @@ export const EXCHANGE_RULES = rulesOf<ExchangeSessionRequest>({
 });
 
 export const REVOKE_IMPORTED_RULES = rulesOf<RevokeImportedSessionRequest>({
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_SIZE)],
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
   // The id is only hashed, as in ExchangeSession.
   foreignId: [],
 });

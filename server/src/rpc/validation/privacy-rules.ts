@@ -11,7 +11,7 @@ import {
 } from "./field-rules.js";
 import { SUBJECT_BYTES_MAX } from "./owner-rules.js";
 import { REASON_BYTES } from "./revoke-rules.js";
-import { TENANT_ID_SIZE } from "./session-rules.js";
+import { TENANT_ID_BOUNDS } from "./session-rules.js";
 
 const ERASE_PAGE_MAX = 10_000;
 
@@ -20,7 +20,7 @@ type Subject = Pick<ExportSubjectRequest, "tenantId" | "subject">;
 /** The subject is required, because an empty one would match every anonymous session. */
 function subject<Message extends Subject>(): FieldsOf<Subject, Message> {
   return {
-    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_SIZE)],
+    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
     subject: [
       identifier("subject", (m) => m.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX }),
     ],

@@ -26,7 +26,7 @@ import {
   withDetail,
 } from "./field-rules.js";
 import { ownedSessionId, owner, optionalSessionId, SUBJECT_BYTES_MAX } from "./owner-rules.js";
-import { NAME_SIZE, TENANT_ID_SIZE } from "./session-rules.js";
+import { NAME_BOUNDS, TENANT_ID_BOUNDS } from "./session-rules.js";
 
 /*
  * The rules of requests that end sessions.
@@ -69,7 +69,7 @@ export const REVOKE_RULES = rulesOf<RevokeSessionRequest>({
  * session that has no device.
  */
 export const REVOKE_SUBJECT_RULES = rulesOf<RevokeSubjectSessionsRequest>({
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_SIZE)],
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
   subject: [identifier("subject", (m) => m.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX })],
   scope: {
     any: [],
@@ -96,8 +96,8 @@ export const REVOKE_SUBJECT_RULES = rulesOf<RevokeSubjectSessionsRequest>({
 /** Builds the rules of RevokeTenantSessions, whose `created_before` must not be in the future. */
 export function revokeTenantRules(nowMs: () => number): RuleTable<RevokeTenantSessionsRequest> {
   return rulesOf<RevokeTenantSessionsRequest>({
-    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_SIZE)],
-    clientId: [identifier("client_id", (m) => m.clientId, NAME_SIZE)],
+    tenantId: [identifier("tenant_id", (m) => m.tenantId, TENANT_ID_BOUNDS)],
+    clientId: [identifier("client_id", (m) => m.clientId, NAME_BOUNDS)],
     createdBefore: [pastInstant("created_before", (m) => m.createdBefore, nowMs)],
     // Both true and false are valid.
     dryRun: [],
@@ -118,7 +118,7 @@ export const BATCH_REVOKE_RULES = rulesOf<BatchRevokeSessionsRequest>({
       },
     ),
   ],
-  tenantId: [identifier("tenant_id", (m) => m.tenantId, NAME_SIZE)],
+  tenantId: [identifier("tenant_id", (m) => m.tenantId, NAME_BOUNDS)],
   ...adminCause<BatchRevokeSessionsRequest>(),
 });
 

@@ -58,13 +58,13 @@ const ATTRIBUTE_KEY_BYTES_MAX = 128;
 /** The maximum size of a label, in UTF-8 bytes. */
 const LABEL_BYTES_MAX = 1024;
 /** The size limits of a required tenant id. */
-export const TENANT_ID_SIZE = { bytesMin: 1, bytesMax: 128 };
+export const TENANT_ID_BOUNDS = { bytesMin: 1, bytesMax: 128 };
 /** The size limit of a client id, device id or origin. */
-export const NAME_SIZE = { bytesMax: 128 };
+export const NAME_BOUNDS = { bytesMax: 128 };
 /** The size limit of an IP address string. */
-export const IP_ADDRESS_SIZE = { bytesMax: 64 };
-const LABEL_SIZE = { bytesMax: LABEL_BYTES_MAX };
-const USER_AGENT_SIZE = { bytesMax: 512 };
+export const IP_ADDRESS_BOUNDS = { bytesMax: 64 };
+const LABEL_BOUNDS = { bytesMax: LABEL_BYTES_MAX };
+const USER_AGENT_BOUNDS = { bytesMax: 512 };
 const AAL_RANGE = { min: 0, max: 3 };
 
 /** The rule tables that compare timestamps with the current time. */
@@ -77,12 +77,12 @@ interface ClockDependentRules {
 export function clockDependentRules(nowMs: () => number): ClockDependentRules {
   return {
     create: rulesOf<CreateSessionRequest>({
-      tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_SIZE)],
+      tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
       subject: [identifier("subject", (req) => req.subject, { bytesMax: SUBJECT_BYTES_MAX })],
-      policy: [identifier("policy", (req) => req.policy, NAME_SIZE)],
-      clientId: [identifier("client_id", (req) => req.clientId, NAME_SIZE)],
+      policy: [identifier("policy", (req) => req.policy, NAME_BOUNDS)],
+      clientId: [identifier("client_id", (req) => req.clientId, NAME_BOUNDS)],
       device: device<CreateSessionRequest>(),
-      origin: [identifier("origin", (req) => req.origin, NAME_SIZE)],
+      origin: [identifier("origin", (req) => req.origin, NAME_BOUNDS)],
       aal: [inRange("aal", (req) => req.aal, AAL_RANGE)],
       amr: amr("amr", (req) => req.amr),
       authenticatedAt: [pastInstant("authenticated_at", (req) => req.authenticatedAt, nowMs)],
@@ -100,7 +100,7 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
       lifetime: lifetime<CreateSessionRequest>(nowMs),
       privateAttributes: attributeRules("private_attributes", (req) => req.privateAttributes),
       provider: providerLogin<CreateSessionRequest>("provider", (req) => req.provider),
-      label: [freeText("label", (req) => req.label, LABEL_SIZE)],
+      label: [freeText("label", (req) => req.label, LABEL_BOUNDS)],
     }),
     rotate: rulesOf<RotateSessionRequest>(
       {
@@ -115,7 +115,7 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
         authenticatedAt: [pastInstant("authenticated_at", (req) => req.authenticatedAt, nowMs)],
         requestId: [requestId((req) => req.requestId)],
         tenantId: [optionalTenantId("tenant_id", (req) => req.tenantId)],
-        policy: [identifier("policy", (req) => req.policy, NAME_SIZE)],
+        policy: [identifier("policy", (req) => req.policy, NAME_BOUNDS)],
         lifetime: lifetime<RotateSessionRequest>(nowMs),
         device: device<RotateSessionRequest>(),
         attributes: attributeRules("attributes", (req) => req.attributes),
@@ -125,7 +125,7 @@ export function clockDependentRules(nowMs: () => number): ClockDependentRules {
         }),
         privateAttributes: attributeRules("private_attributes", (req) => req.privateAttributes),
         provider: providerLogin<RotateSessionRequest>("provider", (req) => req.provider),
-        label: [freeText("label", (req) => req.label, LABEL_SIZE)],
+        label: [freeText("label", (req) => req.label, LABEL_BOUNDS)],
       },
       [
         onlyForNewSession("policy", (req) => req.policy === ""),
@@ -150,7 +150,7 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
   {
     // With `any_tenant`, skip this check. A cross-field rule below requires an empty tenant_id.
     tenantId: [
-      identifier("tenant_id", (req) => (req.anyTenant ? "any" : req.tenantId), TENANT_ID_SIZE),
+      identifier("tenant_id", (req) => (req.anyTenant ? "any" : req.tenantId), TENANT_ID_BOUNDS),
     ],
     anyTenant: {
       tenantIds: [
@@ -161,10 +161,10 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
             "a list of tenant ids of 1 to 128 bytes each",
             ({ anyTenant }) =>
               anyTenant?.tenantIds.every(
-                (id) => id !== "" && utf8Bytes(id) <= TENANT_ID_SIZE.bytesMax,
+                (id) => id !== "" && utf8Bytes(id) <= TENANT_ID_BOUNDS.bytesMax,
               ) ?? true,
           ),
-          (req) => entryDetail(req.anyTenant?.tenantIds ?? [], TENANT_ID_SIZE.bytesMax),
+          (req) => entryDetail(req.anyTenant?.tenantIds ?? [], TENANT_ID_BOUNDS.bytesMax),
         ),
       ],
     },
@@ -175,19 +175,21 @@ export const VALIDATE_RULES = rulesOf<ValidateSessionRequest>(
       itemCount("audience_client_ids", (req) => req.audienceClientIds, 16),
       withDetail(
         mustBe("audience_client_ids", "a list of client ids of 1 to 128 bytes each", (req) =>
-          req.audienceClientIds.every((id) => id !== "" && utf8Bytes(id) <= NAME_SIZE.bytesMax),
+          req.audienceClientIds.every((id) => id !== "" && utf8Bytes(id) <= NAME_BOUNDS.bytesMax),
         ),
-        (req) => entryDetail(req.audienceClientIds, NAME_SIZE.bytesMax),
+        (req) => entryDetail(req.audienceClientIds, NAME_BOUNDS.bytesMax),
       ),
     ],
     binding: {
       ipAddress: [
-        freeText("binding.ip_address", (req) => req.binding?.ipAddress ?? "", IP_ADDRESS_SIZE),
+        freeText("binding.ip_address", (req) => req.binding?.ipAddress ?? "", IP_ADDRESS_BOUNDS),
       ],
       userAgent: [
-        freeText("binding.user_agent", (req) => req.binding?.userAgent ?? "", USER_AGENT_SIZE),
+        freeText("binding.user_agent", (req) => req.binding?.userAgent ?? "", USER_AGENT_BOUNDS),
       ],
-      deviceId: [identifier("binding.device_id", (req) => req.binding?.deviceId ?? "", NAME_SIZE)],
+      deviceId: [
+        identifier("binding.device_id", (req) => req.binding?.deviceId ?? "", NAME_BOUNDS),
+      ],
     },
     requirements: {
       minAal: [inRange("requirements.min_aal", (req) => req.requirements?.minAal ?? 0, AAL_RANGE)],
@@ -260,20 +262,20 @@ export const GET_RULES = rulesOf<GetSessionRequest>({
 });
 
 export const LIST_RULES = rulesOf<ListSessionsRequest>({
-  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_SIZE)],
+  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
   subject: [
     identifier("subject", (req) => req.subject, { bytesMin: 1, bytesMax: SUBJECT_BYTES_MAX }),
   ],
   pageSize: [inRange("page_size", (req) => req.pageSize, { min: 0, max: PAGE_SIZE_MAX })],
   // The handler validates the page token when it parses it.
   pageToken: [],
-  deviceId: [identifier("device_id", (req) => req.deviceId, NAME_SIZE)],
+  deviceId: [identifier("device_id", (req) => req.deviceId, NAME_BOUNDS)],
 });
 
 export const LOOKUP_RULES = rulesOf<LookupSessionsRequest>({
-  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_SIZE)],
-  clientId: [identifier("client_id", (req) => req.clientId, NAME_SIZE)],
-  label: [freeText("label", (req) => req.label, { ...LABEL_SIZE, bytesMin: 1 })],
+  tenantId: [identifier("tenant_id", (req) => req.tenantId, TENANT_ID_BOUNDS)],
+  clientId: [identifier("client_id", (req) => req.clientId, NAME_BOUNDS)],
+  label: [freeText("label", (req) => req.label, { ...LABEL_BOUNDS, bytesMin: 1 })],
 });
 
 export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({

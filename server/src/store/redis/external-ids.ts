@@ -23,7 +23,7 @@ export async function upsertImportMapping(
   // The copy comes first, because this mapping makes the session usable.
   if (imported !== undefined)
     await rememberMapping(runner, imported.issued, encodeImport(imported));
-  const before = state.lastSeen(partition);
+  const before = state.lastSeenLog(partition);
   const reply = await runner.run("keep_ticket", {
     partition,
     attempt: "read or store an import mapping",
@@ -32,7 +32,7 @@ export async function upsertImportMapping(
   });
   const mappedId = reply === null ? undefined : toBytes(reply).toString();
   if (sessionId === VOID_MAPPING && mappedId === VOID_MAPPING && keepMs !== undefined) {
-    const { generation } = state.lastSeen(partition);
+    const { generation } = state.lastSeenLog(partition);
     const sequence = generation === before.generation ? before.sequence : 0;
     const expires = Math.ceil(state.now() + keepMs);
     await rememberMapping(

@@ -57,7 +57,7 @@ export async function pullRevocations(
   command: PullCommand,
 ): Promise<CompletedPull | AwaitingWitness> {
   const { partition, from } = command;
-  const seen = runner.state.lastSeen(partition);
+  const seen = runner.state.lastSeenLog(partition);
   const reply = new ReplyList(
     await runner.send("pull_revocations", {
       partition,

@@ -43,12 +43,12 @@ export async function revokeSession(
   switch (status) {
     case "REVOKED":
     case "ALREADY": {
-      const recoveredSessionId = reply.text(3);
+      const latestRecoveredId = reply.text(3);
       return {
         kind: status === "REVOKED" ? "revoked" : "already-revoked",
         revision: decodeRevision(partitionOf(sessionId), reply.text(1)),
         leaseMaxMs: reply.number(2),
-        recoveredAs: recoveredSessionId === "" ? undefined : recoveredSessionId,
+        recoveredAs: latestRecoveredId === "" ? undefined : latestRecoveredId,
       };
     }
     case "NOT_FOUND":

@@ -6,13 +6,13 @@
 /** Fields of the real objects that do not affect behaviour in the model. */
 const IGNORED_FIELDS = new Set<string>([
   // Diagnostics.
-  ...["$lastContactAt", "$hitsAfterRevocation", "lastHitWallMs", "counters", "identity"],
+  ...["$lastContactAt", "$lateAccepts", "lastHitWallMs", "counters", "identity"],
   // The LRU order of a cache that never fills, and an index that only token parsing uses.
   ...["lastLruPromotion", "$lruPromotionCount", "$byDigest"],
   // Ids and timestamps that events and sessions only carry along.
   ...["eventId", "atMs", "revokedAtMs", "end", "sessionEnd", "ended", "reason", "initiatingEntity"],
   // Constants of a run, and dependencies that hold no state of the component.
-  ...["$limits", "$context", "$alarm", "$sink", "filter", "$deploymentId"],
+  ...["$limits", "$context", "$alarm", "$deadlineAlarm", "$sink", "filter", "$deploymentId"],
   // Timestamps of the authority instance, whose clock is frozen.
   ...["$pulledAtMs", "lastCalledAtMs", "startedAtMs", "openedAtMs", "ageAtMs", "progressAtMs"],
   // The pending Syncs already record their pulls, and cached frames can be rebuilt identically.
@@ -20,7 +20,7 @@ const IGNORED_FIELDS = new Set<string>([
 ]);
 
 /** Values of monotonic counters. Only their relative order matters. */
-const COUNTER_FIELDS = new Set(["$lastSequence", "$allSessionsCompletedAt", "sendSequence"]);
+const COUNTER_FIELDS = new Set(["$lastSequence", "$lastGlobalMutationSequence", "sendSequence"]);
 
 /** A capacity at which the model never evicts anything. */
 export const UNLIMITED = 100;

@@ -113,8 +113,8 @@ export class WatchBench {
   }
 
   #countListeners(): void {
-    const subscribe = this.hub.onNewEvents.bind(this.hub);
-    this.hub.onNewEvents = (listener) => {
+    const subscribe = this.hub.onHeadChanged.bind(this.hub);
+    this.hub.onHeadChanged = (listener) => {
       const unsubscribe = subscribe(listener);
       this.listeners += 1;
       return () => {

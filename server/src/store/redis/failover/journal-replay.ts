@@ -167,7 +167,7 @@ async function applyPass(
 async function replayEvents(target: Replay, events: readonly JournalEvent[]): Promise<void> {
   const lost = events.map(({ revision, effect }) => ({
     first: revision,
-    appliedRevision: revision,
+    effectRevision: revision,
     effect,
   }));
   for (let first = 0; first < lost.length; first += REPLAY_BATCH) {

@@ -175,13 +175,13 @@ export class LossRepair {
     }
     const { state } = this;
     const { partition } = head;
-    const { generation } = state.lastSeen(partition);
+    const { generation } = state.lastSeenLog(partition);
     const lateArrivalCount = state.events.lateArrivalCount(partition);
     // Imports go first, because replaying the events marks the generation as repaired.
     const endedCount = await reassertRememberedImports({ runner, partition, generation });
     this.#report.recordReplay({ lost: 0, replayed: endedCount });
     // If more may have been lost meanwhile, the caller pulls and repairs again.
-    if (generation !== state.lastSeen(partition).generation) return;
+    if (generation !== state.lastSeenLog(partition).generation) return;
     if (lateArrivalCount !== state.events.lateArrivalCount(partition)) return;
     this.#report.recordReplay(await reassertEvents(runner, partition));
   }

@@ -18,7 +18,7 @@ const PRELOAD_BATCH = 200;
 export async function preloadEvents(runner: ScriptRunner, partition: number): Promise<void> {
   let before = "+";
   for (;;) {
-    const { generation } = runner.state.lastSeen(partition);
+    const { generation } = runner.state.lastSeenLog(partition);
     const reply = await runner.run("recall_events", {
       partition,
       attempt: "read recent revocation events",
@@ -50,7 +50,7 @@ export const REPLAY_ORIGIN = { method: "reassertion", caller: "coatcheck" };
 /** An event to replay. A log that contains either revision has the event's effect. */
 interface EventToReplay {
   readonly first: Revision;
-  readonly appliedRevision: Revision;
+  readonly effectRevision: Revision;
   readonly effect: object;
 }
 
@@ -67,7 +67,7 @@ type Runner = Pick<ScriptRunner, "auditArgument" | "keys" | "state" | "logArgume
 export async function reassertEvents(runner: Runner, partition: number): Promise<ReplayCounts> {
   const { state } = runner;
   const lateArrivalCount = state.events.lateArrivalCount(partition);
-  const startGeneration = state.lastSeen(partition).generation;
+  const startGeneration = state.lastSeenLog(partition).generation;
   const events = state.events.listNewestFirst(partition);
   const searchedEvents: RememberedEvent[] = [];
   let lost = 0;
@@ -81,14 +81,14 @@ export async function reassertEvents(runner: Runner, partition: number): Promise
     replayed += result.replayed;
     first = result.searched < batch.length ? end : first + batch.length;
   }
-  const { generation, sequence } = state.lastSeen(partition);
+  const { generation, sequence } = state.lastSeenLog(partition);
   // The other connection has found a newer generation, which may lack the events that were just
   // replayed.
   if (generation !== startGeneration) return { lost: 0, replayed };
-  const appliedRevision = { partition, generation, sequence };
+  const effectRevision = { partition, generation, sequence };
   // Both connections may detect the same loss, so count it only once.
-  const isCounted = state.events.generationHasAllEvents(appliedRevision);
-  state.events.recordReplay(appliedRevision, searchedEvents, lateArrivalCount);
+  const isCounted = state.events.generationHasAllEvents(effectRevision);
+  state.events.recordReplay(effectRevision, searchedEvents, lateArrivalCount);
   return { lost: isCounted ? 0 : lost, replayed };
 }
 
@@ -96,15 +96,15 @@ export async function reassertEvents(runner: Runner, partition: number): Promise
  * Returns the index after the last event that has the same generation as the event at `position`.
  */
 function endOfGeneration(events: readonly RememberedEvent[], position: number): number {
-  const generation = events[position]?.appliedRevision.generation;
+  const generation = events[position]?.effectRevision.generation;
   const end = events.findIndex(
-    ({ appliedRevision }, index) => index > position && appliedRevision.generation !== generation,
+    ({ effectRevision }, index) => index > position && effectRevision.generation !== generation,
   );
   return end < 0 ? events.length : end;
 }
 
 /**
- * Replays the events that the log lacks, up to the first one whose `appliedRevision` it contains.
+ * Replays the events that the log lacks, up to the first one whose `effectRevision` it contains.
  */
 export async function reassertBatch(
   runner: Runner,
@@ -122,9 +122,9 @@ export async function reassertBatch(
         JSON.stringify({
           partition,
           ...runner.auditArgument(REPLAY_ORIGIN),
-          events: events.map(({ first, appliedRevision, effect }) => ({
+          events: events.map(({ first, effectRevision, effect }) => ({
             first: encodeRevision(first),
-            place: encodeRevision(appliedRevision),
+            place: encodeRevision(effectRevision),
             ...effect,
           })),
         }),
@@ -134,11 +134,11 @@ export async function reassertBatch(
   return { searched: reply.number(1), lost: reply.number(2), replayed: reply.number(3) };
 }
 
-function toReplay({ event, appliedRevision }: RememberedEvent): EventToReplay {
+function toReplay({ event, effectRevision }: RememberedEvent): EventToReplay {
   const subject = event.target.kind === "subject" ? event.target.subject : undefined;
   return {
     first: event.revision,
-    appliedRevision,
+    effectRevision,
     effect: { ...effectOf(event), subject_id: subject },
   };
 }

@@ -221,7 +221,7 @@ export class PartitionState {
   }
 
   /** Returns the state of the partition's log as this instance last saw it. */
-  lastSeen(partition: number): LastSeenLog {
+  lastSeenLog(partition: number): LastSeenLog {
     const { lastSeen } = this.#partitionAt(partition);
     return {
       generation: lastSeen.generation,

@@ -18,7 +18,7 @@ export interface RememberedEvent {
    * The event's own revision or, after a replay, the head of the log at that time. A log that
    * contains either revision also has the event's effect.
    */
-  readonly appliedRevision: Revision;
+  readonly effectRevision: Revision;
   /** The monotonic time at which the event is forgotten. */
   readonly expiresAtMs: number;
 }
@@ -89,7 +89,7 @@ export class RecentEvents {
     if (expiresAtMs <= nowMs || (ageMs > 0 && events.size >= this.#capacity)) return false;
     // Delete first, so that a repeated event moves to the end of the map's insertion order.
     if (!events.delete(event.eventId)) this.#onNewEvent?.(event);
-    events.set(event.eventId, { event, appliedRevision: event.revision, expiresAtMs });
+    events.set(event.eventId, { event, effectRevision: event.revision, expiresAtMs });
     for (const [eventId, oldestEvent] of events) {
       if (oldestEvent.expiresAtMs > nowMs && events.size <= this.#capacity) break;
       events.delete(eventId);
@@ -109,7 +109,7 @@ export class RecentEvents {
   }
 
   /**
-   * Lists a partition's remembered events, newest first by `appliedRevision` and then by their own
+   * Lists a partition's remembered events, newest first by `effectRevision` and then by their own
    * revision.
    */
   listNewestFirst(partition: number): readonly RememberedEvent[] {
@@ -117,31 +117,31 @@ export class RecentEvents {
     return [...this.#partitionAt(partition).events.values()]
       .filter(({ expiresAtMs }) => expiresAtMs > nowMs)
       .sort((one, other) => {
-        const order = compareRevisions(other.appliedRevision, one.appliedRevision);
+        const order = compareRevisions(other.effectRevision, one.effectRevision);
         return order === 0 ? compareRevisions(other.event.revision, one.event.revision) : order;
       });
   }
 
   /**
-   * Records a completed replay: from revision `appliedRevision` on, the log has the effect of the
+   * Records a completed replay: from revision `effectRevision` on, the log has the effect of the
    * events in `replayedEvents`. The generation counts as complete only if no late event has
    * arrived since the caller read the count `lateArrivalCount`.
    */
   recordReplay(
-    appliedRevision: Revision,
+    effectRevision: Revision,
     replayedEvents: readonly RememberedEvent[],
     lateArrivalCount: number,
   ): void {
-    const partitionEvents = this.#partitionAt(appliedRevision.partition);
+    const partitionEvents = this.#partitionAt(effectRevision.partition);
     if (partitionEvents.lateArrivalCount === lateArrivalCount)
-      partitionEvents.generationWithAllEvents = appliedRevision.generation;
+      partitionEvents.generationWithAllEvents = effectRevision.generation;
     for (const { event, expiresAtMs } of replayedEvents) {
       // A replayed event was remembered again when it was appended, so keep its later expiry.
       const existingExpiryMs =
         partitionEvents.events.get(event.eventId)?.expiresAtMs ?? expiresAtMs;
       partitionEvents.events.set(event.eventId, {
         event,
-        appliedRevision,
+        effectRevision,
         expiresAtMs: Math.max(expiresAtMs, existingExpiryMs),
       });
     }

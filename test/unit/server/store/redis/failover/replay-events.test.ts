@@ -45,7 +45,7 @@ describe("replayed events", () => {
     );
 
     const [remembered] = events.listNewestFirst(PARTITION);
-    expect(remembered?.appliedRevision.generation).toBe(1);
+    expect(remembered?.effectRevision.generation).toBe(1);
     expect(
       events.generationHasAllEvents({ partition: PARTITION, generation: 3, sequence: 0 }),
     ).toBe(false);

@@ -14,7 +14,7 @@ function start(): { clock: ManualClock; state: PartitionState } {
 }
 
 function pull(state: PartitionState, replicationId: string, found = ""): void {
-  const before = state.lastSeen(PARTITION);
+  const before = state.lastSeenLog(PARTITION);
   const { generation } = before;
   state.recordPull(PARTITION, { replicationId, logContinuity: found, generation }, before);
 }
@@ -97,13 +97,13 @@ describe("an instance's last seen revision", () => {
 
   it("is sent with its replication id and the time since it was seen", () => {
     const { clock, state } = start();
-    expect(state.lastSeen(PARTITION).replicationId).toBeUndefined();
+    expect(state.lastSeenLog(PARTITION).replicationId).toBeUndefined();
     state.unwrapReply(PARTITION, [START_MS, 2, 7, null]);
     pull(state, "abc");
 
     clock.advance(400);
 
-    expect(state.lastSeen(PARTITION)).toMatchObject({ replicationId: "abc", ageMs: 400 });
+    expect(state.lastSeenLog(PARTITION)).toMatchObject({ replicationId: "abc", ageMs: 400 });
   });
 
   it("counts as followed while pulls continue", () => {
@@ -134,7 +134,7 @@ describe("the revision at which an instance left a timeline", () => {
     pull(state, "wrong");
     pull(state, "wrong again", "elsewhere");
 
-    expect(state.lastSeen(PARTITION).positionOnPreviousRedis).toEqual({
+    expect(state.lastSeenLog(PARTITION).positionOnPreviousRedis).toEqual({
       generation: 2,
       sequence: 7,
     });
@@ -148,7 +148,7 @@ describe("the revision at which an instance left a timeline", () => {
 
     pull(state, replicationId, found);
 
-    expect(state.lastSeen(PARTITION).positionOnPreviousRedis).toBeUndefined();
+    expect(state.lastSeenLog(PARTITION).positionOnPreviousRedis).toBeUndefined();
   });
 });
 

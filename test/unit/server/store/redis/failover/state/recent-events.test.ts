@@ -68,15 +68,15 @@ describe("an instance's recent events", () => {
     events.remember(event(7));
     events.remember(event(1, 2));
 
-    const appliedRevision = { partition: PARTITION, generation: 2, sequence: 3 };
-    events.recordReplay(appliedRevision, [...events.listNewestFirst(PARTITION)].slice(1), 0);
+    const effectRevision = { partition: PARTITION, generation: 2, sequence: 3 };
+    events.recordReplay(effectRevision, [...events.listNewestFirst(PARTITION)].slice(1), 0);
 
-    expect(events.listNewestFirst(PARTITION).map((each) => each.appliedRevision)).toEqual([
-      appliedRevision,
+    expect(events.listNewestFirst(PARTITION).map((each) => each.effectRevision)).toEqual([
+      effectRevision,
       event(1, 2).revision,
     ]);
-    expect(events.generationHasAllEvents(appliedRevision)).toBe(true);
-    expect(events.generationHasAllEvents({ ...appliedRevision, generation: 3 })).toBe(false);
+    expect(events.generationHasAllEvents(effectRevision)).toBe(true);
+    expect(events.generationHasAllEvents({ ...effectRevision, generation: 3 })).toBe(false);
   });
 
   it("get a new retention period when they are replayed", () => {
@@ -95,17 +95,17 @@ describe("an instance's recent events", () => {
 
   it("must be checked again after a replaced primary has reported one", () => {
     const { events } = start();
-    const appliedRevision = { partition: PARTITION, generation: 2, sequence: 0 };
-    events.recordReplay(appliedRevision, [], 0);
+    const effectRevision = { partition: PARTITION, generation: 2, sequence: 0 };
+    events.recordReplay(effectRevision, [], 0);
 
     events.recordLateArrival(PARTITION);
-    expect(events.generationHasAllEvents(appliedRevision)).toBe(false);
+    expect(events.generationHasAllEvents(effectRevision)).toBe(false);
     const lateArrivalCount = events.lateArrivalCount(PARTITION);
     events.recordLateArrival(PARTITION);
-    events.recordReplay(appliedRevision, [], lateArrivalCount);
-    expect(events.generationHasAllEvents(appliedRevision)).toBe(false);
+    events.recordReplay(effectRevision, [], lateArrivalCount);
+    expect(events.generationHasAllEvents(effectRevision)).toBe(false);
 
-    events.recordReplay(appliedRevision, [], events.lateArrivalCount(PARTITION));
-    expect(events.generationHasAllEvents(appliedRevision)).toBe(true);
+    events.recordReplay(effectRevision, [], events.lateArrivalCount(PARTITION));
+    expect(events.generationHasAllEvents(effectRevision)).toBe(true);
   });
 });
