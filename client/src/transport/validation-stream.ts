@@ -84,7 +84,7 @@ export class ValidationStream {
   #state: "open" | "retired" | "ended" = "open";
   #flowCredit: number;
   #lastItemId = 0;
-  #expiredCount = 0;
+  #timedOutItemCount = 0;
   #sentBytes = 0;
   #lastResponseAtMs = -Infinity;
   #peerAddress: string | undefined;
@@ -136,7 +136,7 @@ export class ValidationStream {
     return (
       this.#state === "open" &&
       !this.#isChannelReplaced &&
-      2 * this.#expiredCount < this.#flowCredit
+      2 * this.#timedOutItemCount < this.#flowCredit
     );
   }
 
@@ -249,7 +249,7 @@ export class ValidationStream {
       }
       this.#outstandingItems.delete(id);
       this.#adjustOutstandingCount(sentItem.item, -1);
-      if (sentItem.isExpired) this.#expiredCount -= 1;
+      if (sentItem.isExpired) this.#timedOutItemCount -= 1;
       this.#completeItem(sentItem, result);
     }
     this.#listener.onResponse();
@@ -281,7 +281,7 @@ export class ValidationStream {
     const { item, sentAtMs } = sentItem;
     const { deadlineMs } = item.validation;
     sentItem.isExpired = true;
-    this.#expiredCount += 1;
+    this.#timedOutItemCount += 1;
     sentItem.span?.end(Code[Code.DEADLINE_EXCEEDED]);
     // A timeout says nothing about the connection if the peer has responded since the item was
     // written, or if the item spent most of its deadline in the queue (P-116).
@@ -323,7 +323,7 @@ export class ValidationStream {
     const { clock } = this.#context.retries;
     const lastItemId = this.#lastItemId;
     return clock.setTimer(AGE_CHECK_INTERVAL_MS, () => {
-      if (this.#state === "retired" && this.#outstandingItems.size === this.#expiredCount) {
+      if (this.#state === "retired" && this.#outstandingItems.size === this.#timedOutItemCount) {
         this.end(connectionLost(METHOD, "the authority did not end the stream"), Code.CANCELLED);
         return;
       }

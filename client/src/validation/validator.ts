@@ -406,7 +406,7 @@ export class Validator {
     const allowsStaleResult = STALE_ALLOWED_REASONS.has(error.reason) && input.staleMaxMs > 0;
     const staleHit = allowsStaleResult ? cache.lookupStale(input, now) : undefined;
     if (staleHit !== undefined) {
-      return this.#fromStaleEntry(input, staleHit.entry, { ageMs: staleHit.ageMs, now });
+      return this.#resultFromStaleEntry(input, staleHit.entry, { ageMs: staleHit.ageMs, now });
     }
     counters.unavailable += 1;
     const { reason, retryAfterMs } = error;
@@ -419,7 +419,7 @@ export class Validator {
     };
   }
 
-  #fromStaleEntry(
+  #resultFromStaleEntry(
     input: ValidationInput,
     entry: CacheEntry,
     timing: { ageMs: number; now: Instant },

@@ -22,7 +22,7 @@ import { SYNC_EVENTS_MAX } from "../log/watch-options.js";
 // The maximum number of 256-event pages read per partition and Sync: enough to fill a response.
 const LOG_PAGES_PER_SYNC_MAX = 4;
 // A Sync scans the whole ring buffer, whatever its capacity.
-const RING_EVENTS_PER_SYNC_MAX = Number.MAX_SAFE_INTEGER;
+const NO_EVENT_LIMIT = Number.MAX_SAFE_INTEGER;
 
 /** A validated Sync request: the caller, its log position and its tenant filter. */
 interface SyncRequest {
@@ -110,9 +110,7 @@ async function syncPartition(
   }
   const { ring } = tail;
   const isInRing = ring?.locate(backlog.lastRevision) === "inside";
-  const ringEntries = isInRing
-    ? ring.slice(backlog.lastRevision, ring.head, RING_EVENTS_PER_SYNC_MAX)
-    : [];
+  const ringEntries = isInRing ? ring.slice(backlog.lastRevision, ring.head, NO_EVENT_LIMIT) : [];
   const lastRevision = ringEntries.at(-1)?.revision ?? backlog.lastRevision;
   return {
     // The ring buffer may have grown since the pull. All of its events are also in the log.

@@ -54,7 +54,7 @@ export class ValidationStream {
   readonly #call: ValidationCall;
   readonly #owner: StreamOwner;
   readonly #http2Stream: CallStream | undefined;
-  readonly #heldBytesTracker: Transfer | undefined;
+  readonly #bufferedBytesTracker: Transfer | undefined;
   #queuedResults: ItemResult[] = [];
   #queuedBytes = 0;
   /** True if a response must be sent even without results: the greeting, or `retiring`. */
@@ -73,8 +73,8 @@ export class ValidationStream {
     this.#owner = owner;
     this.#http2Stream = http2StreamOf(call);
     this.connection = this.#http2Stream?.session;
-    this.#heldBytesTracker = transferOf(this.#http2Stream);
-    this.#heldBytesTracker?.countMessages();
+    this.#bufferedBytesTracker = transferOf(this.#http2Stream);
+    this.#bufferedBytesTracker?.countMessages();
     this.ended = new Promise((resolve) => {
       this.#onEnded = resolve;
     });
@@ -100,7 +100,7 @@ export class ValidationStream {
     if (this.#onEnded === undefined) return;
     this.#queuedResults.push(result);
     this.#queuedBytes += result.bytes.length;
-    if (this.#isWriting) this.#heldBytesTracker?.countBacklog(result.bytes.length);
+    if (this.#isWriting) this.#bufferedBytesTracker?.countBacklog(result.bytes.length);
     else this.#scheduleFlush();
   }
 
@@ -152,7 +152,7 @@ export class ValidationStream {
       this.#isRetiring,
     );
     this.#call.write(response, this.#onWritten);
-    if (this.#queuedBytes > 0) this.#heldBytesTracker?.countBacklog(this.#queuedBytes);
+    if (this.#queuedBytes > 0) this.#bufferedBytesTracker?.countBacklog(this.#queuedBytes);
   }
 
   readonly #onWritten = (): void => {
