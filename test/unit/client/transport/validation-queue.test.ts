@@ -149,6 +149,16 @@ describe("the send time of a validation (P-112)", () => {
     await respond();
     expect(await client.validate(tokens[0])).toMatchObject({ kind: "valid", source: "cache" });
   });
+
+  it("starts the lease of a response that arrives after the deadline", async () => {
+    const { client, transport, validateMany, respond, advance } = await start();
+    transport.syncAt = undefined;
+    await advance(100);
+    const { tokens } = await validateMany(1, 0);
+    await advance(1_200);
+    await respond();
+    expect(await client.validate(tokens[0])).toMatchObject({ source: "cache", ageMs: 1_200 });
+  });
 });
 
 describe("a failed validation (P-113)", () => {
@@ -220,6 +230,19 @@ describe("a failed validation (P-113)", () => {
 });
 
 describe("the queue (P-114)", () => {
+  it.each([
+    ["oldest", 100, 0],
+    ["newest", 101, 2],
+  ])("sends the %s request first after %i ms of a 1 s deadline", async (_, waitMs, index) => {
+    const { channel, validateMany, respond, open, advance } = await start();
+    await open(1);
+    await validateMany(1, 0);
+    const { tokens } = await validateMany(3, 0);
+    await advance(waitMs);
+    await respond(1);
+    expect(channel.last.items.at(-1)?.request?.token).toBe(tokens[index]);
+  });
+
   it("drops an expired request instead of sending it", async () => {
     const { client, clock, channel, advance } = await start();
     const result = client.validate(tokenInPartition(0, 0));
