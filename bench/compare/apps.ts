@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import type { Child } from "../../test/kit/process/child.js";
 import { startBuilt } from "../runner/builds.js";
 import type { Bench } from "../runner/scenario.js";
+import { profileFlags } from "../runner/servers.js";
 
 const FOLDER = fileURLToPath(new URL(".", import.meta.url));
 const LOCK = `${FOLDER}package-lock.json`;
@@ -56,14 +57,17 @@ function readManifest(path: string): Manifest {
 export async function startApp(bench: Bench, name: string, args: readonly string[]): Promise<App> {
   installLibraries();
   const env = { NODE_ENV: "production" };
-  const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env });
+  const nodeArgs = profileFlags(bench, name);
+  const child = startBuilt(bench, `bench/compare/${name}.mjs`, { args, env, nodeArgs });
+  // Node writes a profile only at an orderly exit.
+  if (nodeArgs.length > 0) bench.defer(() => child.kill("SIGTERM"));
   const [, port = ""] = await child.waitForLine(/^listens on (\d+)$/, START_TIMEOUT_MS);
   return { child, origin: `http://127.0.0.1:${port}` };
 }
 
 /** Logs a new user in, and returns the cookie. */
-export async function logIn({ origin }: App): Promise<string> {
-  const { status, headers } = await fetch(`${origin}/login`, { method: "POST" });
+export async function logIn({ origin }: App, query = ""): Promise<string> {
+  const { status, headers } = await fetch(`${origin}/login${query}`, { method: "POST" });
   assert.equal(status, 204);
   return headers.getSetCookie()[0]?.split(";")[0] ?? "";
 }

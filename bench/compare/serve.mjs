@@ -12,8 +12,22 @@ export async function work(request) {
   await sleep(Number(request.query.ms));
 }
 
+/** Applies the optimization of client/src/web/node-http.ts, if the variant asks for it. */
+export function useVariant(app) {
+  if (variant !== "dictionary-mode") return;
+  const scratch = Symbol("scratch");
+  app.use((request, response, next) => {
+    for (const object of [request, response]) {
+      object[scratch] = true;
+      Reflect.deleteProperty(object, scratch);
+    }
+    next();
+  });
+}
+
 /** Serves the application on a free port, and prints the port. */
 export function serve(app) {
+  process.once("SIGTERM", () => process.exit());
   const server = app.listen(0, "127.0.0.1", () => {
     console.log(`listens on ${server.address().port}`);
   });

@@ -11,13 +11,16 @@ import {
 import { compileRelease } from "../../test/kit/process/release.js";
 import type { Bench } from "./scenario.js";
 
-const COMMIT = "ae8e04c9e0c6f60ee4311963e129785113b335ad";
+const COMMITS = {
+  ae8e04c9: "ae8e04c9e0c6f60ee4311963e129785113b335ad",
+  "88e20c3d": "88e20c3dac8bcaa1fad62cbd52257ad0d0afe65c",
+};
 
 /**
- * The name of the release that speed targets compare with. To run its authority or its SDK, pass
- * `build: "release"` to `startAuthority`, `startInstance`, `startRemote` or `startBuilt`.
+ * The latest release, which most speed targets compare with. To run a release's authority or SDK,
+ * pass its name as `build` to `startAuthority`, `startInstance`, `startRemote` or `startBuilt`.
  */
-export const RELEASE = COMMIT.slice(0, 8);
+export const RELEASE = "88e20c3d";
 
 /** The target for a rate that must not fall below that of the release, and a note that explains it. */
 export const NO_SLOWER = {
@@ -25,10 +28,11 @@ export const NO_SLOWER = {
   note: `The goal is to be no slower than release ${RELEASE}. The target allows 5% for measurement noise.`,
 };
 
-/** Compiles that release into a temporary directory, and returns the directory. */
-function compileBaseline(): string {
-  const root = createTemporaryFolder("release");
-  compileRelease(COMMIT, root);
+/** Compiles a build into a temporary directory, and returns the directory. */
+function compileBuild(build: Build): string {
+  if (build === "current") return compileTree();
+  const root = createTemporaryFolder(build);
+  compileRelease(COMMITS[build], root);
   return root;
 }
 
@@ -39,12 +43,13 @@ function compileBaseline(): string {
 
 /** Selects the version of Coatcheck that a process runs. */
 export interface BuildOptions {
-  /** `"release"` is the baseline release. @default "current" */
-  readonly build?: keyof typeof COMPILERS | undefined;
+  /** @default "current" */
+  readonly build?: Build | undefined;
 }
 
-const COMPILERS = { current: compileTree, release: compileBaseline };
-const roots: Partial<Record<keyof typeof COMPILERS, string>> = {};
+type Build = "current" | keyof typeof COMMITS;
+
+const roots: Partial<Record<Build, string>> = {};
 
 /**
  * Starts a TypeScript entry like `startChild`, but compiled. It ends with the scenario. An entry in
@@ -56,7 +61,7 @@ export function startBuilt(
   options: Parameters<typeof startChild>[1] & BuildOptions = {},
 ): Child {
   const { args = [], nodeArgs = [], build = "current" } = options;
-  const file = compiledEntry((roots[build] ??= addBenchmarks(COMPILERS[build]())), entry);
+  const file = compiledEntry((roots[build] ??= addBenchmarks(compileBuild(build))), entry);
   const child = startProcess(process.execPath, [...nodeArgs, file, ...args], options);
   bench.defer(async () => await child.kill());
   return child;

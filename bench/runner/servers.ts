@@ -18,6 +18,9 @@ export interface BenchRedis {
   readonly admin: Redis;
 }
 
+/** The persistence that the manual recommends, for `startRedis`. */
+export const APPEND_ONLY = { appendonly: "yes", appendfsync: "everysec" };
+
 /** Starts a Redis that ends with the scenario. `config` has directives as in redis.conf. */
 export async function startRedis(
   bench: Bench,

@@ -4,19 +4,17 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 
 import type { SessionClient } from "@coatcheck/client";
-import { SessionServiceService } from "@coatcheck/proto";
 
 import { heapBytes } from "../../../test/kit/process/heap-bytes.js";
 import { runConcurrently, timeEach } from "../../runner/concurrency.js";
 import { seedSessions } from "../../runner/seed.js";
-import { connect, passThrough } from "../bare-service.js";
-import { validateRequestFor } from "../requests.js";
+import { echoClient } from "../echo-client.js";
 import { accepts, fillCache, openSdk } from "../sdk.js";
 import { serveCalls } from "./serve-calls.js";
 
 const [address = "", size, echoAddress = address] = process.argv.slice(2);
 const sessions = await seedSessions(address, Number(size));
-const echo = connect(echoAddress);
+const echo = echoClient(echoAddress, sessions[0] ?? assert.fail());
 let sdks: SessionClient[] = [];
 
 async function miss(sdk: SessionClient, index: number): Promise<void> {
@@ -54,22 +52,7 @@ const calls = {
     );
     return { count: sdks.length * count };
   },
-  /** Sends one prepared request to the echo server for every session, `width` at a time. */
-  async echo(width: number) {
-    const { path, requestSerialize } = SessionServiceService.validateSession;
-    const request = requestSerialize(validateRequestFor(sessions[0] ?? assert.fail()));
-    await runConcurrently(
-      { count: sessions.length, width },
-      () =>
-        new Promise<void>((resolve, reject) => {
-          echo.makeUnaryRequest(path, passThrough, passThrough, request, (error) => {
-            if (error) reject(error);
-            else resolve();
-          });
-        }),
-    );
-    return { count: sessions.length };
-  },
+  echo: (width: number) => echo({ count: sessions.length, width }),
   async timeMisses(count: number) {
     const sdk = await newSingleClient();
     return await timeEach(count, (index) => miss(sdk, index));

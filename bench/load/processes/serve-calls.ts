@@ -13,6 +13,6 @@ export function serveCalls(calls: Calls): void {
         (error: unknown) => process.send?.({ error: String(error) }),
       );
   });
-  process.on("disconnect", () => process.exit());
+  for (const event of ["disconnect", "SIGTERM"]) process.on(event, () => process.exit());
   console.log("takes calls");
 }

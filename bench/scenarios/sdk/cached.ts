@@ -60,7 +60,7 @@ export const scenario: Scenario = {
     }
     const builds = await interleave(bench, 15, {
       "peek of this build": await peekOf({}),
-      "peek of the release": await peekOf({ build: "release" }),
+      "peek of the release": await peekOf({ build: RELEASE }),
     });
     function compare(ours: LookupMethod, other: LookupMethod, target?: Target): Figure {
       const name = `Rate of cached ${ours}, relative to ${other}`;

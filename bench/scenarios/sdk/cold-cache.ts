@@ -3,7 +3,7 @@ import type { ColdSdk } from "../../load/processes/cold-sdk.js";
 import { startRemote } from "../../load/remote.js";
 import { MAX_STALENESS_ENV } from "../../load/sdk.js";
 import { startEcho } from "../../load/start-echo.js";
-import { type BuildOptions, RELEASE } from "../../runner/builds.js";
+import type { BuildOptions } from "../../runner/builds.js";
 import { timeEach } from "../../runner/concurrency.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
@@ -11,6 +11,8 @@ import { cpuOf, interleave, measure, rates, throughputFigures } from "../../runn
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { cost, latency, ratio } from "../../runner/statistics.js";
 
+/** The last release that sent every miss as a unary call. */
+const UNARY_RELEASE = "ae8e04c9";
 const CONCURRENCY = 64;
 const CLIENTS = 50;
 const ROUNDS = 5;
@@ -33,7 +35,7 @@ export const scenario: Scenario = {
     },
     {
       heading: `${CLIENTS} clients with one request each`,
-      rows: { "this build": "This build", "the release": `Release ${RELEASE}` },
+      rows: { "this build": "This build", "the release": `Release ${UNARY_RELEASE}` },
       columns: {
         "Authority CPU per miss": "*: CPU of server",
         "Client CPU per miss": "*: CPU of service",
@@ -118,7 +120,7 @@ export const scenario: Scenario = {
       ],
       notes: [
         `A new client validates ${formatNumber(count)} sessions once each. Every result came from the authority and was valid for the right subject. The memory of a cached session includes its token digest, log revisions, index entries and one activity record that has not been reported yet.`,
-        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. In the comparison with release ${RELEASE}, each build runs its own authority and its own SDK, with all ${CLIENTS} clients in one process. ${pinning} Redis may run on any core.`,
+        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. In the comparison with release ${UNARY_RELEASE}, each build runs its own authority and its own SDK, with all ${CLIENTS} clients in one process. ${pinning} Redis may run on any core.`,
       ],
     };
   },
@@ -128,11 +130,11 @@ export const scenario: Scenario = {
 async function compareBuilds(bench: Bench): Promise<Figure[]> {
   const rounds = await interleave(bench, ROUNDS, {
     "this build": await startClients(bench, {}),
-    "the release": await startClients(bench, { build: "release" }),
+    "the release": await startClients(bench, { build: UNARY_RELEASE }),
   });
   function compare(name: string, process: string, atMost: number): Figure {
     return ratio(
-      `${name} CPU per miss with ${CLIENTS} clients, relative to release ${RELEASE}`,
+      `${name} CPU per miss with ${CLIENTS} clients, relative to release ${UNARY_RELEASE}`,
       [
         cpuOf("this build", rounds["this build"], process),
         cpuOf("the release", rounds["the release"], process),

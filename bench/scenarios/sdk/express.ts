@@ -1,20 +1,9 @@
-import assert from "node:assert/strict";
-
-import { type App, logIn, startApp, visit } from "../../compare/apps.js";
-import { MAX_STALENESS_ENV } from "../../load/sdk.js";
-import { runWrk } from "../../load/wrk.js";
-import { runConcurrently } from "../../runner/concurrency.js";
+import { startApp } from "../../compare/apps.js";
+import { pagesOf, startAppWithStore } from "../../compare/express-rounds.js";
 import { pinToCores } from "../../runner/cores.js";
 import { formatNumber } from "../../runner/report/format.js";
-import {
-  interleave,
-  measure,
-  rates,
-  type Throughput,
-  throughputFigures,
-} from "../../runner/rounds.js";
-import type { Bench, Figure, Scenario, Target } from "../../runner/scenario.js";
-import { startAuthority, startRedis } from "../../runner/servers.js";
+import { interleave, rates, throughputFigures } from "../../runner/rounds.js";
+import type { Figure, Scenario, Target } from "../../runner/scenario.js";
 import { ratio } from "../../runner/statistics.js";
 
 export const scenario: Scenario = {
@@ -38,9 +27,9 @@ export const scenario: Scenario = {
   ],
   async run(bench) {
     const users = bench.quick ? 10 : 1_000;
-    const adapter = await startAppWithStore(bench, "express-adapter", users);
-    const expressSession = await startAppWithStore(bench, "express-session", users);
-    const nodeRedis = await startAppWithStore(bench, "node-redis", users);
+    const adapter = await startAppWithStore(bench, "express-adapter", { users });
+    const expressSession = await startAppWithStore(bench, "express-session", { users });
+    const nodeRedis = await startAppWithStore(bench, "node-redis", { users });
     const bare = await startApp(bench, "no-sessions", []);
     const bareTuned = await startApp(bench, "no-sessions", ["", "dictionary-mode"]);
     const apps = [adapter, expressSession, nodeRedis];
@@ -57,9 +46,13 @@ export const scenario: Scenario = {
     );
     const rounds = {
       ...(await interleave(bench, 5, {
-        "pages with no sessions": pagesOf(bench, bare, adapter.cookies),
+        "pages with no sessions": pagesOf(bench, { app: bare }, adapter.cookies),
         "pages with the adapter": adapter.pages,
-        "pages with no sessions in dictionary mode": pagesOf(bench, bareTuned, adapter.cookies),
+        "pages with no sessions in dictionary mode": pagesOf(
+          bench,
+          { app: bareTuned },
+          adapter.cookies,
+        ),
         "pages with express-session": expressSession.pages,
         "pages with the node-redis cache": nodeRedis.pages,
       })),
@@ -87,43 +80,3 @@ export const scenario: Scenario = {
     };
   },
 };
-
-/** Returns a round of page requests. A warm-up is long enough for V8 to optimize the hot code. */
-function pagesOf(bench: Bench, { child, origin }: App, cookies: readonly string[]) {
-  const page = { method: "GET", url: `${origin}/me`, cookies } as const;
-  return ({ isWarmUp }: { isWarmUp: boolean }) =>
-    measure({ app: child.pid }, () =>
-      runWrk(bench, { ...page, flags: [isWarmUp ? "-d4s" : "-d1s"] }),
-    );
-}
-
-/** Starts an application with its store, logs users in, and returns the rounds that it can run. */
-async function startAppWithStore(bench: Bench, name: string, users: number) {
-  const redis = await startRedis(bench);
-  const env = bench.quick ? MAX_STALENESS_ENV : {};
-  const authority =
-    name === "express-adapter" ? await startAuthority(bench, redis, { env }) : undefined;
-  const app = await startApp(bench, name, [authority ? `grpc://${authority.address}` : redis.url]);
-  const store = { ...(authority && { server: authority.child.pid }), Redis: redis.pid };
-  const processes = { app: app.child.pid, ...store };
-  const cookies: string[] = [];
-  await runConcurrently({ count: users, width: 16 }, async () => cookies.push(await logIn(app)));
-  assert.equal(await visit(app, ""), 401);
-  async function countSessions(): Promise<number> {
-    const pattern = authority ? "*}:s:*" : "sess*";
-    return Number(await redis.admin.eval("return #redis.call('KEYS', ARGV[1])", 0, pattern));
-  }
-  const login = { method: "POST", url: `${app.origin}/login`, cookies: [""] } as const;
-  return {
-    appPid: app.child.pid,
-    storePids: Object.values(store),
-    cookies,
-    pages: pagesOf(bench, app, cookies),
-    logins: async (): Promise<Throughput> => {
-      const before = await countSessions();
-      const round = await measure(processes, () => runWrk(bench, login));
-      assert((await countSessions()) - before >= round.count, "Logins left no session");
-      return round;
-    },
-  };
-}

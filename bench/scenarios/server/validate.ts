@@ -33,7 +33,7 @@ export const scenario: Scenario = {
     const sessions = await seedHotSet(bench, seeder);
     const echo = await startEcho(bench, seeder);
     const instance = await startInstance(bench, { redis });
-    const release = await startInstance(bench, { name: "release", redis, build: "release" });
+    const release = await startInstance(bench, { name: "release", redis, build: RELEASE });
     await seeder.child.kill();
     const [config = ""] = await seedLoad(instance, "validate-hot", { sessions });
     await seedLoad(release, "validate-hot", { sessions });

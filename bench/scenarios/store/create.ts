@@ -5,11 +5,12 @@ import { PARTITION_COUNT, subjectPartition } from "#server/session/partition.js"
 import { CreateSessionRequest, type CreateSessionResponse } from "@coatcheck/proto";
 
 import { type BenchInstance, startInstance } from "../../load/instance.js";
-import { RELEASE } from "../../runner/builds.js";
 import { interleave } from "../../runner/rounds.js";
 import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
 import { SESSION_DATA, TENANT } from "../../runner/seed.js";
 import { ratio } from "../../runner/statistics.js";
+
+const RELEASE = "ae8e04c9";
 
 /** The logins of each subject, in order. The default policy allows three sessions. */
 const LOGINS = ["first login", "second login", "third login", "evicting login"] as const;
@@ -55,7 +56,7 @@ async function compare(bench: Bench, trail: Trail): Promise<Figure[]> {
   const { length, partitions, seeded } = TRAILS[trail];
   const limits = { ...NO_RATE_LIMITS, audit_events: length };
   const now = await startInstance(bench, { limits });
-  const release = await startInstance(bench, { limits, build: "release", name: "release" });
+  const release = await startInstance(bench, { limits, build: RELEASE, name: "release" });
   for (const instance of [now, release]) await logIn(instance, subjectsIn(partitions, seeded), 0);
 
   async function round(instance: BenchInstance): Promise<number[]> {

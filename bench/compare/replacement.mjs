@@ -1,0 +1,39 @@
+import { createSessionClient } from "@coatcheck/client";
+import { session, SessionStore } from "@coatcheck/client/express-session";
+import { RedisStore } from "connect-redis";
+import express from "express";
+import { createClient } from "redis";
+
+import { serve, storeUrl, variant as oldStoreUrl } from "./serve.mjs";
+import { addRoutes } from "./session-routes.mjs";
+
+/* express-session.mjs after the change that docs/sdk/express-session.md describes. */
+
+const client = createClient({ url: oldStoreUrl });
+client.on("error", (error) => console.error(error.message));
+await client.connect();
+
+const sessions = createSessionClient({
+  target: new URL(storeUrl).host,
+  credentials: "plaintext",
+  tenantId: "acme",
+  clientName: "shop",
+  // A stall of the machine must not fail the run.
+  deadlineMs: 30_000,
+});
+
+const app = express();
+app.use(
+  session(sessions, {
+    store: new SessionStore(sessions, { oldStore: new RedisStore({ client }) }),
+    resave: false,
+    saveUninitialized: false,
+    secret: "keyboard cat",
+    subject: (values) => values.user,
+    cookie: { secure: false },
+  }),
+);
+addRoutes(app);
+
+await sessions.ready();
+serve(app);

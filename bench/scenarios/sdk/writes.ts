@@ -1,0 +1,117 @@
+import { startInstance } from "../../load/instance.js";
+import type { Writer } from "../../load/processes/writer.js";
+import { startRemote } from "../../load/remote.js";
+import { startEcho } from "../../load/start-echo.js";
+import { type BuildOptions, RELEASE } from "../../runner/builds.js";
+import { pinToCores } from "../../runner/cores.js";
+import { formatNumber } from "../../runner/report/format.js";
+import {
+  cpuOf,
+  interleave,
+  measure,
+  type Throughput,
+  throughputFigures,
+} from "../../runner/rounds.js";
+import type { Bench, Figure, Scenario } from "../../runner/scenario.js";
+import { APPEND_ONLY, profileFlags, startRedis } from "../../runner/servers.js";
+import { cost, ratio } from "../../runner/statistics.js";
+
+const CONCURRENCY = 64;
+const WRITES = ["create", "update", "revoke"] as const;
+const CALLS = [...WRITES, "echo"] as const;
+type Round = Record<(typeof CALLS)[number], Throughput>;
+
+const ROWS = Object.fromEntries(
+  WRITES.flatMap((write) => [
+    [write, `Coatcheck \`${write}\``],
+    [`${write} at ${RELEASE}`, `\`${write}\` at ${RELEASE}`],
+  ]),
+) as Record<string, string>;
+
+export const scenario: Scenario = {
+  title: "Writes through the SDK",
+  question: "How much CPU time do the SDK, the authority and Redis spend on a write?",
+  tables: [
+    {
+      heading: `${CONCURRENCY} concurrent calls`,
+      rows: { ...ROWS, echo: "Baseline: bare unary grpc-js echo" },
+      columns: {
+        "CPU of all processes, in echoes": "CPU per *, in unary echoes",
+        "Calls per second": "*",
+        "Client CPU": "*: CPU of service",
+        "Authority CPU": "*: CPU of server",
+        "Redis CPU": "*: CPU of Redis",
+      },
+      chart: "CPU time of a write, relative to a bare unary gRPC call",
+    },
+  ],
+  async run(bench) {
+    const count = bench.quick ? 512 : 5_120;
+    const current = await startWriter(bench, { count });
+    const release = await startWriter(bench, { count, build: RELEASE });
+    const rounds = await interleave(bench, 7, { current: current.round, release: release.round });
+    const sides: Record<string, Throughput[]> = { echo: rounds.current.map(({ echo }) => echo) };
+    for (const write of WRITES) {
+      sides[write] = rounds.current.map((round) => round[write]);
+      sides[`${write} at ${RELEASE}`] = rounds.release.map((round) => round[write]);
+    }
+    function inEchoes(side: string): Figure {
+      return ratio(`CPU per ${side}, in unary echoes`, [totalCpu(side), totalCpu("echo")]);
+    }
+    function totalCpu(side: string): Figure {
+      const times = (sides[side] ?? []).map(({ cpuUs }) => Object.values(cpuUs));
+      const totals = times.map((each) => each.reduce((sum, us) => sum + us));
+      return cost(side, "µs", totals);
+    }
+    function redisCpu(side: string): Figure {
+      return cpuOf(side, sides[side] ?? [], "Redis");
+    }
+    return {
+      figures: [
+        ...WRITES.map((write) => ({ ...inEchoes(write), target: { atMost: 1.5 } })),
+        ...WRITES.map((write) =>
+          ratio(
+            `Redis CPU per ${write}, relative to ${RELEASE}`,
+            [redisCpu(write), redisCpu(`${write} at ${RELEASE}`)],
+            { atMost: 0.5 },
+          ),
+        ),
+        ...WRITES.map((write) => inEchoes(`${write} at ${RELEASE}`)),
+        inEchoes("echo"),
+        ...throughputFigures(sides),
+      ],
+      notes: [
+        `In each round, one client creates ${formatNumber(count)} sessions of new subjects, changes one attribute of each with \`invalidateCaches\`, and revokes each. Each build has its own SDK, authority and Redis, with an append-only file, the audit trail and statistics. The times are those of the whole processes, so they include the delivery of events to the writing client.`,
+        `The echo is a grpc-js client and server that exchange the recorded bytes of a validation without encoding or decoding them. ${current.pinning} Redis may run on any core.`,
+      ],
+    };
+  },
+};
+
+/** Starts the authority and the service of a build. A round makes each kind of call in turn. */
+async function startWriter(bench: Bench, { count, ...build }: BuildOptions & { count: number }) {
+  const name = build.build ?? "current";
+  const redis = await startRedis(bench, APPEND_ONLY);
+  const instance = await startInstance(bench, { name, redis, ...build });
+  const echo = await startEcho(bench, instance);
+  const service = await startRemote<Writer>(bench, "writer", {
+    args: [instance.address, echo.address, String(count), String(CONCURRENCY)],
+    nodeArgs: profileFlags(bench, `service-${name}`),
+    ...build,
+  });
+  bench.defer(() => service.child.kill("SIGTERM"));
+  const client = { service: service.child.pid };
+  const pinning = pinToCores(
+    { "the servers": [instance.child.pid, echo.pid] },
+    { "the client": client.service },
+  );
+  async function round(): Promise<Round> {
+    const results = {} as Round;
+    for (const call of CALLS) {
+      const servers = call === "echo" ? { server: echo.pid } : instance.processes;
+      results[call] = await measure({ ...client, ...servers }, () => service.call(call));
+    }
+    return results;
+  }
+  return { round, pinning };
+}
