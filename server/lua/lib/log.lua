@@ -1,7 +1,7 @@
 -- The revocation log: opens generations and appends events.
 --
 -- ARGV[1]  events kept
--- ARGV[2]  channel to tell of news, or empty
+-- ARGV[2]  the Pub/Sub channel followed by the calling instance's tag of spaces and tabs, or empty
 --
 -- Redis picks a new replication id at every start and every promotion, so a
 -- different id than the head's means that history may have changed: events may be
@@ -24,10 +24,13 @@ local function place()
   return text(head.gen) .. '-' .. text(head.seq)
 end
 
-local function nudge()
+-- The calling instance ignores a notification with its tag, because the reply has the events.
+local function nudge(is_tagged)
   if not nudged and ARGV[2] ~= '' then
     nudged = true
-    redis.call('PUBLISH', ARGV[2], command.partition)
+    local tag_at = string.find(ARGV[2], '[ \t]*$')
+    local tag = is_tagged and string.sub(ARGV[2], tag_at) or ''
+    redis.call('PUBLISH', string.sub(ARGV[2], 1, tag_at - 1), text(command.partition) .. tag)
   end
 end
 
@@ -80,7 +83,7 @@ local function append(fields)
   local revision, entry = place(), { 'at', text(now), unpack(fields) }
   redis.call('XADD', log_key, 'MAXLEN', '=', ARGV[1], revision, unpack(entry))
   redis.call('HSET', head_key, 'seq', text(head.seq), 'now', text(now))
-  nudge()
+  nudge(true)
   appended[#appended + 1] = { revision, entry }
   return revision
 end

@@ -2,9 +2,18 @@ import type { RevocationEvent } from "../session/event.js";
 import type { Revision } from "../session/revision.js";
 import type { IncidentMode } from "./incident.js";
 
+/**
+ * Receives a partition that probably has new events. If this instance has just written them,
+ * `written` has them in log order, and the listener need not read them back.
+ */
+export type NotificationListener = (
+  partition: number,
+  written?: readonly RevocationEvent[],
+) => void;
+
 /** The listeners to notify when a partition probably has new events. */
 export class NotificationListeners {
-  readonly #listeners = new Set<(partition: number) => void>();
+  readonly #listeners = new Set<NotificationListener>();
 
   /** True if there are no listeners. */
   get isEmpty(): boolean {
@@ -12,21 +21,19 @@ export class NotificationListeners {
   }
 
   /** Adds a listener. Returns the function that removes it again. */
-  add(listener: (partition: number) => void): () => void {
+  add(listener: NotificationListener): () => void {
     // Wrapped, so that the same function subscribed twice is two subscriptions.
-    function subscription(partition: number): void {
-      listener(partition);
-    }
+    const subscription = listener.bind(undefined);
     this.#listeners.add(subscription);
     return () => {
       this.#listeners.delete(subscription);
     };
   }
 
-  /** Calls every listener with the partition. */
-  notify(partition: number): void {
+  /** Calls every listener. */
+  notify(partition: number, written?: readonly RevocationEvent[]): void {
     for (const listener of this.#listeners) {
-      listener(partition);
+      listener(partition, written);
     }
   }
 
@@ -106,5 +113,5 @@ export interface RevocationLog {
    * Calls `listener` when a partition probably has new events, written by this instance or another.
    * Notifications may be lost, which only delays the events. Returns a function that unsubscribes.
    */
-  onNotification(listener: (partition: number) => void): () => void;
+  onNotification(listener: NotificationListener): () => void;
 }

@@ -53,6 +53,11 @@ export class EventRing {
     );
   }
 
+  /** True if `revision` is in the head's generation, and not after the head. */
+  hasReached({ generation, sequence }: Revision): boolean {
+    return generation === this.#head.generation && sequence <= this.#head.sequence;
+  }
+
   /** Appends an event. Throws unless it directly follows the head. */
   append(entry: RingEntry): void {
     if (!this.isNextRevision(entry.revision)) {

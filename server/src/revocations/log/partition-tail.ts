@@ -1,6 +1,6 @@
 import type { Clock } from "../../base/clock.js";
 import type { RevocationEvent } from "../../session/event.js";
-import { compareRevisions, type Revision } from "../../session/revision.js";
+import { compareRevisions, laterRevision, type Revision } from "../../session/revision.js";
 import type { PullResult, RevocationLog } from "../../store/revocation-log.js";
 import { StoreBehindError } from "../../store/store-error.js";
 import {
@@ -23,7 +23,9 @@ import { FRAME_EVENTS_MAX, PULL_EVENTS_MAX, type WatchOptions } from "./watch-op
  *
  * Only a read of the log (a pull) is authoritative. A Pub/Sub notification can be lost and says
  * nothing about earlier events. So everything that needs an update requests a pull, and
- * `pull-queue.ts` schedules them.
+ * `pull-queue.ts` schedules them. The one exception is an event that this instance wrote: if it
+ * directly follows the buffer, nothing lies between them (P-124). It proves nothing about later
+ * events, so it never serves a Sync or counts as a pull.
  *
  * The ring buffer holds one generation. If the generation changes, for example after a failover, or
  * the log was trimmed beyond what the tail has read, the buffer restarts empty at the new head.
@@ -86,7 +88,7 @@ export class PartitionTail {
     return this.#ring;
   }
 
-  /** The head of the log as the last successful pull found it. */
+  /** The newest revision that a pull or one of this instance's writes has shown. */
   get logHead(): Revision | undefined {
     return this.#logHead;
   }
@@ -99,6 +101,19 @@ export class PartitionTail {
   /** Asks for a pull that starts after this call. */
   requestPull(): void {
     this.#puller.request();
+  }
+
+  /** Appends events that this instance wrote. Returns false if a pull must read any of them. */
+  appendWritten(events: readonly RevocationEvent[]): boolean {
+    const ring = this.#ring;
+    if (ring === undefined) return false;
+    const before = ring.head;
+    const isComplete = this.#append(ring, events);
+    if (ring.head !== before) {
+      this.#logHead = laterRevision(ring.head, this.#logHead ?? before);
+      this.#context.onUpdate();
+    }
+    return isComplete;
   }
 
   /** Returns the log's head from a pull that starts after this call. Rejects if that pull fails. */
@@ -177,7 +192,7 @@ export class PartitionTail {
     this.#evictExpired();
     const before = this.#ring?.head;
     const ring = this.#extend(result);
-    this.#logHead = result.head;
+    this.#logHead = laterRevision(result.head, ring.head);
     this.#pulledAtMs = this.#context.clock.monotonicMs();
     if (before === undefined || compareRevisions(before, ring.head) !== 0) {
       this.#context.onUpdate();
@@ -202,14 +217,21 @@ export class PartitionTail {
       this.#ring = new EventRing(this.#context.options.ringCapacity, result.head);
       return this.#ring;
     }
-    if (isContiguous(ring, result)) {
-      for (const event of result.events) {
-        ring.append(this.#toEntry(event));
-      }
-    } else {
-      this.#restart(ring, result.verdict === "continue" ? result.through : result.head);
-    }
+    const { verdict, events, through, head } = result;
+    // This instance's writes may have extended the buffer while the pull was in flight.
+    const continues =
+      verdict === "continue" && this.#append(ring, events) && ring.hasReached(through);
+    if (!continues) this.#restart(ring, verdict === "continue" ? through : head);
     return ring;
+  }
+
+  /** Appends the events that the buffer lacks. Stops and returns false at a gap. */
+  #append(ring: EventRing, events: readonly RevocationEvent[]): boolean {
+    for (const event of events) {
+      if (ring.isNextRevision(event.revision)) ring.append(this.#toEntry(event));
+      else if (!ring.hasReached(event.revision)) return false;
+    }
+    return true;
   }
 
   #restart(ring: EventRing, at: Revision): void {
@@ -227,18 +249,4 @@ export class PartitionTail {
       bytes: this.#context.codec.encodeEvent(event),
     };
   }
-}
-
-/** True if the result directly continues the ring buffer, in its generation and without gaps. */
-function isContiguous(ring: EventRing, result: PullResult): boolean {
-  const { head } = ring;
-  return (
-    result.verdict === "continue" &&
-    result.through.generation === head.generation &&
-    result.through.sequence === head.sequence + result.events.length &&
-    result.events.every(
-      ({ revision }, index) =>
-        revision.generation === head.generation && revision.sequence === head.sequence + 1 + index,
-    )
-  );
 }

@@ -12,7 +12,8 @@ import type { WatchOptions } from "./watch-options.js";
  *
  * Three things trigger a pull:
  *
- * - A notification from the store delivers revocations within milliseconds. It may be lost.
+ * - A notification from the store delivers revocations within milliseconds. It may be lost. If
+ *   it carries this instance's own events, and they continue the ring buffer, it needs no pull.
  * - A timer bounds the delay if all notifications are lost. It pulls all partitions in one turn of
  *   the event loop, so that a pipelining store sends them in one write.
  * - A Sync needs the current head.
@@ -62,8 +63,9 @@ export class RevocationHub {
     if (this.#unsubscribe !== undefined) {
       return;
     }
-    this.#unsubscribe = this.#context.log.onNotification((partition) => {
-      this.tails[partition]?.requestPull();
+    this.#unsubscribe = this.#context.log.onNotification((partition, written) => {
+      const tail = this.tails[partition];
+      if (written === undefined || tail?.appendWritten(written) !== true) tail?.requestPull();
     });
     this.#pullAll();
   }

@@ -2,7 +2,12 @@ import { type Clock, sleep, systemClock, waitWithDeadline } from "../../base/clo
 import { randomBase62 } from "../../base/random.js";
 import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
-import { NotificationListeners, type PullResult, type RevocationLog } from "../revocation-log.js";
+import {
+  type NotificationListener,
+  NotificationListeners,
+  type PullResult,
+  type RevocationLog,
+} from "../revocation-log.js";
 import type { RedisConnections } from "./connection/redis-connections.js";
 import type { ScriptRunner } from "./connection/script-runner.js";
 import type { LossRepair } from "./failover/loss-repair.js";
@@ -29,9 +34,6 @@ const CALLS_FIRST_MS = 200;
  * connection, so that their clients have time to reach another instance.
  */
 const DOWN_MS = 1000;
-
-/** With more concurrent revocations than this, a revocation no longer triggers its own pull. */
-const NOTIFYING_MAX = 4;
 
 interface LogOptions {
   readonly connections: RedisConnections;
@@ -67,7 +69,6 @@ export class RedisLog implements RevocationLog {
   readonly #leaseMaxMs: number;
   readonly #clock: Clock;
   readonly #repair: LossRepair;
-  readonly #pubSub: boolean;
   /**
    * For each partition, the monotonic time at which the `calls` connection was last seen working.
    */
@@ -78,14 +79,12 @@ export class RedisLog implements RevocationLog {
   readonly #pauseGate: PauseGate;
   #deploymentId = randomBase62(22);
   #hasDeploymentId = false;
-  #revocationsInFlight = 0;
 
   constructor({ connections, leaseMaxMs, clock, repair, pubSub, callsFirstMs }: LogOptions) {
     this.#connections = connections;
     this.#leaseMaxMs = leaseMaxMs;
     this.#clock = clock;
     this.#repair = repair;
-    this.#pubSub = pubSub;
     this.#servedAtMs = Array<number>(PARTITION_COUNT).fill(clock.monotonicMs());
     this.#pauseGate = new PauseGate({
       clock,
@@ -97,6 +96,7 @@ export class RedisLog implements RevocationLog {
       runner.setGate((partition) =>
         this.#listeners.isEmpty ? undefined : this.#pauseGate.hold(partition),
       );
+      if (pubSub) runner.setWriteListener(this.#listeners.notify.bind(this.#listeners));
     }
     connections.calls.setOpener(async (partition) => {
       await this.#pull(connections.calls, { partition, from: undefined, limit: 1 });
@@ -155,36 +155,13 @@ export class RedisLog implements RevocationLog {
     return await this.#pull(calls, { partition, from, limit });
   }
 
-  onNotification(listener: (partition: number) => void): () => void {
+  onNotification(listener: NotificationListener): () => void {
     return this.#listeners.add(listener);
   }
 
   /** Notifies the listeners that a partition probably has new events. */
   notify(partition: number): void {
     this.#listeners.notify(partition);
-  }
-
-  /**
-   * Sends a revocation and notifies the listeners without waiting for its reply. Their pull is then
-   * queued right behind it on the same connection, so watch streams get the event at about the time
-   * that the caller gets its response. This is skipped under heavy revocation load, because Redis's
-   * own notification also triggers a pull, and two pulls per revocation would slow it down.
-   *
-   * The events in the revocation's reply are not passed to the streams, because only a pull
-   * verifies that the log is continuous.
-   */
-  async withNotification<Result>(
-    partition: number,
-    revoke: () => Promise<Result>,
-  ): Promise<Result> {
-    this.#revocationsInFlight += 1;
-    try {
-      const result = revoke();
-      if (this.#pubSub && this.#revocationsInFlight <= NOTIFYING_MAX) this.notify(partition);
-      return await result;
-    } finally {
-      this.#revocationsInFlight -= 1;
-    }
   }
 
   /**

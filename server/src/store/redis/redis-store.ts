@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 
 import { type Clock, systemClock, type Timer } from "../../base/clock.js";
 import { type Log, silentLog } from "../../base/log.js";
-import { PARTITION_COUNT, partitionOf } from "../../session/partition.js";
+import { PARTITION_COUNT } from "../../session/partition.js";
 import type { Revision } from "../../session/revision.js";
 import type { ArchiveBatch, ArchiveStep } from "../archive.js";
 import { AUDIT_LENGTH, AUDIT_RETENTION_MS, type AuditTrail } from "../audit-trail.js";
@@ -109,6 +109,14 @@ export function createRedisStore(options: RedisStoreOptions): Store {
   return new RedisStore(options);
 }
 
+/**
+ * Creates the suffix by which an instance recognizes its own notifications. It is 32 random bits
+ * written as spaces and tabs, so that earlier releases still parse the message as a number.
+ */
+function createSenderTag(): string {
+  return Array.from({ length: 32 }, () => (randomInt(2) === 0 ? " " : "\t")).join("");
+}
+
 class RedisStore implements Store {
   readonly kind = "redis";
   readonly sessions: SessionStore;
@@ -124,6 +132,7 @@ class RedisStore implements Store {
   readonly #repair: LossRepair;
   readonly #replicaWaits: ReplicaWaits;
   readonly #channel: string;
+  readonly #senderTag = createSenderTag();
   readonly #sweeper: RevocationSweeper;
   #reapTimer: Timer | undefined;
   #hasStarted = false;
@@ -149,7 +158,7 @@ class RedisStore implements Store {
       connection,
       keys,
       logRetention,
-      pubSub,
+      senderTag: pubSub ? this.#senderTag : undefined,
       meter: command === undefined ? undefined : { clock: systemClock, command },
       auditLength: options.auditLength ?? AUDIT_LENGTH,
       partitionState: this.#repair.state,
@@ -302,7 +311,6 @@ class RedisStore implements Store {
 
   #createSessions(): SessionStore {
     const { calls: runner, revocations } = this.#connections;
-    const log = this.#log;
     return {
       create: (command, isAwaited) => createSession(runner, command, isAwaited),
       validate: createBatchingValidator(runner),
@@ -323,14 +331,9 @@ class RedisStore implements Store {
       rewrite: (command) => rewriteSession(runner, command),
       rotate: (command) => rotateSession(runner, command),
       replace: (command) => replaceSession(runner, command),
-      revoke: (command) =>
-        log.withNotification(partitionOf(command.sessionId), () =>
-          revokeSession(revocations, command),
-        ),
+      revoke: (command) => revokeSession(revocations, command),
       revokeScope: async (command) => {
-        const result = await log.withNotification(command.partition, () =>
-          revokeScope(revocations, command),
-        );
+        const result = await revokeScope(revocations, command);
         if (command.scope.kind !== "subject") this.#sweeper.sweepSoon(command.partition);
         return result;
       },
@@ -361,8 +364,9 @@ class RedisStore implements Store {
         if (failureReason(error) === "NOPERM") this.#checkPermissions();
       });
     });
-    subscriber.on("message", (_channel: string, partition: string) => {
-      this.#log.notify(Number(partition));
+    subscriber.on("message", (_channel: string, message: string) => {
+      // The script's reply delivers this instance's own events.
+      if (!message.endsWith(this.#senderTag)) this.#log.notify(Number(message));
     });
     subscriber.connect().catch(ignore);
   }

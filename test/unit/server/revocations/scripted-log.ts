@@ -2,7 +2,11 @@ import type { RevocationEvent } from "#server/session/event.js";
 import { PARTITION_COUNT } from "#server/session/partition.js";
 import type { Revision } from "#server/session/revision.js";
 import { MemoryLog } from "#server/store/memory/partition/memory-log.js";
-import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
+import type {
+  NotificationListener,
+  PullResult,
+  RevocationLog,
+} from "#server/store/revocation-log.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 
 export const FIRST_GENERATION = 1_700_000_000_000_000;
@@ -38,7 +42,7 @@ export class ScriptedLog implements RevocationLog {
   readonly held = new Set<number>();
   notifies = true;
   readonly #logs: MemoryLog[];
-  readonly #listeners = new Set<(partition: number) => void>();
+  readonly #listeners = new Set<NotificationListener>();
   #waiting: HeldPull[] = [];
   #events = 0;
 
@@ -76,7 +80,7 @@ export class ScriptedLog implements RevocationLog {
     return result;
   }
 
-  onNotification(listener: (partition: number) => void): () => void {
+  onNotification(listener: NotificationListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -102,6 +106,18 @@ export class ScriptedLog implements RevocationLog {
       for (const listener of this.#listeners) listener(partition);
     }
     return revision;
+  }
+
+  /** Appends an event of the instance under test. The returned function delivers the reply. */
+  write(partition: number): () => void {
+    const [before, notifies] = [this.head(partition), this.notifies];
+    this.notifies = false;
+    this.append(partition);
+    this.notifies = notifies;
+    const { events } = this.#log(partition).pull(before, 1);
+    return () => {
+      for (const listener of this.#listeners) listener(partition, events);
+    };
   }
 
   appendMany(partition: number, count: number, script: EventScript = {}): void {

@@ -2,9 +2,10 @@ import { type Clock, systemClock } from "../../../base/clock.js";
 import { PARTITION_COUNT } from "../../../session/partition.js";
 import { activeTraces, traceScript } from "../../../telemetry/tracing/active-traces.js";
 import type { AuditOrigin } from "../../commands/common.js";
+import type { NotificationListener } from "../../revocation-log.js";
 import { StoreUnavailableError } from "../../store-error.js";
 import type { CommandMeter, CommandResult } from "../../store-metrics.js";
-import { hasEvents, type PartitionState } from "../failover/state/partition-state.js";
+import type { PartitionState } from "../failover/state/partition-state.js";
 import type { KeySpace } from "../scripts/keys.js";
 import type { Reply } from "../scripts/reply.js";
 import {
@@ -74,8 +75,8 @@ export interface ScriptRunnerOptions {
   readonly client: ScriptClient;
   readonly keys: KeySpace;
   readonly logRetention: number;
-  /** True if scripts publish a Pub/Sub notification when they append an event. */
-  readonly pubSub: boolean;
+  /** Marks this instance's Pub/Sub notifications. If undefined, scripts publish none. */
+  readonly senderTag: string | undefined;
   /** Records the latency of each script, from sending it to receiving the reply. */
   readonly meter: { readonly clock: Clock; readonly command: CommandMeter } | undefined;
   /** Entries kept in each stream of the audit trail. */
@@ -124,6 +125,7 @@ export class ScriptRunner {
   readonly #opening = new Map<number, Promise<void>>();
   #openPartition: ((partition: number) => Promise<void>) | undefined;
   #gate: ((partition: number) => Promise<void> | undefined) | undefined;
+  #onWritten: NotificationListener | undefined;
   readonly #meter: ScriptRunnerOptions["meter"];
   readonly #connectionState: ConnectionState;
   readonly #clusterMoves: ClusterMoves;
@@ -136,7 +138,7 @@ export class ScriptRunner {
   #disconnects = 0;
 
   constructor(options: ScriptRunnerOptions) {
-    const { client, keys, logRetention, pubSub, waitMaxMs } = options;
+    const { client, keys, logRetention, senderTag, waitMaxMs } = options;
     this.keys = keys;
     this.#client = client;
     this.#meter = options.meter;
@@ -153,7 +155,7 @@ export class ScriptRunner {
     });
     this.auditLength = options.auditLength;
     this.state = options.partitionState;
-    this.logArguments = [logRetention, pubSub ? keys.notificationChannel : ""];
+    this.logArguments = [logRetention, senderTag ? keys.notificationChannel + senderTag : ""];
     for (const event of ["close", "end", "refresh", "-node", "node error"]) {
       client.on(event, () => {
         this.#disconnects += 1;
@@ -185,6 +187,11 @@ export class ScriptRunner {
   /** Sets the function that can delay a call. It returns undefined if the call may run now. */
   setGate(gate: (partition: number) => Promise<void> | undefined): void {
     this.#gate = gate;
+  }
+
+  /** Sets the function that is called after a script has appended events. */
+  setWriteListener(onWritten: NotificationListener): void {
+    this.#onWritten = onWritten;
   }
 
   /** Returns the command fields that make a script write an audit entry. */
@@ -253,13 +260,15 @@ export class ScriptRunner {
     try {
       this.#cork();
       const envelope = await this.#callUntilServed(name, call);
-      const reply = this.state.unwrapReply(call.partition, envelope);
+      const { reply, events } = this.state.unwrapReply(call.partition, envelope);
       if (!this.#proofs.isProven(call.partition)) await this.#proofs.renew(call);
       this.#measure(name, "ok", startedAtMs);
       this.#connectionState.recordSuccess(name, call.partition);
+      if (events === undefined) return reply;
       // A caller learns of an event only once the journal has it (F-23).
-      if (hasEvents(envelope) && !OPENING_SCRIPTS.has(name))
-        await this.state.waitForJournalFlush?.();
+      if (!OPENING_SCRIPTS.has(name)) await this.state.waitForJournalFlush?.();
+      // In a closed partition, only a pull can tell whether the events belong to the current log.
+      this.#onWritten?.(call.partition, this.isOpen(call.partition) ? events : undefined);
       return reply;
     } catch (error) {
       const code = replyCode(error);
@@ -305,7 +314,7 @@ export class ScriptRunner {
   }
 
   async #recordLateReply(partition: number, reply: Promise<Reply>): Promise<void> {
-    this.state.unwrapReply(partition, await reply);
+    if (this.state.unwrapReply(partition, await reply).events) this.#onWritten?.(partition);
   }
 
   /** Waits until the partition is open. Concurrent callers share one pull. */

@@ -243,3 +243,86 @@ describe("ScriptedLog", () => {
     expect((await pull).head.sequence).toBe(0);
   });
 });
+
+describe("an event that the instance wrote itself (P-124)", () => {
+  async function start() {
+    const bench = await new WatchBench({ pullIntervalMs: 100_000 }).start();
+    const sink = await bench.open();
+    bench.log.notifies = false;
+    const pulls = bench.log.pullsOf(2);
+    return {
+      bench,
+      newPulls: () => bench.log.pullsOf(2) - pulls,
+      delivered: () => sink.events().map(({ revision }) => Number(revision?.sequence)),
+    };
+  }
+
+  it("reaches the streams without a pull", async () => {
+    const { bench, newPulls, delivered } = await start();
+
+    bench.log.write(2)();
+    await bench.pass(0);
+
+    expect([delivered(), newPulls()]).toEqual([[1], 0]);
+  });
+
+  it("is pulled if another instance's event precedes it", async () => {
+    const { bench, newPulls, delivered } = await start();
+
+    bench.log.append(2);
+    bench.log.write(2)();
+    await bench.pass(0);
+
+    expect([delivered(), newPulls()]).toEqual([[1, 2], 1]);
+  });
+
+  it.each([0, 1])(
+    "is not used from another generation, with %i events before it",
+    async (count) => {
+      const { bench, newPulls } = await start();
+      bench.log.write(2)();
+      bench.log.fork(2, 1);
+      bench.log.appendMany(2, count);
+      bench.log.held.add(2);
+
+      bench.log.write(2)();
+
+      expect(bench.hub.tails[2]?.ring?.head).toMatchObject({ generation: FIRST_GENERATION });
+      expect(newPulls()).toBe(1);
+    },
+  );
+
+  it("is delivered once if it overtakes a pull, or a pull overtakes it", async () => {
+    const { bench, delivered } = await start();
+    const replies = [bench.log.write(2), bench.log.write(2)];
+    bench.log.held.add(2);
+    bench.hub.tails[2]?.requestPull();
+    replies.push(bench.log.write(2));
+    for (const reply of replies) reply();
+    bench.log.releaseHeld();
+    await bench.pass(0);
+    const lateReply = bench.log.write(2);
+    bench.hub.tails[2]?.requestPull();
+    await bench.pass(0);
+    lateReply();
+    await bench.pass(0);
+
+    expect(delivered()).toEqual([1, 2, 3, 4]);
+    expect(bench.hub.counters).toMatchObject({ restarts: 0, eventsEncoded: 4 });
+  });
+
+  it("neither serves a Sync nor counts as a read of the log (I4)", async () => {
+    const { bench } = await start();
+    const reply = bench.log.write(2);
+    bench.log.broken.add(2);
+    await bench.pass(50);
+    const ageMs = bench.hub.msSinceLastPulls()[2];
+    const heads = bench.hub.pullHeads(500);
+
+    reply();
+    await bench.pass(20);
+
+    expect((await heads).has(2)).toBe(false);
+    expect(bench.hub.msSinceLastPulls()[2]).toBe(ageMs + 20);
+  });
+});

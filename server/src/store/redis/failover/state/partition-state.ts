@@ -1,4 +1,5 @@
 import type { Clock } from "../../../../base/clock.js";
+import type { RevocationEvent } from "../../../../session/event.js";
 import { PARTITION_COUNT } from "../../../../session/partition.js";
 import { TimeFloor } from "../../../time-floor.js";
 import { decodeEvents } from "../../scripts/decode-event.js";
@@ -69,6 +70,12 @@ interface PulledLog {
   /** The generation of the head that the pull returned. */
   readonly generation: number;
   readonly logContinuity: string;
+}
+
+/** A script's own result, and the events that it appended or confirmed, if any. */
+interface UnwrappedReply {
+  readonly reply: Reply;
+  readonly events: readonly RevocationEvent[] | undefined;
 }
 
 type ReplaySources = Pick<PartitionState, "imports" | "incidents" | "waitForJournalFlush">;
@@ -154,10 +161,10 @@ export class PartitionState {
   }
 
   /**
-   * Records the time, revision and events that wrap every reply, and returns the script's own
-   * result. Call it as soon as the reply arrives.
+   * Records the time, revision and events that wrap every reply. Call it as soon as the reply
+   * arrives.
    */
-  unwrapReply(partition: number, envelope: Reply): Reply {
+  unwrapReply(partition: number, envelope: Reply): UnwrappedReply {
     if (!isEnvelope(envelope)) {
       throw new TypeError(
         "Unexpected reply from a Redis script: expected a list that starts with the " +
@@ -175,12 +182,11 @@ export class PartitionState {
       if (generation > lastSeen.generation && lastSeen.generation > 0) this.close(partition);
       advanceRevision(lastSeen, { generation, sequence, atMs: monotonicMs });
     }
-    if (appendedEvents !== undefined) {
-      const events = decodeEvents(partition, new ReplyList(appendedEvents));
-      for (const event of events) this.events.remember(event);
-      this.closeIfGenerationOutdated(partition, Number(generation));
-    }
-    return reply;
+    if (appendedEvents === undefined) return { reply, events: undefined };
+    const events = decodeEvents(partition, new ReplyList(appendedEvents));
+    for (const event of events) this.events.remember(event);
+    this.closeIfGenerationOutdated(partition, Number(generation));
+    return { reply, events };
   }
 
   /**
@@ -284,11 +290,6 @@ function advanceRevision(
   lastSeen.generation = generation;
   lastSeen.sequence = sequence;
   lastSeen.seenAtMs = atMs;
-}
-
-/** True if the script appended or confirmed events. */
-export function hasEvents(envelope: Reply): boolean {
-  return isEnvelope(envelope) && envelope[4] !== undefined;
 }
 
 function isEnvelope(reply: Reply): reply is readonly Reply[] {

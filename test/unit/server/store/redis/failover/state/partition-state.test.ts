@@ -156,8 +156,8 @@ describe("a reply", () => {
   it("is returned without its envelope", () => {
     const { state } = start();
 
-    expect(state.unwrapReply(PARTITION, [START_MS, 2, 7, [7]])).toEqual([7]);
-    expect(state.unwrapReply(PARTITION, [START_MS, 2, 7])).toBeNull();
+    expect(state.unwrapReply(PARTITION, [START_MS, 2, 7, [7]]).reply).toEqual([7]);
+    expect(state.unwrapReply(PARTITION, [START_MS, 2, 7]).reply).toBeNull();
   });
 
   it("without an envelope is an error", () => {
