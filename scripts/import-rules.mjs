@@ -95,7 +95,7 @@ const TABLE = {
     sync: "base telemetry/tracing transport cache",
     validation: "base telemetry/tracing transport cache options sync",
     follow: "base telemetry/tracing cache sync validation",
-    mutations: "base transport cache options sync",
+    mutations: "base transport cache options sync validation",
     telemetry: "base telemetry/tracing cache sync validation",
     watch: "base telemetry/tracing transport cache options sync",
     ".": "base transport cache options sync validation follow mutations telemetry watch",

@@ -110,6 +110,7 @@ export class ClientCore {
       transport: this.#transport,
       cache: this.#cache,
       synchronizer: this.synchronizer,
+      validator: this.validator,
       onChanges: this.#onChanges,
       warned: this.#warned,
     });

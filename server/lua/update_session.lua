@@ -6,12 +6,13 @@
 -- ARGV[1…2]  as lib/log.lua says
 -- ARGV[3]  JSON: partition, request, arguments, event; precondition (absent: none),
 --          version (expected), invalidate, history (the earlier versions to keep), idle (the
---          new idle timeout in ms; absent to leave it)
+--          new idle timeout in ms; absent to leave it), presented (a token digest, optional)
 -- ARGV[4]  the new facts; absent where nothing changes
 -- ARGV[5]  the new private attributes; empty to delete them, absent to leave them
 --
 -- Returns {status, …}
---   "UPDATED"    revision, the packed record
+--   "UPDATED"    revision, the packed record; and if `presented` is the current token and the call
+--                is no retry, the time of authentication and the token family, each empty if unknown
 --   "CONFLICT"   the version; nothing written
 --   "NOT_LIVE"   the packed record; nothing written
 --   "NOT_FOUND"  no such session, or it does not meet the precondition
@@ -30,6 +31,7 @@ local command = cjson.decode(ARGV[3])
 -- @include lib/cutoff.lua
 -- @include lib/session.lua
 -- @include lib/version.lua
+-- @include lib/token_family.lua
 -- @include lib/precondition.lua
 -- @include lib/end.lua
 -- @include lib/changed.lua
@@ -66,6 +68,14 @@ local function set_idle(s, wanted)
   return is_shorter
 end
 
+local function updated(s, revision, presented)
+  local reply = { 'UPDATED', revision, pack_record(s, nil) }
+  if presented == s.token then
+    reply[4], reply[5] = s.auth and text(s.auth) or '', find_family(s) or ''
+  end
+  return reply
+end
+
 local s = load_session(KEYS[2])
 require_head(s and cutoff_fields(s) or {})
 require_same_run()
@@ -90,7 +100,7 @@ if s.version ~= command.version then
   return { 'CONFLICT', text(s.version) }
 end
 if not (ARGV[4] or command.idle) then
-  return { 'UPDATED', place(), pack_record(s, nil) }
+  return updated(s, place(), command.presented)
 end
 local revision = place()
 local is_shorter = command.idle and set_idle(s, command.idle)
@@ -111,4 +121,4 @@ elseif ARGV[5] then
 end
 redis.call('HSET', head_key, 'now', text(now))
 remember('update', { revision })
-return { 'UPDATED', revision, pack_record(s, nil) }
+return updated(s, revision, command.presented)

@@ -38,7 +38,8 @@ export class MutationApplier {
       case "changed":
         order.recordCompletion(mutation.sessionId);
         revocations.recordChange(mutation.sessionId, mutation.revision);
-        entries.drop(mutation.sessionId);
+        if (entries.get(mutation.sessionId)?.sendSequence !== mutation.validatedBy)
+          entries.drop(mutation.sessionId);
         return undefined;
       case "uncertain":
         order.recordCompletion(mutation.sessionId);
@@ -110,7 +111,13 @@ export type OwnMutation =
       /** The tenant that the call was for. */
       readonly tenantId?: string;
     }
-  | { readonly kind: "changed"; readonly sessionId: string; readonly revision: Revision }
+  | {
+      readonly kind: "changed";
+      readonly sessionId: string;
+      readonly revision: Revision;
+      /** The `sendSequence` of the validation that the call carried. Its cache entry stays. */
+      readonly validatedBy?: number | undefined;
+    }
   /** The call may have changed the session, so its cache entry may be out of date. */
   | { readonly kind: "uncertain"; readonly sessionId: string }
   /** The call revoked a group of sessions. `event` matches the event that the log will deliver. */

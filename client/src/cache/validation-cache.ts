@@ -136,6 +136,11 @@ export class ValidationCache {
     return this.#entries.findByDigest(digest);
   }
 
+  /** Returns the digest of the token for which a session is cached, if it is. */
+  digestOf(sessionId: string): string | undefined {
+    return this.#entries.get(sessionId)?.digest;
+  }
+
   /**
    * Returns the client's log position: the last applied revision of each partition that has one.
    */

@@ -1,6 +1,12 @@
 import { SessionAuthorityError } from "../base/errors.js";
 import type { AttributeVersion, ImportOutcome, Session } from "../base/session.js";
-import { sessionIdOfRecoveryToken, sessionIdOf, Token, type TokenLike } from "../base/token.js";
+import {
+  sessionIdOfRecoveryToken,
+  sessionIdOf,
+  toHexDigest,
+  Token,
+  type TokenLike,
+} from "../base/token.js";
 import { readArgument, readOptions } from "../options/read-options.js";
 import { unsupported } from "../transport/custom-transport.js";
 import { hasExpectedOwner, sessionNotFound } from "../transport/owned-session.js";
@@ -159,9 +165,12 @@ export class Mutations {
     this.#calls.warnIfUndefined(options, "expectedVersion");
     const setPrivate = toMap(options.setPrivate);
     const { removePrivate = [] } = options;
+    const { tenantId, subject } = this.#calls.owner(options);
+    const carried = this.#calls.validator.beginCarried(tenantId, sessionId);
     const pendingReply = this.#calls.transport.update(
       {
-        ...this.#calls.owner(options),
+        tenantId,
+        subject,
         sessionId,
         set: toMap(options.set),
         remove: options.remove ?? [],
@@ -171,6 +180,7 @@ export class Mutations {
         expectedVersion: options.expectedVersion,
         invalidateCaches: options.invalidateCaches ?? false,
         requestId: this.#calls.requestId(options),
+        tokenDigest: carried && toHexDigest(carried.digest),
       },
       this.#calls.callOptions(options),
     );
@@ -178,11 +188,13 @@ export class Mutations {
       kind: "uncertain",
       sessionId,
     });
-    const { session, revision, idleTimeoutMs } = reply;
+    const { session, revision, idleTimeoutMs, validation } = reply;
+    // Cache first, because the completed update would then disqualify its own validation (P-65).
+    if (validation !== undefined) carried?.onResponse(validation);
     this.#calls.apply([
       revision === undefined
         ? { kind: "uncertain", sessionId }
-        : { kind: "changed", sessionId, revision },
+        : { kind: "changed", sessionId, revision, validatedBy: carried?.sendSequence },
     ]);
     if (setPrivate.size + removePrivate.length > 0 && reply.privateApplied !== true) {
       throw ignoredOption("private attributes", "only the other attributes were changed");

@@ -5,6 +5,7 @@ import type { ValidationCache } from "../cache/validation-cache.js";
 import type { ResolvedOptions } from "../options/client-options.js";
 import type { CacheSynchronizer } from "../sync/cache-synchronizer.js";
 import type { CallOptions, GetCall, Transport } from "../transport/transport.js";
+import type { Validator } from "../validation/validator.js";
 import type { RequestOptions } from "./mutation-options.js";
 import { expectedOwner, type OwnerCondition } from "./owner.js";
 
@@ -25,6 +26,7 @@ interface TenantCallContext {
   readonly transport: Transport;
   readonly cache: ValidationCache;
   readonly synchronizer: CacheSynchronizer;
+  readonly validator: Pick<Validator, "beginCarried">;
   readonly onChanges: (changes: LogChanges) => void;
   /** The options that the client has already logged a warning about. */
   readonly warned: Set<string>;
@@ -39,11 +41,14 @@ export class TenantCalls {
   readonly options: TenantOptions;
   readonly transport: Transport;
   readonly synchronizer: CacheSynchronizer;
+  readonly validator: TenantCallContext["validator"];
   readonly #cache: ValidationCache;
   readonly #onChanges: (changes: LogChanges) => void;
   readonly #warned: Set<string>;
 
-  constructor({ options, transport, synchronizer, cache, onChanges, warned }: TenantCallContext) {
+  constructor(context: TenantCallContext) {
+    const { options, transport, synchronizer, validator, cache, onChanges, warned } = context;
+    this.validator = validator;
     this.options = options;
     this.transport = transport;
     this.synchronizer = synchronizer;

@@ -89,13 +89,19 @@ export function fromValidateResponse(
   response: wire.ValidateSessionResponse,
   call: Pick<ValidateCall, "followed">,
 ): ValidationReply {
-  const outcome = fromOutcome(response.outcome);
-  const hasSession = outcome === "valid" && call.followed === undefined;
+  const hasSession = fromOutcome(response.outcome) === "valid" && call.followed === undefined;
+  return toValidationReply(response, hasSession ? fromSession(response.session) : undefined);
+}
+
+function toValidationReply(
+  response: wire.ValidateSessionResponse,
+  session: ValidationReply["session"],
+): ValidationReply {
   const issuedRevision = fromOptionalRevision(response.issued);
   const tokenFamily = fromOptionalRevision(response.tokenFamily);
   return {
-    outcome,
-    session: hasSession ? fromSession(response.session) : undefined,
+    outcome: fromOutcome(response.outcome),
+    session,
     asOf: fromOptionalRevision(response.asOf),
     issued: issuedRevision,
     validForMs: fromDuration(response.validFor, 0),
@@ -224,13 +230,16 @@ export function toUpdateRequest(
     idleTimeout: toTimeout(call.idleTimeoutMs),
     expectedVersion: call.expectedVersion === undefined ? undefined : BigInt(call.expectedVersion),
     invalidateCaches: call.invalidateCaches,
+    tokenSha256: Buffer.from(call.tokenDigest ?? "", "hex"),
     requestId: call.requestId,
   };
 }
 
 export function fromUpdateResponse(response: wire.UpdateSessionResponse): UpdateReply {
+  const session = fromSession(response.session);
   return {
-    session: fromSession(response.session),
+    session,
+    validation: response.validation && toValidationReply(response.validation, session),
     revision: fromOptionalRevision(response.revision),
     privateApplied: response.privateApplied,
     idleTimeoutMs: response.idleTimeout && fromDuration(response.idleTimeout, 0),

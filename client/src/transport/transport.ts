@@ -167,6 +167,8 @@ export interface UpdateCall extends OwnerCall {
   readonly expectedVersion: number | undefined;
   readonly invalidateCaches: boolean;
   readonly requestId: string;
+  /** The digest of the session's cached token, in hex. It requests the response's `validation`. */
+  readonly tokenDigest?: string | undefined;
 }
 
 /** The changed session. */
@@ -175,6 +177,8 @@ export interface UpdateReply extends PrivateReply {
   readonly idleTimeoutMs?: number | undefined;
   readonly session: Session;
   readonly revision: Revision | undefined;
+  /** The result of validating `tokenDigest` together with the update, if the authority did. */
+  readonly validation?: ValidationReply | undefined;
 }
 
 /** A token to replace, and the reason. */

@@ -66,6 +66,14 @@ const OTHER_TENANT_VERDICT = { kind: "refused", outcome: "not-found" } as const;
 /** The failure of a validation that would exceed `inFlightMax`. */
 const TOO_MANY_CALLS = { reason: "too-many-calls", retryAfterMs: undefined } as const;
 
+/** A validation of a cached token that travels with an update of its session (P-125). */
+export interface CarriedValidation {
+  readonly digest: string;
+  readonly sendSequence: number;
+  /** Caches the result under the rules for any other response. */
+  readonly onResponse: (reply: ValidationReply) => void;
+}
+
 interface ValidatorContext {
   readonly options: ResolvedOptions;
   readonly transport: Transport;
@@ -139,6 +147,20 @@ export class Validator {
     minRevision: Revision | undefined,
   ): Promise<ValidationResult> {
     return await this.#validate(followedInput(followTarget, minRevision));
+  }
+
+  /** Starts the validation for an update that is sent now; undefined if nothing is cached. */
+  beginCarried(tenantId: string, sessionId: string): CarriedValidation | undefined {
+    const { cache } = this.#context;
+    const digest = cache.digestOf(sessionId);
+    if (digest === undefined) return undefined;
+    const request = cache.beginValidation(sessionId, instantOf(this.#clock));
+    return {
+      digest,
+      sendSequence: request.sendSequence,
+      onResponse: (reply) =>
+        this.#onResponse({ tenantId, digest, followed: undefined }, { request }, reply),
+    };
   }
 
   #validate(input: ValidationInput): ValidationResult | Promise<ValidationResult> {
@@ -364,8 +386,8 @@ export class Validator {
 
   /** Pairs a response with the request as it was sent, and caches it if that is safe. */
   #onResponse(
-    input: ValidationInput,
-    { request }: SendState,
+    input: Pick<ValidationInput, "tenantId" | "digest" | "followed">,
+    { request }: Pick<SendState, "request">,
     response: ValidationReply,
   ): RequestAndReply {
     const { cache, counters, options } = this.#context;

@@ -1046,6 +1046,11 @@ export interface UpdateSessionRequest extends Added<{
   setPrivate: Map<string, string>;
   /** The keys of the private attributes to remove. A key must not also be in `set_private`. */
   removePrivate: string[];
+  /**
+   * The 32-byte SHA-256 digest of a token that the client has cached for this session, or empty. It
+   * only requests `validation` in the response, and never affects the update.
+   */
+  tokenSha256: Buffer;
 }> {
   /** The session to update. Set either this or `owned_session_id`. */
   sessionId: string;
@@ -1097,6 +1102,12 @@ export interface UpdateSessionResponse extends Added<{
    * that field and leaves this one unset.
    */
   idleTimeout?: Duration | undefined;
+  /**
+   * The result that ValidateSession with TOUCH_MODE_PEEK would give just after the update, without
+   * its `session`. Set only if `token_sha256` is that of the session's current token, and never for
+   * an idempotent retry.
+   */
+  validation?: ValidateSessionResponse | undefined;
 }
 export const UpdateSessionResponse = coatcheck_v1_session_service.UpdateSessionResponse as MessageFns<UpdateSessionResponse>;
 

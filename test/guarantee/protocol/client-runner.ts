@@ -247,9 +247,11 @@ export class ClientRunner {
   #own(directive: Directive): readonly string[] {
     const mutations: readonly OwnMutation[] = parseOwnMutations(directive, this.#sessions);
     if (mutations.length === 0) return ["no effect"];
-    return mutations.flatMap((mutation) =>
-      showChanges(this.#cache.applyOwnMutation(mutation), this.#sessions),
-    );
+    const carried = this.#validations.get(directive.option("carried") ?? "");
+    const validatedBy = carried?.request.sendSequence;
+    return mutations
+      .map((mutation) => (mutation.kind === "changed" ? { ...mutation, validatedBy } : mutation))
+      .flatMap((mutation) => showChanges(this.#cache.applyOwnMutation(mutation), this.#sessions));
   }
 
   #startOver(): readonly string[] {

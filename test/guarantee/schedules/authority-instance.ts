@@ -1,7 +1,7 @@
 import type { SyncReply, WatchMessage } from "#client/base/event.js";
 import type { ValidationReply } from "#client/base/session.js";
 import { fromSyncResponse, fromWatchResponse } from "#client/transport/revocation-messages.js";
-import { fromValidateResponse } from "#client/transport/session-messages.js";
+import { fromUpdateResponse, fromValidateResponse } from "#client/transport/session-messages.js";
 import type { Clock } from "#server/base/clock.js";
 import { PartitionTail, type TailCounters } from "#server/revocations/log/partition-tail.js";
 import type { TenantFilter } from "#server/revocations/log/tenant-filter.js";
@@ -19,7 +19,8 @@ import {
 } from "#server/revocations/stream/stream-state.js";
 import { buildSyncResult } from "#server/revocations/sync/sync-result.js";
 import { encodeSyncResponse, eventCodec } from "#server/rpc/wire/event-codec.js";
-import { encodeValidateReply } from "#server/rpc/wire/validate-reply.js";
+import { encodeValidateReply, validationAfterUpdate } from "#server/rpc/wire/validate-reply.js";
+import { sessionOf } from "#server/session/codec/session-codec.js";
 import type { RevocationEvent } from "#server/session/event.js";
 import type { Revision } from "#server/session/revision.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
@@ -27,6 +28,7 @@ import type { PullResult, RevocationLog } from "#server/store/revocation-log.js"
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import {
   SyncRevocationsResponse,
+  UpdateSessionResponse,
   ValidateSessionResponse,
   WatchRevocationsResponse,
 } from "@coatcheck/proto";
@@ -94,12 +96,14 @@ export class AuthorityInstance {
     return lost.filter(({ eventId }) => primary.has(eventId)).length;
   }
 
-  /** Changes a partition's data, and remembers the resulting revocations. */
+  /** Changes a partition's data, remembers the resulting revocations and buffers the events. */
   change<T>(partition: number, apply: (data: MemoryPartition) => T): T {
     const primary = this.primary(partition);
     const before = primary.data.log.head;
     const result = primary.change(apply);
-    this.#remember(primary.pull(before, 1).events);
+    const { events } = primary.pull(before, 1);
+    this.#remember(events);
+    this.tails[partition]?.appendWritten(events);
     return result;
   }
 
@@ -203,6 +207,15 @@ export class AuthorityInstance {
       if (event.kind === "revoked") this.#remembered.set(event.eventId, event);
     }
   }
+}
+
+/** Returns the validation in an update's response, as the client decodes it. */
+export function carriedValidationOf(
+  result: Parameters<typeof validationAfterUpdate>[0],
+): ValidationReply | undefined {
+  const validation = validationAfterUpdate(result, { maxStalenessMs: L_MS, allowsCaching: true });
+  const response = UpdateSessionResponse.create({ session: sessionOf(result.record), validation });
+  return fromUpdateResponse(response).validation;
 }
 
 function encode(message: StreamMessage): Uint8Array {

@@ -5,7 +5,7 @@ import type { OwnMutation } from "#client/cache/mutation-applier.js";
 import { updatesAfterRevoke, updatesAfterRevokeSubject } from "#client/mutations/cache-updates.js";
 import type { StreamState } from "#server/revocations/stream/stream-state.js";
 
-import type { AuthorityInstance } from "./authority-instance.js";
+import { type AuthorityInstance, carriedValidationOf } from "./authority-instance.js";
 import type { Authority } from "./authority.js";
 import type { CachingClient } from "./caching-client.js";
 import { CAUSE, PARTITIONS } from "./constants.js";
@@ -210,15 +210,19 @@ export class ClientCalls {
   }
 
   #change(session: SessionTruth, call: StepOf<"change">): void {
-    const { authority } = this.#environment;
+    const { authority, seen } = this.#environment;
     const { sessionId, partition } = session;
     const tenantIds = [this.#tenantFor(session)];
+    const { cache } = this.client;
+    const tokenDigest = cache.digestOf(sessionId);
+    const request = cache.beginValidation(sessionId, this.client.now());
     this.#exchange(
       call,
       (instance) => {
         const eventId = authority.newEvent(this.client);
+        authority.recordServed(instance, partition);
         return authority.change(instance, partition, (data) =>
-          change(data, session, { tenantIds, eventId, isQuiet: call.isQuiet }),
+          change(data, session, { tenantIds, eventId, isQuiet: call.isQuiet, tokenDigest }),
         );
       },
       (changed) => {
@@ -226,8 +230,13 @@ export class ClientCalls {
           this.#applyOwnMutations([{ kind: "uncertain", sessionId }]);
           return;
         }
-        this.#applyOwnMutations([{ kind: "changed", sessionId, revision: changed.revision }]);
-        this.client.changed(sessionId, changed);
+        const { revision, record } = changed;
+        const reply = carriedValidationOf(changed);
+        if (reply) cache.cacheResponse(request, { digest: sessionId, reply }, this.client.now());
+        const validatedBy = request.sendSequence;
+        this.#applyOwnMutations([{ kind: "changed", sessionId, revision, validatedBy }]);
+        this.client.changed(sessionId, { revision, version: record.version });
+        if (cache.digestOf(sessionId) !== undefined) seen.add("an own update cached");
       },
     );
   }

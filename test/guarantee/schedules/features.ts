@@ -2,6 +2,7 @@
 export const FEATURES = [
   "a cache hit",
   "an accepted response",
+  "an own update cached",
   "a cached refusal",
   "a lease renewed",
   "a reset",

@@ -4,6 +4,7 @@ import { DEFAULT_POLICY } from "#server/session/policy.js";
 import type { Revision } from "#server/session/revision.js";
 import type { CreateCommand } from "#server/store/commands/create-session.js";
 import type { RevocationScope } from "#server/store/commands/revoke-sessions.js";
+import type { UpdateResult } from "#server/store/commands/update-session.js";
 import type { ValidateReply } from "#server/store/commands/validate-session.js";
 import type { MemoryPartition } from "#server/store/memory/partition/memory-partition.js";
 import { revokeScope, revokeSession } from "#server/store/memory/revoke-sessions.js";
@@ -119,8 +120,9 @@ export function change(
     readonly tenantIds: readonly string[];
     readonly eventId: string;
     readonly isQuiet: boolean;
+    readonly tokenDigest?: string | undefined;
   },
-): { readonly revision: Revision; readonly version: number } | undefined {
+): Extract<UpdateResult, { kind: "updated" }> | undefined {
   const record = data.records.get(sessionId);
   if (record === undefined) return undefined;
   const result = updateSession(data, {
@@ -131,8 +133,7 @@ export function change(
     precondition: { tenantIds: options.tenantIds, subject: undefined },
     request: undefined,
     eventId: options.eventId,
+    tokenDigest: options.tokenDigest,
   });
-  return result.kind === "updated"
-    ? { revision: result.revision, version: result.record.version }
-    : undefined;
+  return result.kind === "updated" ? result : undefined;
 }

@@ -18,6 +18,7 @@ import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { enforceRules } from "../validation/field-rules.js";
 import { UPDATE_RULES } from "../validation/session-rules.js";
 import { RpcError } from "../wire/status.js";
+import { validationAfterUpdate } from "../wire/validate-reply.js";
 import { changeAttributes, changePrivateAttributes } from "./attribute-changes.js";
 import { sessionNotFound } from "./get-session.js";
 import { CONFLICT_ATTEMPTS_MAX, policyNameOf, type SessionContext } from "./session-context.js";
@@ -129,6 +130,7 @@ function toCommand(
       isSalted,
     }),
     eventId,
+    tokenDigest: request.tokenSha256.length > 0 ? request.tokenSha256.toString("hex") : undefined,
   };
 }
 
@@ -215,6 +217,7 @@ function respond(
         revision: toWireRevision(result.revision),
         privateApplied: changesPrivateAttributes(request),
         idleTimeout: request.idleTimeout && millisToDuration(result.record.idleTimeoutMs),
+        validation: validationAfterUpdate(result, context.incidents),
       };
     case "not-found":
       throw sessionNotFound(request.sessionId);

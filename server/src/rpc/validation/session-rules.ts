@@ -300,6 +300,9 @@ export const UPDATE_RULES = rulesOf<UpdateSessionRequest>({
     read: (req) => req.setPrivate,
   }),
   idleTimeout: timeout("idle_timeout", (req) => req.idleTimeout),
+  tokenSha256: [
+    mustBe("token_sha256", "empty or 32 bytes", (req) => [0, 32].includes(req.tokenSha256.length)),
+  ],
   expectedVersion: [
     mustBe(
       "expected_version",

@@ -9,6 +9,7 @@ import {
 } from "../../session/codec/convert.js";
 import type { Revision } from "../../session/revision.js";
 import type { SessionRecord } from "../../store/commands/session-record.js";
+import type { UpdateResult } from "../../store/commands/update-session.js";
 import type { ValidateReply } from "../../store/commands/validate-session.js";
 import { putVarint, varintBytes } from "./varint.js";
 
@@ -100,6 +101,33 @@ export function encodeFollowedSessionReply(reply: ValidateReply, maxStalenessMs:
     }),
   };
   return encode(response);
+}
+
+/** Builds the validation that an update's response carries, if any (P-125). It has no session. */
+export function validationAfterUpdate(
+  { record, revision, currentToken }: Extract<UpdateResult, { kind: "updated" }>,
+  caching: { readonly maxStalenessMs: number; readonly allowsCaching: boolean },
+): ValidateSessionResponse | undefined {
+  if (currentToken === undefined) return undefined;
+  const { authenticatedAtMs, tokenFamily } = currentToken;
+  return {
+    outcome: OUTCOME_VALID,
+    session: undefined,
+    asOf: toWireRevision(revision),
+    issued: toWireRevision(record.issued),
+    validFor: millisToDuration(validForMs(record, undefined)),
+    superseded: false,
+    authenticationAge:
+      authenticatedAtMs === undefined
+        ? undefined
+        : millisToDuration(Math.max(0, record.nowMs - authenticatedAtMs)),
+    cacheable: caching.allowsCaching,
+    maxStaleness: millisToDuration(caching.maxStalenessMs),
+    ended: undefined,
+    bindingWarnings: [],
+    tokenFamily: tokenFamily && toWireRevision(tokenFamily),
+    recoverableFor: undefined,
+  };
 }
 
 /** Encodes the response to a malformed token, which needs no store lookup. */

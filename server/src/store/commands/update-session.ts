@@ -1,6 +1,7 @@
 import type { Revision } from "../../session/revision.js";
 import type { Audited, Conditional, IdempotentRequest, RequestIdReused } from "./common.js";
 import type { EarlierVersion, SessionRecord } from "./session-record.js";
+import type { ValidateReply } from "./validate-session.js";
 
 /** A command to replace a session's data, its idle timeout, or both. */
 export interface UpdateCommand extends Audited, Conditional {
@@ -25,10 +26,18 @@ export interface UpdateCommand extends Audited, Conditional {
   readonly invalidateCaches: boolean;
   readonly request: IdempotentRequest | undefined;
   readonly eventId: string;
+  /** The digest of a token to validate together with the update, in lower-case hex. */
+  readonly tokenDigest?: string | undefined;
 }
 
 export type UpdateResult =
-  | { readonly kind: "updated"; readonly record: SessionRecord; readonly revision: Revision }
+  | {
+      readonly kind: "updated";
+      readonly record: SessionRecord;
+      readonly revision: Revision;
+      /** Set if `tokenDigest` is that of the current token, unless the call is a retry. */
+      readonly currentToken?: Pick<ValidateReply, "authenticatedAtMs" | "tokenFamily"> | undefined;
+    }
   | { readonly kind: "version-conflict"; readonly version: number }
   | { readonly kind: "not-live"; readonly record: SessionRecord }
   | { readonly kind: "not-found" }

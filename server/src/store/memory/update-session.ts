@@ -1,4 +1,5 @@
 import { idleLimitMs, nextDeadlineMs } from "../../session/rules/liveness.js";
+import { findToken } from "../../session/rules/token-slots.js";
 import { REQUEST_ID_REUSED } from "../commands/common.js";
 import type {
   RewriteCommand,
@@ -32,12 +33,13 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   if (record.version !== command.expectedVersion) {
     return { kind: "version-conflict", version: record.version };
   }
+  const { tokenFamily, tokens } = record;
+  const { authenticatedAtMs } = record.authentication;
+  const isCurrent = findToken(tokens, command.tokenDigest ?? "", nowMs).kind === "current";
+  const currentToken = isCurrent ? { authenticatedAtMs, tokenFamily } : undefined;
   if (command.data === undefined && command.idleTimeoutMs === undefined) {
-    return {
-      kind: "updated",
-      record: partition.snapshot(record, nowMs),
-      revision: partition.log.head,
-    };
+    const revision = partition.log.head;
+    return { kind: "updated", record: partition.snapshot(record, nowMs), revision, currentToken };
   }
   const { eventId, data, idleTimeoutMs } = command;
   const isShorter =
@@ -50,7 +52,7 @@ export function updateSession(partition: MemoryPartition, command: UpdateCommand
   if (data !== undefined) replaceData(record, { ...command, data });
   record.updatedAtMs = nowMs;
   partition.requests.save(command.request, { kind: "update", revision }, nowMs);
-  return { kind: "updated", record: partition.snapshot(record, nowMs), revision };
+  return { kind: "updated", record: partition.snapshot(record, nowMs), revision, currentToken };
 }
 
 function replaceData(

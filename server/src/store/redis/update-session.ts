@@ -34,6 +34,7 @@ export async function updateSession(
       invalidate: command.invalidateCaches,
       history: command.historyVersions ?? 0,
       idle: command.idleTimeoutMs,
+      presented: command.tokenDigest,
     },
     data: command.data,
     privateData: command.privateData,
@@ -45,6 +46,7 @@ export async function updateSession(
         kind: "updated",
         revision: decodeRevision(partitionOf(sessionId), reply.text(1)),
         record: decodeRecord(sessionId, reply.bytes(2)),
+        currentToken: reply.length > 3 ? decodeCurrentToken(sessionId, reply) : undefined,
       };
     case "CONFLICT":
       return { kind: "version-conflict", version: reply.number(1) };
@@ -57,6 +59,17 @@ export async function updateSession(
     default:
       throw unexpectedStatus("update_session", status);
   }
+}
+
+function decodeCurrentToken(
+  sessionId: string,
+  reply: ReplyList,
+): Extract<UpdateResult, { kind: "updated" }>["currentToken"] {
+  const [authenticatedAt, family] = [reply.text(3), reply.text(4)];
+  return {
+    authenticatedAtMs: authenticatedAt === "" ? undefined : Number(authenticatedAt),
+    tokenFamily: family === "" ? undefined : decodeRevision(partitionOf(sessionId), family),
+  };
 }
 
 /** Replaces a session's stored data and its earlier versions, for example after re-encryption. */

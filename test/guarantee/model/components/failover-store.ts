@@ -7,7 +7,12 @@ import {
   activeIncident,
   type MemoryPartition,
 } from "#server/store/memory/partition/memory-partition.js";
-import type { PullResult, RevocationLog } from "#server/store/revocation-log.js";
+import {
+  type NotificationListener,
+  PULL_MAX,
+  type PullResult,
+  type RevocationLog,
+} from "#server/store/revocation-log.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 
 import { Primary } from "../../schedules/primary.js";
@@ -76,7 +81,7 @@ export class FailoverStore implements RevocationLog {
   readonly #time: SimulatedTime = { nowMs: START_MS };
   readonly #lifetimeMs: number;
   readonly #partitions: readonly Partition[];
-  readonly #listeners = new Set<(partition: number) => void>();
+  readonly #listeners = new Set<NotificationListener>();
   #held: { readonly head: Revision; readonly release: () => void }[] = [];
   #events = 0;
 
@@ -189,7 +194,7 @@ export class FailoverStore implements RevocationLog {
     return await this.pull(...args);
   }
 
-  onNotification(listener: (partition: number) => void): () => void {
+  onNotification(listener: NotificationListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
@@ -206,10 +211,14 @@ export class FailoverStore implements RevocationLog {
     // All primaries of a partition share this list.
     const { committed } = partition.primary;
     const before = committed.length;
+    const { head } = partition.primary.data.log;
     work();
     partition.operations.push(operation);
     this.committed.push(...committed.slice(before).map(({ revision }) => revision));
-    for (const listener of this.#listeners) listener(number);
+    const { events } = partition.primary.pull(head, PULL_MAX);
+    // The instance under test performs every other operation, and gets its events (P-124).
+    const isOwn = events.length > 0 && partition.operations.length % 2 === 0;
+    for (const listener of this.#listeners) listener(number, isOwn ? events : undefined);
   }
 
   #at(partition: number): Partition {

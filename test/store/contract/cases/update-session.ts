@@ -19,6 +19,39 @@ export function describeUpdate(test: ContractCase): void {
       expect((await world.validate(session)).record?.data).toEqual(Buffer.from("new facts"));
     });
 
+    test("an update validates the current token as a validation does (P-125)", async (world) => {
+      const authentication = { aal: 1, amr: [], authenticationAgeMs: 500 };
+      const session = await world.rotate(await world.create({ authentication }), "login");
+      const { tokenDigest } = session;
+
+      const changed = mustBe(await world.update(session, { tokenDigest }), "updated");
+      const unchanged = await world.update(session, {
+        tokenDigest,
+        expectedVersion: changed.record.version,
+        data: undefined,
+      });
+
+      const { authenticatedAtMs, tokenFamily, asOf } = await world.validate(session);
+      expect([authenticatedAtMs, tokenFamily]).toEqual([START_MS - 500, session.revision]);
+      const expected = { currentToken: { authenticatedAtMs, tokenFamily }, revision: asOf };
+      expect([changed, unchanged]).toMatchObject([expected, expected]);
+    });
+
+    test("an update validates no token in its grace period, and none in a retry", async (world) => {
+      const previous = await world.create();
+      const { tokenDigest } = await world.rotate(previous, "periodic");
+      const retried = { tokenDigest, expectedVersion: 2, request: request("a") };
+
+      const results = [
+        await world.update(previous, { tokenDigest: previous.tokenDigest }),
+        await world.update(previous, retried),
+        await world.update(previous, retried),
+      ];
+
+      const validated = results.map((each) => mustBe(each, "updated").currentToken !== undefined);
+      expect(validated).toEqual([false, true, false]);
+    });
+
     test("private attributes are returned only by a read that asks for them", async (world) => {
       const { sessions } = world.store;
       const privateData = Buffer.from([0, 255, 10]);

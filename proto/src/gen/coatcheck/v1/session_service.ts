@@ -884,7 +884,14 @@ export interface UpdateSessionRequest {
    * session's `max_idle_timeout` is reduced to that limit. The change counts as activity, and moves
    * neither the absolute deadline nor the version. Shortening the timeout always notifies caches.
    */
-  idleTimeout?: Duration | undefined;
+  idleTimeout?:
+    | Duration
+    | undefined;
+  /**
+   * The 32-byte SHA-256 digest of a token that the client has cached for this session, or empty. It
+   * only requests `validation` in the response, and never affects the update.
+   */
+  tokenSha256?: Buffer | undefined;
 }
 
 export interface UpdateSessionRequest_SetEntry {
@@ -921,7 +928,15 @@ export interface UpdateSessionResponse {
    * The idle timeout now in effect, if the request had `idle_timeout`. An older authority ignores
    * that field and leaves this one unset.
    */
-  idleTimeout?: Duration | undefined;
+  idleTimeout?:
+    | Duration
+    | undefined;
+  /**
+   * The result that ValidateSession with TOUCH_MODE_PEEK would give just after the update, without
+   * its `session`. Set only if `token_sha256` is that of the session's current token, and never for
+   * an idempotent retry.
+   */
+  validation?: ValidateSessionResponse | undefined;
 }
 
 /**
@@ -4963,6 +4978,7 @@ function createBaseUpdateSessionRequest(): UpdateSessionRequest {
     setPrivate: new Map(),
     removePrivate: [],
     idleTimeout: undefined,
+    tokenSha256: Buffer.alloc(0),
   };
 }
 
@@ -5010,6 +5026,9 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     }
     if (message.idleTimeout !== undefined) {
       Duration.encode(message.idleTimeout, writer.uint32(98).fork()).join();
+    }
+    if (message.tokenSha256 !== undefined && message.tokenSha256.length !== 0) {
+      writer.uint32(106).bytes(message.tokenSha256);
     }
     return writer;
   },
@@ -5135,6 +5154,14 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
             message.idleTimeout = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.tokenSha256 = Buffer.from(reader.bytes());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5184,6 +5211,7 @@ export const UpdateSessionRequest: MessageFns<UpdateSessionRequest> = {
     message.idleTimeout = (object.idleTimeout !== undefined && object.idleTimeout !== null)
       ? Duration.fromPartial(object.idleTimeout)
       : undefined;
+    message.tokenSha256 = object.tokenSha256 ?? Buffer.alloc(0);
     return message;
   },
 };
@@ -5323,7 +5351,13 @@ export const UpdateSessionRequest_SetPrivateEntry: MessageFns<UpdateSessionReque
 };
 
 function createBaseUpdateSessionResponse(): UpdateSessionResponse {
-  return { session: undefined, revision: undefined, privateApplied: false, idleTimeout: undefined };
+  return {
+    session: undefined,
+    revision: undefined,
+    privateApplied: false,
+    idleTimeout: undefined,
+    validation: undefined,
+  };
 }
 
 export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
@@ -5339,6 +5373,9 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
     }
     if (message.idleTimeout !== undefined) {
       Duration.encode(message.idleTimeout, writer.uint32(34).fork()).join();
+    }
+    if (message.validation !== undefined) {
+      ValidateSessionResponse.encode(message.validation, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -5388,6 +5425,14 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
             message.idleTimeout = Duration.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.validation = ValidateSessionResponse.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5414,6 +5459,9 @@ export const UpdateSessionResponse: MessageFns<UpdateSessionResponse> = {
     message.privateApplied = object.privateApplied ?? false;
     message.idleTimeout = (object.idleTimeout !== undefined && object.idleTimeout !== null)
       ? Duration.fromPartial(object.idleTimeout)
+      : undefined;
+    message.validation = (object.validation !== undefined && object.validation !== null)
+      ? ValidateSessionResponse.fromPartial(object.validation)
       : undefined;
     return message;
   },
