@@ -213,7 +213,7 @@ export const ROWS: Readonly<Record<string, readonly Panel[]>> = {
     {
       title: "Throttled clients",
       description:
-        "Connections and validation streams whose calls are held back because an instance is at its capacity.",
+        "Connections and item streams whose calls are held back because an instance is at its capacity.",
       unit: "short",
       queries: { "{{instance}}": `max by (instance) (${series("coatcheck_throttled_clients")})` },
     },

@@ -53,11 +53,11 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Page size of `ListWatchers`", 4000],
     ["Duration of incident mode", 7 * DAY_MS, "ms"],
   ],
-  "rpc/pipeline/validation-stream.ts": [
-    ["Outstanding items on a `StreamValidations` stream", 256],
-    ["Results in one `StreamValidations` response", 262_144, "bytes"],
-    ["Time without items after which a validation stream retires", 30_000, "ms"],
-    ["Time for a client to half-close a retiring validation stream", 1000, "ms"],
+  "rpc/pipeline/item-stream.ts": [
+    ["Outstanding items on a validation stream or write stream", 256],
+    ["Results in one response of such a stream", 262_144, "bytes"],
+    ["Time without items after which such a stream retires", 30_000, "ms"],
+    ["Time for a client to half-close a retiring stream", 1000, "ms"],
   ],
   "rpc/common/propagation.ts": [
     ["Time that a revocation without a deadline waits for Redis replicas", 10_000, "ms"],
@@ -115,7 +115,10 @@ export const FIXED_LIMITS: Readonly<Record<string, readonly FixedLimit[]>> = {
     ["Time to flush traces and metrics at shutdown", 2000, "ms"],
   ],
   "overload/queues/call-queue.ts": [
-    ["Unary calls that wait in an instance's queue; four stream items count as one call", 4096],
+    [
+      "Unary calls that wait in an instance's queue; four streamed validations or two streamed writes count as one call",
+      4096,
+    ],
   ],
   "configuration/read-file.ts": [["Size of a configuration file", 4_194_304, "bytes"]],
   "configuration/parse-yaml.ts": [

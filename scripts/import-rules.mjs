@@ -48,7 +48,7 @@ const TABLE = {
     "configuration/environment": "base session transport telemetry configuration",
     "rpc/pipeline": `base store/commands telemetry/tracing store revocations/stream
       configuration/callers rpc/wire transport/internals overload/limits rpc/auth rpc/validation
-      overload/shedding`,
+      overload/queues overload/shedding`,
     "rpc/common": "base session store/commands store session/codec rpc/wire rpc/pipeline",
     "rpc/provider": `base session store/commands store session/codec rpc/wire overload/limits
       rpc/auth rpc/validation rpc/pipeline rpc/common`,
@@ -57,7 +57,7 @@ const TABLE = {
       rpc/pipeline rpc/common rpc/provider`,
     "rpc/health": "base rpc/wire overload/limits",
     "rpc/session": `base session session/rules store/commands store session/codec revocations/log
-      configuration/callers rpc/wire overload/limits overload/queues rpc/auth rpc/validation
+      configuration/callers rpc/wire overload/limits rpc/auth rpc/validation
       overload/shedding rpc/pipeline rpc/common rpc/provider`,
     "rpc/migration": `session store session/codec rpc/wire rpc/validation rpc/pipeline
       rpc/provider rpc/session`,

@@ -82,6 +82,7 @@ function authorityOptions(config: EnvironmentSettings, log: Log): AuthorityOptio
     otlp: config.otlp,
     auditPath: config.auditPath,
     noAudit: config.noAudit,
+    noWriteStreams: config.noWriteStreams,
     archivePath: config.archivePath,
     dangerousPlaintext: config.dangerousPlaintext,
     tls: config.tls,

@@ -128,7 +128,8 @@ export function toServiceKey(input: unknown): string | undefined {
   return /^[\x21-\x7e]{43,128}$/.test(key) ? key : undefined;
 }
 
-function currentKey(read: () => unknown): string | undefined {
+/** Returns the key that a function supplies, or undefined if it throws or supplies no usable key. */
+export function currentKey(read: () => unknown): string | undefined {
   try {
     const key = read();
     // A promise is not a valid key. Handle its rejection, which would otherwise crash the process.

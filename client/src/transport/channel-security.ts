@@ -3,6 +3,7 @@ import type { ChannelCredentials, Interceptor } from "@grpc/grpc-js";
 
 import {
   type ClientCredentials,
+  currentKey,
   sendServiceKey,
   type ServiceKey,
   type TlsCredentials,
@@ -22,6 +23,8 @@ export interface SecurityOptions extends ReloadContext {
 export interface ChannelSecurity {
   readonly credentials: ChannelCredentials;
   readonly interceptors: Interceptor[];
+  /** Returns the current service key, if the key can change. */
+  readonly serviceKey: (() => string | undefined) | undefined;
   /** The files that the credentials follow once they are watched. */
   readonly files: readonly ReloadableFiles<unknown>[];
 }
@@ -68,6 +71,7 @@ export function openSecurity(options: SecurityOptions): ChannelSecurity {
       ...(serviceKey === undefined ? [] : [sendServiceKey(serviceKey)]),
       ...(certificate() === undefined ? [] : [explainExpiredCertificate(certificate, clock)]),
     ],
+    serviceKey: typeof serviceKey === "function" ? () => currentKey(serviceKey) : undefined,
     files: [roots, identity, keyFile].filter((each) => each !== undefined),
   };
 }

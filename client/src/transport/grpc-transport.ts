@@ -6,11 +6,11 @@ import {
   type RevokeImportedSessionResponse,
   selectAttributes,
   type SessionServiceClient,
-  type TouchSessionsResponse,
   type ValidateSessionResponse,
 } from "@coatcheck/proto";
 
 import type { Session, ValidationReply } from "../base/session.js";
+import { sliceSessionId } from "../base/token.js";
 import {
   changeIfOwner,
   type SessionIdField,
@@ -20,17 +20,14 @@ import {
 import { type OpenWatch, openWatch, sendSync } from "./revocation-calls.js";
 import { openRoutes, type RouteOptions, type Routes } from "./routes.js";
 import {
-  fromCreateResponse,
   fromImportResponse,
   fromListResponse,
   fromLookupResponse,
   fromRecoverResponse,
   fromRevokeProviderResponse,
   fromRevokeResponse,
-  fromRevokeSubjectResponse,
   fromRevokeTenantResponse,
   fromRotateResponse,
-  fromUpdateResponse,
   fromValidateResponse,
   toCreateRequest,
   toImportRequest,
@@ -45,14 +42,15 @@ import {
   toUpdateRequest,
   toValidateRequest,
 } from "./session-messages.js";
+import { METHODS, validationStream, writeStream } from "./streamed-calls.js";
 import type { CallOptions, GetCall, RevokeReply, Transport, ValidateCall } from "./transport.js";
 import { type CallContext, callOnce, callWithRetries } from "./unary-call.js";
-import { ValidationQueue } from "./validation-queue.js";
-import { fromOutcome } from "./wire-enums.js";
 import { fromHistory, fromPrivate, fromSession } from "./wire-session.js";
 
 /** Builds the transport. It connects when the first call is made. */
-export function createGrpcTransport(options: RouteOptions): Transport {
+export function createGrpcTransport(
+  options: RouteOptions & { readonly batching: boolean },
+): Transport {
   const streams = new Set<OpenWatch>();
   let syncInFlight = new AbortController();
   const routes = openRoutes(options, {
@@ -68,8 +66,9 @@ export function createGrpcTransport(options: RouteOptions): Transport {
   return {
     ...validateCalls(calls),
     ...sessionCalls(calls),
-    ...mutations(calls),
-    ...revocations(routes),
+    ...streamedWrites(routes, options.batching),
+    ...otherMutations(calls),
+    ...otherRevocations(routes.revocations),
     sync: async (call, { deadlineMs }) => {
       const reply = await sendSync(routes.syncs, call, {
         deadlineMs,
@@ -91,17 +90,8 @@ export function createGrpcTransport(options: RouteOptions): Transport {
 
 function sessionCalls(
   context: CallContext<SessionServiceClient>,
-): Pick<
-  Transport,
-  "touch" | "reportRefusals" | "get" | "getPrivate" | "history" | "list" | "lookup"
-> {
+): Pick<Transport, "reportRefusals" | "get" | "getPrivate" | "history" | "list" | "lookup"> {
   return {
-    touch: async (uses, options) =>
-      await callWithRetries(context, options, {
-        method: "TouchSessions",
-        send: (client, ...rest) => client.touchSessions(toTouchRequest(uses), ...rest),
-        read: (response: TouchSessionsResponse) => response.outcomes.map(fromOutcome),
-      }),
     reportRefusals: async (call, options) => {
       await callWithRetries(context, options, {
         method: "ReportRefusals",
@@ -161,42 +151,79 @@ function toGetRequest({ sessionId, tenantId, subject, keys, prefix }: GetCall): 
   return GetSessionRequest.create({ sessionId, tenantId, subject, ...filter });
 }
 
-function mutations(
-  context: CallContext<SessionServiceClient>,
-): Pick<Transport, "create" | "rotate" | "recover" | "update" | "importSession" | "exchange"> {
+/** The writes that travel on streams, one stream per role (P-111). */
+function streamedWrites(
+  { calls, revocations }: Routes,
+  batching: boolean,
+): Pick<Transport, "create" | "update" | "rotate" | "revoke" | "revokeSubject" | "touch"> {
+  const { clock } = calls.retries;
+  const asIssuer = writeStream(calls, "StreamIssuerWrites", batching);
+  const asRevoker = writeStream(revocations, "StreamRevokerWrites", batching);
+  const asValidator = writeStream(calls, "StreamValidatorWrites", batching);
   return {
-    create: async (call, options) =>
-      await callWithRetries(context, options, {
-        method: "CreateSession",
-        send: (client, ...rest) => client.createSession(toCreateRequest(call), ...rest),
-        read: fromCreateResponse,
+    create: (call, options) =>
+      asIssuer(METHODS.create, { request: toCreateRequest(call) }, options),
+    rotate: (call, options) =>
+      asIssuer(
+        METHODS.rotate,
+        { request: toRotateRequest(call), sessionId: sliceSessionId(call.token) },
+        options,
+      ),
+    update: (call, options) =>
+      changeIfOwner(clock, options, {
+        session: call,
+        read: (remaining) => getSession(calls, call, remaining),
+        notFound: () => {
+          throw sessionNotFound(call.sessionId);
+        },
+        change: (idField, remaining) =>
+          asIssuer(
+            METHODS.update,
+            { request: toUpdateRequest(call, idField), sessionId: call.sessionId },
+            remaining,
+          ),
       }),
-    rotate: async (call, options) =>
-      await callWithRetries(context, options, {
-        method: "RotateSession",
-        send: (client, ...rest) => client.rotateSession(toRotateRequest(call), ...rest),
-        read: fromRotateResponse,
-      }),
+    revoke: (call, options) => {
+      const { target } = call;
+      const sessionId = target.kind === "token" ? sliceSessionId(target.token) : target.sessionId;
+      const isLongRunning = call.propagation !== "committed";
+      function change(idField: SessionIdField, remaining: CallOptions): Promise<RevokeReply> {
+        const request = toRevokeRequest(call, idField);
+        return asRevoker(METHODS.revoke, { request, sessionId, isLongRunning }, remaining);
+      }
+      if (target.kind === "token") return change("plain", options);
+      const session = {
+        tenantId: call.tenantId,
+        subject: call.subject,
+        sessionId: target.sessionId,
+      };
+      return changeIfOwner(clock, options, {
+        session,
+        change,
+        read: (remaining) => getSession(calls, session, remaining),
+        notFound: () => NOTHING_FOUND,
+      });
+    },
+    revokeSubject: (call, options) =>
+      asRevoker(
+        METHODS.revokeSubject,
+        { request: toRevokeSubjectRequest(call), isLongRunning: call.propagation !== "committed" },
+        options,
+      ),
+    touch: (uses, options) =>
+      asValidator(METHODS.touch, { request: toTouchRequest(uses) }, options),
+  };
+}
+
+function otherMutations(
+  context: CallContext<SessionServiceClient>,
+): Pick<Transport, "recover" | "importSession" | "exchange"> {
+  return {
     recover: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RecoverSession",
         send: (client, ...rest) => client.recoverSession(toRecoverRequest(call), ...rest),
         read: fromRecoverResponse,
-      }),
-    update: async (call, options) =>
-      await changeIfOwner(context.retries.clock, options, {
-        session: call,
-        read: async (remaining) => await getSession(context, call, remaining),
-        notFound: () => {
-          throw sessionNotFound(call.sessionId);
-        },
-        change: async (idField, remaining) =>
-          await callWithRetries(context, remaining, {
-            method: "UpdateSession",
-            send: (client, ...rest) =>
-              client.updateSession(toUpdateRequest(call, idField), ...rest),
-            read: fromUpdateResponse,
-          }),
       }),
     importSession: async (call, options) =>
       await callWithRetries(context, options, {
@@ -215,35 +242,10 @@ function mutations(
   };
 }
 
-function revocations({
-  calls,
-  revocations: context,
-}: Routes): Pick<Transport, Extract<keyof Transport, `revoke${string}`>> {
+function otherRevocations(
+  context: CallContext<SessionServiceClient>,
+): Pick<Transport, "revokeProvider" | "revokeTenant" | "revokeImported"> {
   return {
-    revoke: async (call, options) => {
-      async function change(idField: SessionIdField, remaining: CallOptions): Promise<RevokeReply> {
-        return await callWithRetries(context, remaining, {
-          method: "RevokeSession",
-          send: (client, ...rest) => client.revokeSession(toRevokeRequest(call, idField), ...rest),
-          read: fromRevokeResponse,
-        });
-      }
-      if (call.target.kind === "token") return await change("plain", options);
-      const session = { ...call, sessionId: call.target.sessionId };
-      return await changeIfOwner(context.retries.clock, options, {
-        session,
-        change,
-        read: async (remaining) => await getSession(calls, session, remaining),
-        notFound: () => NOTHING_FOUND,
-      });
-    },
-    revokeSubject: async (call, options) =>
-      await callWithRetries(context, options, {
-        method: "RevokeSubjectSessions",
-        send: (client, ...rest) =>
-          client.revokeSubjectSessions(toRevokeSubjectRequest(call), ...rest),
-        read: fromRevokeSubjectResponse,
-      }),
     revokeProvider: async (call, options) =>
       await callWithRetries(context, options, {
         method: "RevokeProviderSessions",
@@ -279,6 +281,8 @@ function validateCalls(
         read: (response: ValidateSessionResponse) => fromValidateResponse(response, call),
       });
   }
-  const queue = new ValidationQueue(context, unary(callOnce));
-  return { validate: unary(callWithRetries), streamValidation: (outgoing) => queue.send(outgoing) };
+  return {
+    validate: unary(callWithRetries),
+    streamValidation: validationStream(context, unary(callOnce)),
+  };
 }

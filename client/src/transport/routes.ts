@@ -112,7 +112,7 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
   factory.watchFiles();
   return {
     calls: { ...calls, tracer, logger },
-    revocations: { ...revocations, tracer },
+    revocations: { ...revocations, tracer, logger },
     syncs,
     watch: {
       retries: watch.retries,
@@ -183,7 +183,7 @@ class RouteFactory {
     });
     this.#closables.push(ejector, channel);
     const retries = { clock, randomness, budget: this.#budget, ejector };
-    return { channel, open: this.#openCalls, retries };
+    return { channel, open: this.#openCalls, retries, serviceKey: this.#security.serviceKey };
   }
 
   close(): void {

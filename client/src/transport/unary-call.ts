@@ -48,7 +48,7 @@ export class OpenCalls {
 const REFUSED_STREAM = "Stream refused by server";
 
 /** The arguments that follow the request in a generated grpc-js method. */
-type SendArguments<Res> = [
+export type SendArguments<Res> = [
   metadata: Metadata,
   options: Partial<GrpcCallOptions>,
   callback: (error: ServiceError | null, response: Res) => void,
@@ -71,6 +71,8 @@ export interface CallContext<Client extends AnyClient> {
   /** Only calls to SessionService are traced, so the others have no tracer. */
   readonly tracer?: Tracer | undefined;
   readonly logger?: Logger | undefined;
+  /** Returns the service key that a new call would carry, if the key can change. */
+  readonly serviceKey?: (() => string | undefined) | undefined;
 }
 
 /** Makes a unary call, and retries it if it fails with UNAVAILABLE. */
@@ -204,7 +206,7 @@ async function send<Client extends AnyClient, Res, T>(
   });
 }
 
-function timeoutError(
+export function timeoutError(
   method: string,
   applied: "no" | "unknown",
   deadlineMs: number,
@@ -227,7 +229,7 @@ function refusedError(method: string): SessionAuthorityError {
   });
 }
 
-function closedError(method: string, applied: "no" | "unknown"): SessionAuthorityError {
+export function closedError(method: string, applied: "no" | "unknown"): SessionAuthorityError {
   return new SessionAuthorityError({
     reason: "closed",
     applied,

@@ -813,6 +813,162 @@ export interface StreamValidationsResponse_Item {
 }
 export const StreamValidationsResponse_Item = coatcheck_v1_session_service.StreamValidationsResponse_Item as MessageFns<StreamValidationsResponse_Item>;
 
+/** Calls to make on a StreamIssuerWrites stream. */
+export interface StreamIssuerWritesRequest {
+  /** At most 256 items. */
+  items: StreamIssuerWritesRequest_Item[];
+}
+export const StreamIssuerWritesRequest = coatcheck_v1_session_service.StreamIssuerWritesRequest as MessageFns<StreamIssuerWritesRequest>;
+
+/** One call. */
+export interface StreamIssuerWritesRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id: number;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs: number;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent: string;
+  /** Required. The call to make. */
+  request:
+    /** The request of CreateSession. */
+    | { $case: "createSession"; value: CreateSessionRequest }
+    /** The request of UpdateSession. */
+    | { $case: "updateSession"; value: UpdateSessionRequest }
+    /** The request of RotateSession. */
+    | { $case: "rotateSession"; value: RotateSessionRequest }
+    | undefined;
+}
+export const StreamIssuerWritesRequest_Item = coatcheck_v1_session_service.StreamIssuerWritesRequest_Item as MessageFns<StreamIssuerWritesRequest_Item>;
+
+/** Results of calls on a StreamIssuerWrites stream, and the stream's current credit. */
+export interface StreamIssuerWritesResponse {
+  /** The results that have become ready since the previous response. */
+  items: StreamIssuerWritesResponse_Item[];
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit: number;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring: boolean;
+}
+export const StreamIssuerWritesResponse = coatcheck_v1_session_service.StreamIssuerWritesResponse as MessageFns<StreamIssuerWritesResponse>;
+
+/** The result of one call. */
+export interface StreamIssuerWritesResponse_Item {
+  /** The id of the request item. */
+  id: number;
+  /** Each item succeeds or fails independently of the others. */
+  result:
+    /** The error, if this item failed. */
+    | { $case: "status"; value: Status }
+    /** The response of CreateSession. */
+    | { $case: "createSession"; value: CreateSessionResponse }
+    /** The response of UpdateSession. */
+    | { $case: "updateSession"; value: UpdateSessionResponse }
+    /** The response of RotateSession. */
+    | { $case: "rotateSession"; value: RotateSessionResponse }
+    | undefined;
+}
+export const StreamIssuerWritesResponse_Item = coatcheck_v1_session_service.StreamIssuerWritesResponse_Item as MessageFns<StreamIssuerWritesResponse_Item>;
+
+/** Calls to make on a StreamRevokerWrites stream. */
+export interface StreamRevokerWritesRequest {
+  /** At most 256 items. */
+  items: StreamRevokerWritesRequest_Item[];
+}
+export const StreamRevokerWritesRequest = coatcheck_v1_session_service.StreamRevokerWritesRequest as MessageFns<StreamRevokerWritesRequest>;
+
+/** One call. */
+export interface StreamRevokerWritesRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id: number;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs: number;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent: string;
+  /** Required. The call to make. */
+  request:
+    /** The request of RevokeSession. */
+    | { $case: "revokeSession"; value: RevokeSessionRequest }
+    /** The request of RevokeSubjectSessions. */
+    | { $case: "revokeSubjectSessions"; value: RevokeSubjectSessionsRequest }
+    | undefined;
+}
+export const StreamRevokerWritesRequest_Item = coatcheck_v1_session_service.StreamRevokerWritesRequest_Item as MessageFns<StreamRevokerWritesRequest_Item>;
+
+/** Results of calls on a StreamRevokerWrites stream, and the stream's current credit. */
+export interface StreamRevokerWritesResponse {
+  /** The results that have become ready since the previous response. */
+  items: StreamRevokerWritesResponse_Item[];
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit: number;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring: boolean;
+}
+export const StreamRevokerWritesResponse = coatcheck_v1_session_service.StreamRevokerWritesResponse as MessageFns<StreamRevokerWritesResponse>;
+
+/** The result of one call. */
+export interface StreamRevokerWritesResponse_Item {
+  /** The id of the request item. */
+  id: number;
+  /** Each item succeeds or fails independently of the others. */
+  result:
+    /** The error, if this item failed. */
+    | { $case: "status"; value: Status }
+    /** The response of RevokeSession. */
+    | { $case: "revokeSession"; value: RevokeSessionResponse }
+    /** The response of RevokeSubjectSessions. */
+    | { $case: "revokeSubjectSessions"; value: RevokeSubjectSessionsResponse }
+    | undefined;
+}
+export const StreamRevokerWritesResponse_Item = coatcheck_v1_session_service.StreamRevokerWritesResponse_Item as MessageFns<StreamRevokerWritesResponse_Item>;
+
+/** Calls to make on a StreamValidatorWrites stream. */
+export interface StreamValidatorWritesRequest {
+  /** At most 256 items. */
+  items: StreamValidatorWritesRequest_Item[];
+}
+export const StreamValidatorWritesRequest = coatcheck_v1_session_service.StreamValidatorWritesRequest as MessageFns<StreamValidatorWritesRequest>;
+
+/** One call. */
+export interface StreamValidatorWritesRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id: number;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs: number;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent: string;
+  /** Required. The call to make. */
+  request:
+    /** The request of TouchSessions. */
+    | { $case: "touchSessions"; value: TouchSessionsRequest }
+    | undefined;
+}
+export const StreamValidatorWritesRequest_Item = coatcheck_v1_session_service.StreamValidatorWritesRequest_Item as MessageFns<StreamValidatorWritesRequest_Item>;
+
+/** Results of calls on a StreamValidatorWrites stream, and the stream's current credit. */
+export interface StreamValidatorWritesResponse {
+  /** The results that have become ready since the previous response. */
+  items: StreamValidatorWritesResponse_Item[];
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit: number;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring: boolean;
+}
+export const StreamValidatorWritesResponse = coatcheck_v1_session_service.StreamValidatorWritesResponse as MessageFns<StreamValidatorWritesResponse>;
+
+/** The result of one call. */
+export interface StreamValidatorWritesResponse_Item {
+  /** The id of the request item. */
+  id: number;
+  /** Each item succeeds or fails independently of the others. */
+  result:
+    /** The error, if this item failed. */
+    | { $case: "status"; value: Status }
+    /** The response of TouchSessions. */
+    | { $case: "touchSessions"; value: TouchSessionsResponse }
+    | undefined;
+}
+export const StreamValidatorWritesResponse_Item = coatcheck_v1_session_service.StreamValidatorWritesResponse_Item as MessageFns<StreamValidatorWritesResponse_Item>;
+
 /** The session activity to record. */
 export interface TouchSessionsRequest {
   /** The sessions that were used, at most 1,000. */
@@ -1561,6 +1717,9 @@ export type SessionServiceService = {
   readonly validateSession: ServiceMethod<"/coatcheck.v1.SessionService/ValidateSession", ValidateSessionRequest, ValidateSessionResponse, false>;
   readonly batchValidateSessions: ServiceMethod<"/coatcheck.v1.SessionService/BatchValidateSessions", BatchValidateSessionsRequest, BatchValidateSessionsResponse, false>;
   readonly streamValidations: ServiceMethod<"/coatcheck.v1.SessionService/StreamValidations", StreamValidationsRequest, StreamValidationsResponse, true, true>;
+  readonly streamIssuerWrites: ServiceMethod<"/coatcheck.v1.SessionService/StreamIssuerWrites", StreamIssuerWritesRequest, StreamIssuerWritesResponse, true, true>;
+  readonly streamRevokerWrites: ServiceMethod<"/coatcheck.v1.SessionService/StreamRevokerWrites", StreamRevokerWritesRequest, StreamRevokerWritesResponse, true, true>;
+  readonly streamValidatorWrites: ServiceMethod<"/coatcheck.v1.SessionService/StreamValidatorWrites", StreamValidatorWritesRequest, StreamValidatorWritesResponse, true, true>;
   readonly touchSessions: ServiceMethod<"/coatcheck.v1.SessionService/TouchSessions", TouchSessionsRequest, TouchSessionsResponse, false>;
   readonly reportRefusals: ServiceMethod<"/coatcheck.v1.SessionService/ReportRefusals", ReportRefusalsRequest, ReportRefusalsResponse, false>;
   readonly getSession: ServiceMethod<"/coatcheck.v1.SessionService/GetSession", GetSessionRequest, GetSessionResponse, false>;
@@ -1581,6 +1740,9 @@ export const SessionServiceService = coatcheck_v1_session_service.SessionService
 
 export interface SessionServiceServer extends grpc.UntypedServiceImplementation, Added<{
   streamValidations: grpc.handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
+  streamIssuerWrites: grpc.handleBidiStreamingCall<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  streamRevokerWrites: grpc.handleBidiStreamingCall<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  streamValidatorWrites: grpc.handleBidiStreamingCall<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
   reportRefusals: grpc.handleUnaryCall<ReportRefusalsRequest, ReportRefusalsResponse>;
   lookupSessions: grpc.handleUnaryCall<LookupSessionsRequest, LookupSessionsResponse>;
   revokeProviderSessions: grpc.handleUnaryCall<RevokeProviderSessionsRequest, RevokeProviderSessionsResponse>;
@@ -1643,6 +1805,24 @@ export interface SessionServiceClient extends grpc.Client {
    */
   streamValidations(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
   streamValidations(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
+  /**
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
+   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
+   * If the stream ends early, an item without a result may have been applied, so send it again with
+   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
+   * or has them turned off.
+   */
+  streamIssuerWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  streamIssuerWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  /**
+   * Carries RevokeSession and RevokeSubjectSessions calls, in the same way as StreamIssuerWrites.
+   * The authority neither queues these items nor lowers their credit under load.
+   */
+  streamRevokerWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  streamRevokerWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  /** Carries TouchSessions calls, in the same way as StreamIssuerWrites. */
+  streamValidatorWrites(options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  streamValidatorWrites(metadata: grpc.Metadata, options?: Partial<grpc.CallOptions>): grpc.ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(request: TouchSessionsRequest, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;
   touchSessions(request: TouchSessionsRequest, metadata: grpc.Metadata, callback: (error: grpc.ServiceError | null, response: TouchSessionsResponse) => void): grpc.ClientUnaryCall;

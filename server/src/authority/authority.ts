@@ -57,6 +57,8 @@ export interface AuthorityOptions {
   readonly auditPath?: string | undefined;
   /** Stops this instance from writing to the audit trail. @default false */
   readonly noAudit?: boolean;
+  /** Refuses the write streams, so that clients send writes as unary calls. @default false */
+  readonly noWriteStreams?: boolean;
   /** The path of a file to which ended sessions are appended as JSON lines. @default none */
   readonly archivePath?: string | undefined;
   /** Overrides the limits and intervals of watch streams, for tests that need small values. */

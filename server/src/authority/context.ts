@@ -23,8 +23,7 @@ import { HealthService } from "../rpc/health/health-service.js";
 import { AdmissionControl } from "../rpc/pipeline/admission-control.js";
 import { CallTracer } from "../rpc/pipeline/call-tracer.js";
 import type { PipelineContext } from "../rpc/pipeline/pipeline-context.js";
-import { ValidationStreamRegistry } from "../rpc/pipeline/validation-stream-registry.js";
-import { OUTSTANDING_ITEMS_MAX } from "../rpc/pipeline/validation-stream.js";
+import { ItemStreamRegistry } from "../rpc/pipeline/item-stream-registry.js";
 import type { RevocationCounters } from "../rpc/revocation/revocation-context.js";
 import { codecWithCurrentBound } from "../rpc/wire/event-codec.js";
 import type { ValidationOutcome } from "../session/outcome.js";
@@ -68,7 +67,7 @@ export interface AuthorityContext {
   readonly overloadControl: OverloadControl;
   /** The parts that every call shares. */
   readonly pipeline: PipelineContext;
-  readonly validationStreams: ValidationStreamRegistry;
+  readonly itemStreams: ItemStreamRegistry;
   /** Tracks the revocations that wait for their requested propagation level. */
   readonly propagation: PropagationWaiter;
   readonly incidents: IncidentTracker;
@@ -129,15 +128,7 @@ export function createAuthorityContext(options: AuthorityOptions): AuthorityCont
     pipeline,
     ...watchComponents,
     startedAtMs: systemClock.monotonicMs(),
-    validationStreams: new ValidationStreamRegistry({
-      clock: systemClock,
-      limits,
-      credit: (stream) => {
-        const { budget } = overloadControl.backpressure;
-        budget.markActive(stream);
-        return Math.min(OUTSTANDING_ITEMS_MAX, budget.slotsOf(stream.callerKey));
-      },
-    }),
+    itemStreams: new ItemStreamRegistry({ clock: systemClock, limits }),
     propagation: new PropagationWaiter({
       store,
       clock: systemClock,

@@ -18,7 +18,7 @@ import {
 } from "../rpc/revocation/revocation-service.js";
 import type { SessionContext } from "../rpc/session/session-context.js";
 import { createSessionService, sessionServiceDefinition } from "../rpc/session/session-service.js";
-import { streamValidations } from "../rpc/session/stream-validations.js";
+import { createStreamMethods } from "../rpc/session/stream-methods.js";
 import { catchDecodeErrors } from "../rpc/validation/decode-errors.js";
 import { encryptingStore } from "../session/codec/encrypting-store.js";
 import type { AuthorityOptions } from "./authority.js";
@@ -37,7 +37,7 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
     ...grpcOptions(connections, context.limits),
     interceptors: acceptsUnauthenticatedPeers ? [refuseUnauthenticated(context.pipeline)] : [],
   });
-  addServices(server, context);
+  addServices(server, context, options);
   context.health.addToServer(server);
   if (options.reflection === true) {
     addReflection(server);
@@ -46,20 +46,22 @@ export function createGrpcServer(context: AuthorityContext, options: AuthorityOp
 }
 
 /** Registers SessionService, RevocationService and AdminService. */
-function addServices(server: Server, context: AuthorityContext): void {
+function addServices(server: Server, context: AuthorityContext, options: AuthorityOptions): void {
   const { pipeline, store, counters, propagation } = context;
   const revocations = revocationContext(context);
   const sessions = sessionContext(context);
+  const { streamValidations, ...writeStreams } = createStreamMethods(sessions, {
+    pipeline,
+    streams: context.itemStreams,
+    backpressure: context.overloadControl.backpressure,
+    shedder: context.overloadControl.shedder,
+  });
   server.addService(catchDecodeErrors(sessionServiceDefinition), {
     ...createSessionService(sessions, pipeline),
     ...createMigrationHandlers(sessions, pipeline),
-    streamValidations: streamValidations({
-      sessionContext: sessions,
-      pipeline,
-      streams: context.validationStreams,
-      queue: context.overloadControl.backpressure.queue,
-      shedder: context.overloadControl.shedder,
-    }),
+    streamValidations,
+    // grpc-js answers a method without a handler with UNIMPLEMENTED, as an older authority does.
+    ...(options.noWriteStreams === true ? {} : writeStreams),
   });
   server.addService(
     catchDecodeErrors(revocationServiceDefinition),

@@ -37,7 +37,7 @@ import { readStats } from "./stats.js";
  * Drain: the instance first reports that it is not ready, so that it gets no new traffic. It then
  * asks its watch streams to reconnect, spread over a period. Their handlers end them with
  * UNAVAILABLE, because a stream that the transport ends gets CANCELLED, which clients do not retry.
- * Connections then stop accepting calls. Validation streams retire only now, so that their clients
+ * Connections then stop accepting calls. Item streams retire only now, so that their clients
  * open the next stream elsewhere. They and unary calls can finish before connections are closed.
  *
  * Close: the handlers end their streams with a status, then the server stops, and then the store.
@@ -181,9 +181,9 @@ export class RunningAuthority implements Authority {
     log.info({}, "drained");
   }
 
-  /** Resolves when the last validation stream or unary call has had time to send its response. */
+  /** Resolves when the last item stream or unary call has had time to send its response. */
   async #waitForResponses(): Promise<void> {
-    await this.#context.validationStreams.drain();
+    await this.#context.itemStreams.drain();
     const { backpressure, shedder } = this.#context.overloadControl;
     while (backpressure.queue.size > 0) await sleep(RESPONSE_GRACE_MS);
     await shedder.idle();
@@ -198,7 +198,7 @@ export class RunningAuthority implements Authority {
     certificates?.stop();
     health.drain();
     watchers.close();
-    this.#context.validationStreams.close();
+    this.#context.itemStreams.close();
     // Allow time to send the final status of each stream before the connections are closed.
     await sleep(STATUS_GRACE_MS);
     this.#server.forceShutdown();

@@ -21,7 +21,7 @@ import type { CallKind } from "./queues/stream-limit.js";
  * call before grpc-js does.
  */
 
-/** The default of 64 KiB would limit all validation streams of a connection together. */
+/** The default of 64 KiB would limit all item streams of a connection together. */
 const CONNECTION_WINDOW_BYTES = 1024 * 1024;
 
 /** The headers of a new request, as Node provides them. */

@@ -335,7 +335,7 @@ export const OBSERVED_INSTRUMENTS: readonly ObservedInstrument[] = [
     unit: "{client}",
     labels: [],
     meaning:
-      "Connections and validation streams that use more than half of their share of the concurrency budget. Their further calls probably wait in the client",
+      "Connections and item streams that use more than half of their share of the concurrency budget. Their further calls probably wait in the client",
     read: ({ throttledClients }) => [[throttledClients]],
   },
   {
@@ -666,7 +666,7 @@ export const HISTOGRAMS = {
     unit: "s",
     labels: ["rpc.method", "rpc.response.status_code"],
     meaning:
-      "Time from the start of a call's handler until its status is sent. A watch stream is counted when it ends, a validation stream when it opens, and each of its items as a `ValidateSession` call",
+      "Time from the start of a call's handler until its status is sent. A watch stream is counted when it ends, a validation stream or write stream when it opens, and each of its items as a call of its unary method",
   },
   scripts: {
     name: "coatcheck_script_duration_seconds",

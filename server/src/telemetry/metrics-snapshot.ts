@@ -26,7 +26,7 @@ export interface MetricsSnapshot {
   /** How long the oldest queued call has waited, in ms. */
   readonly queueDelayMs: number;
   readonly concurrencyBudget: number;
-  /** The connections and validation streams that backpressure is limiting. */
+  /** The connections and item streams that backpressure is limiting. */
   readonly throttledClients: number;
   readonly connections: number;
   readonly heldBytes: number;

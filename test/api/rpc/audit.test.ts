@@ -22,6 +22,7 @@ import { exchange, importOne, logOut } from "../../kit/clients/migration.js";
 import { erase } from "../../kit/clients/privacy-calls.js";
 import { claims, revokeProvider } from "../../kit/clients/provider-calls.js";
 import { type SessionApi, failure, invoke } from "../../kit/clients/session-api.js";
+import { streamWrite } from "../../kit/clients/write-stream.js";
 import { callersSection, keyedCaller, type TestCaller } from "../../kit/deployment/callers.js";
 import { deployment, suiteDeployment } from "../../kit/deployment/vitest.js";
 import { eventually } from "../../kit/time/eventually.js";
@@ -53,6 +54,17 @@ const EFFECTS: Readonly<Record<MethodName, Effect>> = {
   validateSession: "uses",
   batchValidateSessions: "uses",
   streamValidations: "uses",
+  streamIssuerWrites: (api, tenantId) =>
+    streamWrite(api, { $case: "createSession", value: { tenantId, subject: "alice" } }),
+  streamRevokerWrites: async (api, tenantId) => {
+    const { token } = await api.create({ tenantId });
+    const target = { $case: "token", value: token } as const;
+    await streamWrite(api, {
+      $case: "revokeSession",
+      value: { target, reason: RevocationReason.ADMIN },
+    });
+  },
+  streamValidatorWrites: "uses",
   touchSessions: "uses",
   reportRefusals: "refusals",
   getSession: "reads",
@@ -127,6 +139,12 @@ async function list(
   return await invoke(listAuditEvents, { ...ListAuditEventsRequest.create(), ...request });
 }
 
+/** An item of a stream is recorded under its unary method. */
+const AUDITED_AS: Partial<Record<MethodName, MethodName>> = {
+  streamIssuerWrites: "createSession",
+  streamRevokerWrites: "revokeSession",
+};
+
 const METHOD_NAMES = Object.keys(METHODS) as MethodName[];
 
 describe("the audit trail", async () => {
@@ -146,7 +164,7 @@ describe("the audit trail", async () => {
 
       const { events } = await list(api, { pageSize: 500 });
       const fresh = events.filter(({ eventId }) => !before.includes(eventId));
-      const method = METHODS[name].path.slice(1);
+      const method = METHODS[AUDITED_AS[name] ?? name].path.slice(1);
       const own = fresh.filter((event) => event.method === method);
       expect(own.length > 0).toBe(true);
       expect(own.every(({ caller, statusCode }) => caller === "local" && statusCode === 0)).toBe(

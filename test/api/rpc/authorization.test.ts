@@ -50,6 +50,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 
 import { claims } from "../../kit/clients/provider-calls.js";
 import { readFailure } from "../../kit/clients/session-api.js";
+import type { Write } from "../../kit/clients/write-stream.js";
 import {
   bearer,
   callersSection,
@@ -388,7 +389,9 @@ function tenantId(tenant: "match" | "mismatch"): string {
 function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallResult): void {
   switch (method) {
     case "batchValidateSessions":
-    case "streamValidations": {
+    case "streamValidations":
+    case "streamIssuerWrites":
+    case "streamRevokerWrites": {
       const [item] = METHODS[method].responseDeserialize(bytes).items;
       expect(item?.result).toMatchObject({
         $case: "status",
@@ -396,6 +399,11 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
       });
       return;
     }
+    case "streamValidatorWrites":
+      expect(METHODS[method].responseDeserialize(bytes).items).toMatchObject([
+        { result: { value: { outcomes: [ValidationOutcome.NOT_FOUND] } } },
+      ]);
+      return;
     case "touchSessions":
       expect(TouchSessionsResponse.decode(bytes).outcomes).toEqual([ValidationOutcome.NOT_FOUND]);
       return;
@@ -448,6 +456,10 @@ function expectNoForeignData(method: MethodName, { code, reason, bytes }: CallRe
   }
 }
 
+function oneWrite(request: Write): object {
+  return { items: [{ id: 1, request }] };
+}
+
 let subjects = 0;
 
 /** A request that would succeed for a tenant. */
@@ -465,6 +477,15 @@ async function requestFor(method: MethodName, tenant: string): Promise<object> {
     },
     streamValidations: StreamValidationsRequest.create({
       items: [{ id: 1, request: { tenantId: tenant, token } }],
+    }),
+    streamIssuerWrites: oneWrite({ $case: "createSession", value: { tenantId: tenant, subject } }),
+    streamRevokerWrites: oneWrite({
+      $case: "revokeSubjectSessions",
+      value: { ...revocation, tenantId: tenant, subject },
+    }),
+    streamValidatorWrites: oneWrite({
+      $case: "touchSessions",
+      value: TouchSessionsRequest.create({ items: [{ sessionId, tokenSha256 }] }),
     }),
     reportRefusals: ReportRefusalsRequest.create({ tenantId: tenant }),
     touchSessions: TouchSessionsRequest.create({ items: [{ sessionId, tokenSha256 }] }),
@@ -566,7 +587,7 @@ async function send(
         options,
       );
       stream.on("data", (bytes: Buffer) => {
-        // Skip the greeting of a validation stream.
+        // Skip the greeting of an item stream.
         if (requestStream && StreamValidationsResponse.decode(bytes).items.length === 0) return;
         onResponse(null, bytes);
         stream.cancel();

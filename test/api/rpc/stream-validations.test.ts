@@ -5,7 +5,7 @@ import { connect, constants } from "node:http2";
 import { type AuthorityContext, createAuthorityContext } from "#server/authority/context.js";
 import type { Authority, AuthorityOptions } from "#server/authority/create-authority.js";
 import { createGrpcServer } from "#server/authority/grpc-server.js";
-import { ValidationStreamRegistry } from "#server/rpc/pipeline/validation-stream-registry.js";
+import { ItemStreamRegistry } from "#server/rpc/pipeline/item-stream-registry.js";
 import { StoreUnavailableError } from "#server/store/store-error.js";
 import { bind } from "#server/transport/bind.js";
 import {
@@ -18,7 +18,7 @@ import {
 } from "@coatcheck/proto";
 import { ServerCredentials } from "@grpc/grpc-js";
 import { trace } from "@opentelemetry/api";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { grpcMessage } from "../../kit/clients/http2-frames.js";
 import { type SessionApi, invoke } from "../../kit/clients/session-api.js";
@@ -249,8 +249,10 @@ describe("a validation stream", () => {
   it("sends the current credit at once and with every result", async () => {
     const context = createAuthorityContext({});
     let credit = 7;
-    const validationStreams = new ValidationStreamRegistry({ ...context, credit: () => credit });
-    const api = await serve({ ...context, validationStreams });
+    vi.spyOn(context.overloadControl.backpressure.budget, "slotsOf").mockImplementation(
+      () => credit,
+    );
+    const api = await serve(context);
     const stream = await new TestValidationStream(api).untilGreeted();
 
     credit = 256;
@@ -308,8 +310,8 @@ describe("a validation stream", () => {
   it("retires after 30 s without an item, and ends a second later", async () => {
     const context = createAuthorityContext({});
     const clock = new ManualClock();
-    const validationStreams = new ValidationStreamRegistry({ ...context, clock, credit: () => 1 });
-    const stream = new TestValidationStream(await serve({ ...context, validationStreams }));
+    const itemStreams = new ItemStreamRegistry({ ...context, clock });
+    const stream = new TestValidationStream(await serve({ ...context, itemStreams }));
     for (let round = 0; round < 3; round += 1) {
       await stream.validate({ token: "x" });
       clock.advance(29_000);

@@ -80,7 +80,7 @@ describe("the SDK keeps its connections (P-118)", () => {
       });
     }
 
-    expect(paths.filter((path) => String(path).endsWith("/CreateSession"))).toHaveLength(30);
+    expect(paths.filter((path) => String(path).endsWith("/StreamIssuerWrites"))).toHaveLength(30);
     expect(connections).toBeLessThanOrEqual(3);
   });
 });
@@ -129,14 +129,20 @@ describe("the SDK's revocations (P-119)", () => {
     await service.ready();
     const { session } = await service.create({ subject: "ada" });
     isHolding = true;
-    const creates = Array.from({ length: 20 }, () => service.create({ subject: "bob" }));
-    await eventually(() => held.length === 2);
+    // Logins may use half of the stream's credit. A signal makes a write a unary call.
+    const { signal } = new AbortController();
+    const creates = Array.from({ length: 300 }, (_, at) =>
+      service.create({ subject: `user-${at}` }),
+    );
+    await eventually(() => held.length === 128);
+    creates.push(...Array.from({ length: 20 }, () => service.create({ subject: "cy", signal })));
+    await eventually(() => held.length === 129);
 
     await service.revoke({ sessionId: session.sessionId });
     await service.revokeSubject("eve");
     await service.revokeTenant();
 
-    expect(held).toHaveLength(2);
+    expect(held).toHaveLength(129);
     expect(proxy.connectionCount).toBe(3);
     isHolding = false;
     for (const release of held) release();

@@ -43,6 +43,8 @@ export interface EnvironmentSettings {
   readonly auditPath: string | undefined;
   /** True if nothing is written to the audit trail. */
   readonly noAudit: boolean;
+  /** True if the write streams are refused. */
+  readonly noWriteStreams: boolean;
   /** The path of the archive file for ended sessions, if any. */
   readonly archivePath: string | undefined;
   /** The directory of the revocation journal, if any. */
@@ -104,6 +106,7 @@ const schema = z.strictObject({
   COATCHECK_HEALTH_LISTEN: z.string().optional(),
   COATCHECK_AUDIT_FILE: path,
   COATCHECK_NO_AUDIT: flag,
+  COATCHECK_NO_WRITE_STREAMS: flag,
   COATCHECK_ARCHIVE_FILE: path,
   COATCHECK_JOURNAL_DIR: path,
   COATCHECK_LOG_LEVEL: logLevel.default(VARIABLES.COATCHECK_LOG_LEVEL.default),
@@ -161,6 +164,7 @@ export function readEnvironment(environment: NodeJS.ProcessEnv = process.env): E
     otlp: readOtlp(environment).settings,
     auditPath: variables.COATCHECK_AUDIT_FILE,
     noAudit: variables.COATCHECK_NO_AUDIT,
+    noWriteStreams: variables.COATCHECK_NO_WRITE_STREAMS,
     archivePath: variables.COATCHECK_ARCHIVE_FILE,
     journalPath: readJournalPath(variables),
     logLevel: variables.COATCHECK_LOG_LEVEL,

@@ -70,6 +70,11 @@ export const VARIABLES = {
     meaning:
       "Stops this instance from writing to the audit trail, so its changes to sessions cannot be traced to a caller",
   },
+  COATCHECK_NO_WRITE_STREAMS: {
+    ...BOOLEAN_VARIABLE,
+    meaning:
+      "Turns the [write streams](../protocol/streams.md) off, so that SDKs send every write as a unary call, which costs more CPU",
+  },
   COATCHECK_ARCHIVE_FILE: {
     bound: "the path of a file",
     meaning:

@@ -140,6 +140,18 @@ export class Transfer {
     this.#release(this.#request);
   }
 
+  /**
+   * Counts a complete message of a request stream until the returned function is called. If the
+   * message exceeds a limit, the stream is reset before this returns.
+   */
+  retainMessage(bytes: number): () => void {
+    const reservation = this.#hold(bytes);
+    this.#context.heldBytes.markComplete(reservation, 0);
+    return () => {
+      this.#release(reservation);
+    };
+  }
+
   /** Makes the stream write each message in chunks, and counts the unsent bytes. */
   countReply(): void {
     const stream: CountedStream = this.#stream;

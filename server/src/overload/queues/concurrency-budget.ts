@@ -8,7 +8,7 @@
  * delay exceeds its target brings the delay back to the target at the same throughput.
  *
  * The budget is shared fairly among callers, and each caller's part among its connections and
- * validation streams. Only those that are in use count, so a proxy that carries a whole fleet on
+ * item streams. Only those that are in use count, so a proxy that carries a whole fleet on
  * one connection can get the whole budget.
  */
 
@@ -21,7 +21,7 @@ export interface BudgetLimits {
   readonly queueDelayTargetMs: number;
 }
 
-/** A connection or a validation stream that takes part of the budget. */
+/** A connection or an item stream that takes part of the budget. */
 export interface Consumer {
   /** The key under which limits count the consumer's caller. */
   readonly callerKey: string;

@@ -52,7 +52,7 @@ export class StreamLimit implements Consumer {
 
   /**
    * The key under which the connection takes turns in the call queue. Connections that may be
-   * paused wait long, so they queue apart from the same caller's validation streams and SDK calls.
+   * paused wait long, so they queue apart from the same caller's item streams and SDK calls.
    */
   get queueKey(): string {
     return this.carried.others ? this.callerKey : `${this.callerKey}\0unary`;

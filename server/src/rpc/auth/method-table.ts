@@ -2,7 +2,6 @@ import {
   AdminServiceService,
   RevocationServiceService,
   SessionServiceService,
-  type StreamValidationsRequest_Item,
 } from "@coatcheck/proto";
 
 import type { Role } from "../../configuration/callers/caller.js";
@@ -77,9 +76,10 @@ type SessionScopedMethod =
   | "recoverSession"
   | "touchSessions";
 
-type ItemWithTenant = { readonly tenantId: string } | StreamValidationsRequest_Item;
+/** An item of a batch, or of a stream. A stream's item has a request, which may name a tenant. */
+type ItemWithTenant = { readonly tenantId: string } | { readonly timeoutMs: number };
 
-type StreamMethod = "watchRevocations" | "streamValidations";
+type StreamMethod = "watchRevocations" | Extract<MethodName, `stream${string}`>;
 
 /** The tenant scopes that a request type supports, based on its fields. */
 type ScopeOf<Request> = Request extends { readonly tenantId: string }
@@ -109,8 +109,11 @@ export const RPC_METHODS: MethodTable = {
     shed: "validate",
     weight: { of: "items", each: 1 },
   },
-  // Each item is admitted by the row of `validateSession`.
+  // Each item is admitted by the row of its unary method.
   streamValidations: { roles: ["validator"], tenants: "items" },
+  streamIssuerWrites: { roles: ["issuer"], tenants: "items" },
+  streamRevokerWrites: { roles: ["revoker", "admin"], tenants: "items" },
+  streamValidatorWrites: { roles: ["validator"], tenants: "items" },
   touchSessions: {
     roles: ["validator"],
     tenants: "record",

@@ -27,7 +27,8 @@ import { refuseUndecodable } from "../validation/decode-errors.js";
  * The steps depend on the kind of call:
  *
  * - A unary call passes all six (unary.ts).
- * - A stream passes 1 to 4 (server-stream.ts), and 3 and 4 again whenever the configuration
+ * - An item stream passes 1, 3 and 4, and each of its items 2 and 4 to 6 (stream-items.ts).
+ * - A watch stream passes 1 to 4 (server-stream.ts), and 3 and 4 again whenever the configuration
  *   changes. Its handler counts the streams of each caller (peer-stream-limit.ts).
  * - Health and reflection pass only 1, because they need no authentication.
  * - Without client certificates, step 3 also runs before the message is read, so that

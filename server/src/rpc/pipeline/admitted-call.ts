@@ -7,7 +7,7 @@ import type { AuditOrigin } from "../../store/commands/common.js";
 import { NotStartedError } from "../wire/status.js";
 import type { AdmissionControl } from "./admission-control.js";
 
-/** The context that the handler of a unary call receives. */
+/** The context that the handler of a unary call or of a stream item receives. */
 export interface AdmittedCall {
   /** The caller, which is authorized for this method and for the tenants in the request. */
   readonly caller: Caller;

@@ -19,7 +19,10 @@ import type { PipelineContext } from "./pipeline-context.js";
  */
 
 /** The handler of one method. It may reject with any value; `status.ts` maps that to a status. */
-type UnaryHandler<Request, Response> = (request: Request, call: AdmittedCall) => Promise<Response>;
+export type UnaryHandler<Request, Response> = (
+  request: Request,
+  call: AdmittedCall,
+) => Promise<Response>;
 
 /** Wraps `handler` as a grpc-js handler for a unary method. */
 export function unary<Request, Response>(

@@ -8,7 +8,12 @@ import { inSteps } from "../../store/steps.js";
 import { requireTenant } from "../auth/authorization.js";
 import { enforceRules, invalidField } from "../validation/field-rules.js";
 import { BATCH_RULES } from "../validation/session-rules.js";
-import { encodeBatchResponse, encodeFailure, type ItemResult } from "../wire/item-results.js";
+import {
+  BATCH_FIELDS,
+  encodeBatchResponse,
+  encodeFailure,
+  type ItemResult,
+} from "../wire/item-results.js";
 import type { RpcError } from "../wire/status.js";
 import type { SessionContext } from "./session-context.js";
 import {
@@ -83,7 +88,10 @@ class Batch {
         requireTenant(this.#call.caller, item.tenantId);
         const command = parseValidateRequest(item);
         if (command === undefined) {
-          this.results[index] = { isFailure: false, bytes: malformedTokenResponse(this.#context) };
+          this.results[index] = {
+            field: BATCH_FIELDS.response,
+            bytes: malformedTokenResponse(this.#context),
+          };
           return;
         }
         const partition = partitionOf(command.sessionId);
@@ -103,7 +111,7 @@ class Batch {
   async validate({ index, command }: PendingItem): Promise<void> {
     try {
       const bytes = await validateInStore(this.#context, command, this.#call);
-      this.results[index] = { isFailure: false, bytes };
+      this.results[index] = { field: BATCH_FIELDS.response, bytes };
     } catch (error) {
       this.#fail(index, error);
     }
@@ -113,7 +121,7 @@ class Batch {
     let failure = this.#failures.get(error);
     if (failure === undefined) {
       const rpcError = this.#call.explain(error);
-      failure = { rpcError, isFailure: true, bytes: encodeFailure(rpcError) };
+      failure = { rpcError, field: BATCH_FIELDS.status, bytes: encodeFailure(rpcError) };
       this.#failures.set(error, failure);
     }
     this.results[index] = failure;

@@ -7,15 +7,16 @@ import {
   type RotateSessionResponse,
   type SessionServiceServer,
   SessionServiceService,
+  type TouchSessionsRequest,
   type ValidateSessionRequest,
   ValidateSessionResponse,
 } from "@coatcheck/proto";
-import type { handleUnaryCall } from "@grpc/grpc-js";
+import type { handleUnaryCall, MethodDefinition } from "@grpc/grpc-js";
 
 import type { AdmittedCall } from "../pipeline/admitted-call.js";
 import { withTracedStore } from "../pipeline/call-tracer.js";
 import type { PipelineContext } from "../pipeline/pipeline-context.js";
-import { unary } from "../pipeline/unary.js";
+import { unary, type UnaryHandler } from "../pipeline/unary.js";
 import { tenantOfRotation, withProviderLogin } from "../provider/provider-login.js";
 import { revokeProviderSessions } from "../provider/revoke-provider-sessions.js";
 import { enforceRules, type RuleTable } from "../validation/field-rules.js";
@@ -46,7 +47,7 @@ export type MigrationMethod = "importSessions" | "exchangeSession" | "revokeImpo
 /** The service's handlers. The two validation methods return already encoded responses. */
 type SessionHandlers = Pick<
   Required<SessionServiceServer>,
-  Exclude<keyof SessionServiceService, HotMethod | MigrationMethod | "streamValidations">
+  Exclude<keyof SessionServiceService, HotMethod | MigrationMethod | `stream${string}`>
 > & {
   readonly validateSession: handleUnaryCall<
     ValidateSessionRequest,
@@ -58,7 +59,7 @@ type SessionHandlers = Pick<
   >;
 };
 
-/** The generated service definition, changed to pass encoded responses through. */
+/** The generated service definition, changed to pass encoded messages through. */
 export const sessionServiceDefinition = {
   ...SessionServiceService,
   validateSession: {
@@ -73,28 +74,65 @@ export const sessionServiceDefinition = {
         ? value
         : Buffer.from(BatchValidateSessionsResponse.encode(value).finish()),
   },
-  streamValidations: {
-    ...SessionServiceService.streamValidations,
-    responseSerialize: (value: Buffer): Buffer => value,
-  },
+  streamValidations: withoutCodec(SessionServiceService.streamValidations),
+  streamIssuerWrites: withoutCodec(SessionServiceService.streamIssuerWrites),
+  streamRevokerWrites: withoutCodec(SessionServiceService.streamRevokerWrites),
+  streamValidatorWrites: withoutCodec(SessionServiceService.streamValidatorWrites),
 };
 
-/** Creates the handlers of `SessionService`. Each delegates to the file named after its method. */
+function withoutCodec(
+  method: Pick<MethodDefinition<Buffer, Buffer>, "path" | "requestStream" | "responseStream">,
+): MethodDefinition<Buffer, Buffer> {
+  return {
+    ...method,
+    requestSerialize: unchanged,
+    requestDeserialize: unchanged,
+    responseSerialize: unchanged,
+    responseDeserialize: unchanged,
+  };
+}
+
+function unchanged(bytes: Buffer): Buffer {
+  return bytes;
+}
+
+/** Creates the handlers that serve both unary calls and stream items. */
+export function sharedHandlers(context: SessionContext) {
+  const rules = clockDependentRules(() => context.clock.wallMs());
+  function handler<Request, Response>(
+    run: (context: SessionContext, request: Request, call: AdmittedCall) => Promise<Response>,
+  ): UnaryHandler<Request, Response> {
+    return (request, call) => run(withTracedStore(context), request, call);
+  }
+  return {
+    validateSession: handler(validateSession),
+    createSession: handler((traced, request: CreateSessionRequest, call) => {
+      enforceRules(rules.create, request);
+      return create(traced, request, call);
+    }),
+    updateSession: handler(updateSession),
+    rotateSession: handler((traced, request: RotateSessionRequest, call) =>
+      rotate(traced, rules.rotate, { request, call }),
+    ),
+    revokeSession: handler(revokeSession),
+    revokeSubjectSessions: handler(revokeSubjectSessions),
+    touchSessions: handler((traced, request: TouchSessionsRequest, { caller }) =>
+      touchSessions(traced, request, caller),
+    ),
+  };
+}
+
+/** Creates the unary handlers of `SessionService`. Each delegates to the file named after its method. */
 export function createSessionService(
   context: SessionContext,
   calls: PipelineContext,
 ): SessionHandlers {
-  const rules = clockDependentRules(() => context.clock.wallMs());
+  const shared = sharedHandlers(context);
   const tenantRules = revokeTenantRules(() => context.clock.wallMs());
   const batchPath = SessionServiceService.batchValidateSessions.path;
   return {
-    createSession: unary(calls, async (request, call) => {
-      enforceRules(rules.create, request);
-      return await create(withTracedStore(context), request, call);
-    }),
-    validateSession: unary(calls, (request, call) =>
-      validateSession(withTracedStore(context), request, call),
-    ),
+    createSession: unary(calls, shared.createSession),
+    validateSession: unary(calls, shared.validateSession),
     batchValidateSessions: unary(calls, (request, { caller, callerKey, origin }) =>
       batchValidateSessions(withTracedStore(context), request, {
         caller,
@@ -106,9 +144,7 @@ export function createSessionService(
         },
       }),
     ),
-    touchSessions: unary(calls, (request, { caller }) =>
-      touchSessions(withTracedStore(context), request, caller),
-    ),
+    touchSessions: unary(calls, shared.touchSessions),
     reportRefusals: unary(calls, (request, { origin }) =>
       Promise.resolve(reportRefusals(context, request, origin)),
     ),
@@ -119,18 +155,10 @@ export function createSessionService(
     lookupSessions: unary(calls, (request, call) =>
       lookupSessions(withTracedStore(context), request, call),
     ),
-    updateSession: unary(calls, (request, call) =>
-      updateSession(withTracedStore(context), request, call),
-    ),
-    rotateSession: unary(calls, (request, call) =>
-      rotate(withTracedStore(context), rules.rotate, { request, call }),
-    ),
-    revokeSession: unary(calls, (request, call) =>
-      revokeSession(withTracedStore(context), request, call),
-    ),
-    revokeSubjectSessions: unary(calls, (request, call) =>
-      revokeSubjectSessions(withTracedStore(context), request, call),
-    ),
+    updateSession: unary(calls, shared.updateSession),
+    rotateSession: unary(calls, shared.rotateSession),
+    revokeSession: unary(calls, shared.revokeSession),
+    revokeSubjectSessions: unary(calls, shared.revokeSubjectSessions),
     revokeTenantSessions: unary(calls, async (request, call) => {
       enforceRules(tenantRules, request);
       return await revokeTenantSessions(withTracedStore(context), request, call);

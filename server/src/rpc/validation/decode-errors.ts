@@ -39,24 +39,32 @@ export function catchDecodeErrors(service: ServiceDefinition): ServiceDefinition
       name,
       {
         ...method,
-        requestDeserialize: (bytes: Buffer): unknown => {
-          try {
-            const request: unknown = method.requestDeserialize(bytes);
-            if (bytes.length >= LARGE_BYTES && typeof request === "object" && request !== null) {
-              sizes.set(request, bytes.length);
-            }
-            return request;
-          } catch {
-            return new UndecodableRequest();
-          }
-        },
+        requestDeserialize: (bytes: Buffer) => decodeRequest(method.requestDeserialize, bytes),
       },
     ]),
   );
 }
 
+/** Decodes a request, and records its size if it is large. */
+export function decodeRequest<Bytes extends Uint8Array, Request>(
+  decode: (bytes: Bytes) => Request,
+  bytes: Bytes,
+): Request | UndecodableRequest {
+  try {
+    const request = decode(bytes);
+    if (bytes.length >= LARGE_BYTES && typeof request === "object" && request !== null) {
+      sizes.set(request, bytes.length);
+    }
+    return request;
+  } catch {
+    return new UndecodableRequest();
+  }
+}
+
 /** Throws INVALID_ARGUMENT for a request that could not be read. */
-export function refuseUndecodable(request: unknown): void {
+export function refuseUndecodable<Request>(
+  request: Request | UndecodableRequest,
+): asserts request is Request {
   if (request instanceof UndecodableRequest) {
     throw invalidField("request", "a valid protobuf encoding of the method's request type");
   }

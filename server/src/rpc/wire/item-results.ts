@@ -4,30 +4,27 @@ import { type RpcError, toRpcStatus } from "./status.js";
 import { putVarint, varintBytes } from "./varint.js";
 
 /*
- * Encodes the responses of BatchValidateSessions and StreamValidations. The result of each item is
- * already encoded, so it is copied into place.
+ * Encodes the responses of BatchValidateSessions and of the item streams. The result of each item
+ * is already encoded, so it is copied into place.
  */
 
-/** The result of one item: an encoded `ValidateSessionResponse` or `google.rpc.Status`. */
+/** The result of one item: an encoded response or `google.rpc.Status`. */
 export interface ItemResult {
   /** The item's id on a stream. Batch items have none. */
   readonly id?: number;
-  readonly isFailure: boolean;
+  /** The number of the item's field that holds `bytes`. */
+  readonly field: number;
   readonly bytes: Uint8Array;
-}
-
-/** The tags of an item's `result` fields. */
-interface ResultTags {
-  readonly response: number;
-  readonly status: number;
 }
 
 const ITEMS = 0x0a;
 const ID = 0x08;
 const CREDIT = 0x10;
 const RETIRING = 0x18;
-const BATCH_TAGS: ResultTags = { response: 0x0a, status: 0x12 };
-const STREAM_TAGS: ResultTags = { response: 0x12, status: 0x1a };
+const LENGTH_DELIMITED = 2;
+
+/** The fields of a batch item's `result`. */
+export const BATCH_FIELDS = { response: 1, status: 2 } as const;
 
 /** Encodes the `google.rpc.Status` of a failed item. */
 export function encodeFailure(error: RpcError): Uint8Array {
@@ -36,7 +33,7 @@ export function encodeFailure(error: RpcError): Uint8Array {
 
 /** Encodes a `BatchValidateSessionsResponse`. */
 export function encodeBatchResponse(results: readonly ItemResult[]): Buffer {
-  return encodeItems(results, BATCH_TAGS, 0);
+  return encodeItems(results, 0);
 }
 
 export function encodeStreamResponse(
@@ -45,7 +42,7 @@ export function encodeStreamResponse(
   isRetiring: boolean,
 ): Buffer {
   const tailBytes = 3 + varintBytes(credit);
-  const out = encodeItems(results, STREAM_TAGS, tailBytes);
+  const out = encodeItems(results, tailBytes);
   out[out.length - tailBytes] = CREDIT;
   const at = putVarint(out, out.length - tailBytes + 1, credit);
   out[at] = RETIRING;
@@ -54,7 +51,7 @@ export function encodeStreamResponse(
 }
 
 /** Encodes the `items` field, followed by `tailBytes` that the caller must fill. */
-function encodeItems(results: readonly ItemResult[], tags: ResultTags, tailBytes: number): Buffer {
+function encodeItems(results: readonly ItemResult[], tailBytes: number): Buffer {
   let size = tailBytes;
   for (const result of results) size += fieldBytes(itemBytes(result));
   const out = Buffer.allocUnsafe(size);
@@ -66,7 +63,7 @@ function encodeItems(results: readonly ItemResult[], tags: ResultTags, tailBytes
       out[at] = ID;
       at = putVarint(out, at + 1, result.id);
     }
-    out[at] = result.isFailure ? tags.status : tags.response;
+    out[at] = (result.field << 3) | LENGTH_DELIMITED;
     at = putVarint(out, at + 1, result.bytes.length);
     out.set(result.bytes, at);
     at += result.bytes.length;

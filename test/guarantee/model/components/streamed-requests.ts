@@ -1,7 +1,13 @@
 import type { PendingValidation } from "#client/cache/verdict.js";
-import { type PendingItem, ValidationBacklog } from "#client/transport/validation-backlog.js";
-import { ValidationStream } from "#client/transport/validation-stream.js";
-import { ValidateSessionResponse, ValidationOutcome } from "@coatcheck/proto";
+import { ItemBacklog, itemMethod, type PendingItem } from "#client/transport/item-backlog.js";
+import { ItemStream } from "#client/transport/item-stream.js";
+import {
+  encodeItem,
+  ITEM_FIELDS,
+  ValidateSessionRequest,
+  ValidateSessionResponse,
+  ValidationOutcome,
+} from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 
 import { FakeValidationChannel } from "../../../unit/client/support/fake-validation-streams.js";
@@ -9,6 +15,8 @@ import { createClock } from "../../schedules/time.js";
 
 /** Deadlines never pass in the model: a late response is checked like any other. */
 const FROZEN_CLOCK = createClock(() => 0);
+
+const METHOD = itemMethod("ValidateSession", ITEM_FIELDS.validateSession);
 
 /** Stands for the response, whose content the model passes to the cache directly. */
 const RESULT = {
@@ -24,17 +32,21 @@ export class StreamedRequests {
   /** The latest capture of each request in flight, by slot. */
   readonly captures = new Map<number, PendingValidation>();
   readonly #channel = new FakeValidationChannel();
-  readonly #backlog = new ValidationBacklog();
+  readonly #backlog = new ItemBacklog();
   readonly #items = new Map<number, PendingItem>();
-  #stream: ValidationStream | undefined;
+  #stream: ItemStream | undefined;
   #paired: number | undefined;
 
   /** Writes a slot's request. If its previous stream was cut, the same item is written again. */
   write(slot: number, capture: () => PendingValidation): void {
-    this.#stream ??= new ValidationStream(
-      this.#channel.context(FROZEN_CLOCK),
+    this.#stream ??= new ItemStream(
+      {
+        ...this.#channel.context(FROZEN_CLOCK),
+        method: { name: "StreamValidations", ageCheckIntervalMs: 1 },
+      },
       {
         onFailure: fail,
+        onAccepted: () => undefined,
         onResponse: () => undefined,
         onEnd: () => (this.#stream = undefined),
       },
@@ -69,11 +81,16 @@ export class StreamedRequests {
 
   #newItem(slot: number, capture: () => PendingValidation): PendingItem {
     return {
-      validation: {
-        call: { tenantId: "", token: String(slot), touch: false, minRevision: undefined },
+      outgoing: {
+        method: METHOD,
+        request: encodeItem(
+          ValidateSessionRequest,
+          ValidateSessionRequest.create({ token: String(slot) }),
+        ),
+        read: () => undefined,
+        callUnary: fail,
         partition: 0,
         deadlineMs: 1,
-        isNeeded: () => true,
         onSend: () => this.captures.set(slot, capture()),
         onLate: fail,
       },

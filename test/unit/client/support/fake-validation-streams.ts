@@ -5,19 +5,22 @@ import { RetryBudget } from "#client/transport/retry.js";
 import { type CallContext, OpenCalls } from "#client/transport/unary-call.js";
 import {
   type SessionServiceClient,
+  StreamRevokerWritesResponse,
   StreamValidationsRequest,
-  type StreamValidationsResponse,
+  StreamValidationsResponse,
 } from "@coatcheck/proto";
 import { Metadata, type status } from "@grpc/grpc-js";
 
 export type WrittenItem = StreamValidationsRequest["items"][number];
 
-/** A StreamValidations call on which the test acts as the authority. */
+/** A validation stream or write stream on which the test acts as the authority. */
 export class FakeValidationCall extends EventEmitter {
   readonly messages: WrittenItem[][] = [];
+  readonly encodedMessages: Buffer[] = [];
   bytes = 0;
   state: "open" | "half-closed" | "cancelled" = "open";
   peer = "10.0.0.1:7443";
+  decode: (message: Uint8Array) => unknown = () => undefined;
 
   get items(): WrittenItem[] {
     return this.messages.flat();
@@ -29,6 +32,7 @@ export class FakeValidationCall extends EventEmitter {
     const { items } = StreamValidationsRequest.decode(message);
     this.bytes += message.length;
     this.messages.push(items);
+    this.encodedMessages.push(message);
     this.emit("written", items);
   }
 
@@ -48,7 +52,12 @@ export class FakeValidationCall extends EventEmitter {
   }
 
   respond(response: Partial<StreamValidationsResponse> = {}): void {
-    this.emit("data", { items: [], credit: 256, retiring: false, ...response });
+    const message = { items: [], credit: 256, retiring: false, ...response };
+    this.emit("data", this.decode(StreamValidationsResponse.encode(message).finish()));
+  }
+
+  respondToRevoker(message: StreamRevokerWritesResponse): void {
+    this.emit("data", this.decode(StreamRevokerWritesResponse.encode(message).finish()));
   }
 
   fail(code: status, details = "failed"): void {
@@ -97,8 +106,12 @@ export class FakeValidationChannel {
   #newClient(): object {
     return {
       getChannel: () => ({ getTarget: () => "target" }),
-      makeBidiStreamRequest: () => {
-        const call = new FakeValidationCall();
+      makeBidiStreamRequest: (
+        _path: string,
+        _encode: unknown,
+        decode: FakeValidationCall["decode"],
+      ) => {
+        const call = Object.assign(new FakeValidationCall(), { decode });
         this.calls.push(call);
         this.onCall?.(call);
         return call;

@@ -1,8 +1,8 @@
 import type { ValidationReply } from "#client/base/session.js";
 import { sessionIdOf } from "#client/base/token.js";
 import type { SessionClientOptions } from "#client/options/client-options.js";
+import { validationStream } from "#client/transport/streamed-calls.js";
 import type { OutgoingValidation } from "#client/transport/transport.js";
-import { ValidationQueue } from "#client/transport/validation-queue.js";
 import { toDuration, toRevision } from "#client/transport/wire-values.js";
 import {
   SessionState,
@@ -24,8 +24,7 @@ export async function createStreamHarness(
   fake = new FakeTransport(),
 ) {
   const transport = Object.assign(fake, {
-    streamValidation: (outgoing: OutgoingValidation): Promise<ValidationReply> =>
-      queue.send(outgoing),
+    streamValidation: (outgoing: OutgoingValidation): Promise<ValidationReply> => send(outgoing),
     close: () => {
       context.open.cancelAll();
     },
@@ -33,7 +32,7 @@ export async function createStreamHarness(
   const harness = await createHarness(options, transport);
   const channel = new FakeValidationChannel();
   const context = { ...channel.context(harness.clock), logger: options.logger };
-  const queue = new ValidationQueue(context, (call, callOptions) =>
+  const send = validationStream(context, (call, callOptions) =>
     transport.validate(call, callOptions),
   );
   return { ...harness, channel, budget: context.retries.budget };

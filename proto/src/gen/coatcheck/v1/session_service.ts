@@ -559,6 +559,201 @@ export interface StreamValidationsResponse_Item {
     | undefined;
 }
 
+/** Calls to make on a StreamIssuerWrites stream. */
+export interface StreamIssuerWritesRequest {
+  /** At most 256 items. */
+  items?: StreamIssuerWritesRequest_Item[] | undefined;
+}
+
+/** One call. */
+export interface StreamIssuerWritesRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id?:
+    | number
+    | undefined;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs?:
+    | number
+    | undefined;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent?:
+    | string
+    | undefined;
+  /** Required. The call to make. */
+  request?:
+    | //
+    /** The request of CreateSession. */
+    { $case: "createSession"; value: CreateSessionRequest }
+    | //
+    /** The request of UpdateSession. */
+    { $case: "updateSession"; value: UpdateSessionRequest }
+    | //
+    /** The request of RotateSession. */
+    { $case: "rotateSession"; value: RotateSessionRequest }
+    | undefined;
+}
+
+/** Results of calls on a StreamIssuerWrites stream, and the stream's current credit. */
+export interface StreamIssuerWritesResponse {
+  /** The results that have become ready since the previous response. */
+  items?:
+    | StreamIssuerWritesResponse_Item[]
+    | undefined;
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit?:
+    | number
+    | undefined;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring?: boolean | undefined;
+}
+
+/** The result of one call. */
+export interface StreamIssuerWritesResponse_Item {
+  /** The id of the request item. */
+  id?:
+    | number
+    | undefined;
+  /** Each item succeeds or fails independently of the others. */
+  result?:
+    | //
+    /** The error, if this item failed. */
+    { $case: "status"; value: Status }
+    | //
+    /** The response of CreateSession. */
+    { $case: "createSession"; value: CreateSessionResponse }
+    | //
+    /** The response of UpdateSession. */
+    { $case: "updateSession"; value: UpdateSessionResponse }
+    | //
+    /** The response of RotateSession. */
+    { $case: "rotateSession"; value: RotateSessionResponse }
+    | undefined;
+}
+
+/** Calls to make on a StreamRevokerWrites stream. */
+export interface StreamRevokerWritesRequest {
+  /** At most 256 items. */
+  items?: StreamRevokerWritesRequest_Item[] | undefined;
+}
+
+/** One call. */
+export interface StreamRevokerWritesRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id?:
+    | number
+    | undefined;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs?:
+    | number
+    | undefined;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent?:
+    | string
+    | undefined;
+  /** Required. The call to make. */
+  request?:
+    | //
+    /** The request of RevokeSession. */
+    { $case: "revokeSession"; value: RevokeSessionRequest }
+    | //
+    /** The request of RevokeSubjectSessions. */
+    { $case: "revokeSubjectSessions"; value: RevokeSubjectSessionsRequest }
+    | undefined;
+}
+
+/** Results of calls on a StreamRevokerWrites stream, and the stream's current credit. */
+export interface StreamRevokerWritesResponse {
+  /** The results that have become ready since the previous response. */
+  items?:
+    | StreamRevokerWritesResponse_Item[]
+    | undefined;
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit?:
+    | number
+    | undefined;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring?: boolean | undefined;
+}
+
+/** The result of one call. */
+export interface StreamRevokerWritesResponse_Item {
+  /** The id of the request item. */
+  id?:
+    | number
+    | undefined;
+  /** Each item succeeds or fails independently of the others. */
+  result?:
+    | //
+    /** The error, if this item failed. */
+    { $case: "status"; value: Status }
+    | //
+    /** The response of RevokeSession. */
+    { $case: "revokeSession"; value: RevokeSessionResponse }
+    | //
+    /** The response of RevokeSubjectSessions. */
+    { $case: "revokeSubjectSessions"; value: RevokeSubjectSessionsResponse }
+    | undefined;
+}
+
+/** Calls to make on a StreamValidatorWrites stream. */
+export interface StreamValidatorWritesRequest {
+  /** At most 256 items. */
+  items?: StreamValidatorWritesRequest_Item[] | undefined;
+}
+
+/** One call. */
+export interface StreamValidatorWritesRequest_Item {
+  /** Identifies the item's result, as in StreamValidationsRequest. */
+  id?:
+    | number
+    | undefined;
+  /** How long the client will still wait for the result, in milliseconds. Zero means no deadline. */
+  timeoutMs?:
+    | number
+    | undefined;
+  /** The W3C `traceparent` of the caller's span, if the call is traced. */
+  traceparent?:
+    | string
+    | undefined;
+  /** Required. The call to make. */
+  request?:
+    | //
+    /** The request of TouchSessions. */
+    { $case: "touchSessions"; value: TouchSessionsRequest }
+    | undefined;
+}
+
+/** Results of calls on a StreamValidatorWrites stream, and the stream's current credit. */
+export interface StreamValidatorWritesResponse {
+  /** The results that have become ready since the previous response. */
+  items?:
+    | StreamValidatorWritesResponse_Item[]
+    | undefined;
+  /** The number of items that the client may have outstanding, as in StreamValidationsResponse. */
+  credit?:
+    | number
+    | undefined;
+  /** Asks the client to half-close this stream and to open another one. */
+  retiring?: boolean | undefined;
+}
+
+/** The result of one call. */
+export interface StreamValidatorWritesResponse_Item {
+  /** The id of the request item. */
+  id?:
+    | number
+    | undefined;
+  /** Each item succeeds or fails independently of the others. */
+  result?:
+    | //
+    /** The error, if this item failed. */
+    { $case: "status"; value: Status }
+    | //
+    /** The response of TouchSessions. */
+    { $case: "touchSessions"; value: TouchSessionsResponse }
+    | undefined;
+}
+
 /** The session activity to record. */
 export interface TouchSessionsRequest {
   /** The sessions that were used, at most 1,000. */
@@ -3423,6 +3618,1131 @@ export const StreamValidationsResponse_Item: MessageFns<StreamValidationsRespons
       case "status": {
         if (object.result?.value !== undefined && object.result?.value !== null) {
           message.result = { $case: "status", value: Status.fromPartial(object.result.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamIssuerWritesRequest(): StreamIssuerWritesRequest {
+  return { items: [] };
+}
+
+export const StreamIssuerWritesRequest: MessageFns<StreamIssuerWritesRequest> = {
+  encode(message: StreamIssuerWritesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamIssuerWritesRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamIssuerWritesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamIssuerWritesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamIssuerWritesRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamIssuerWritesRequest>): StreamIssuerWritesRequest {
+    return StreamIssuerWritesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamIssuerWritesRequest>): StreamIssuerWritesRequest {
+    const message = createBaseStreamIssuerWritesRequest();
+    message.items = object.items?.map((e) => StreamIssuerWritesRequest_Item.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStreamIssuerWritesRequest_Item(): StreamIssuerWritesRequest_Item {
+  return { id: 0, timeoutMs: 0, traceparent: "", request: undefined };
+}
+
+export const StreamIssuerWritesRequest_Item: MessageFns<StreamIssuerWritesRequest_Item> = {
+  encode(message: StreamIssuerWritesRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.timeoutMs !== undefined && message.timeoutMs !== 0) {
+      writer.uint32(24).uint32(message.timeoutMs);
+    }
+    if (message.traceparent !== undefined && message.traceparent !== "") {
+      writer.uint32(34).string(message.traceparent);
+    }
+    switch (message.request?.$case) {
+      case "createSession":
+        CreateSessionRequest.encode(message.request.value, writer.uint32(42).fork()).join();
+        break;
+      case "updateSession":
+        UpdateSessionRequest.encode(message.request.value, writer.uint32(50).fork()).join();
+        break;
+      case "rotateSession":
+        RotateSessionRequest.encode(message.request.value, writer.uint32(58).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamIssuerWritesRequest_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamIssuerWritesRequest_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeoutMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.traceparent = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.request = { $case: "createSession", value: CreateSessionRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.request = { $case: "updateSession", value: UpdateSessionRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.request = { $case: "rotateSession", value: RotateSessionRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamIssuerWritesRequest_Item>): StreamIssuerWritesRequest_Item {
+    return StreamIssuerWritesRequest_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamIssuerWritesRequest_Item>): StreamIssuerWritesRequest_Item {
+    const message = createBaseStreamIssuerWritesRequest_Item();
+    message.id = object.id ?? 0;
+    message.timeoutMs = object.timeoutMs ?? 0;
+    message.traceparent = object.traceparent ?? "";
+    switch (object.request?.$case) {
+      case "createSession": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "createSession", value: CreateSessionRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "updateSession": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "updateSession", value: UpdateSessionRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "rotateSession": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "rotateSession", value: RotateSessionRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamIssuerWritesResponse(): StreamIssuerWritesResponse {
+  return { items: [], credit: 0, retiring: false };
+}
+
+export const StreamIssuerWritesResponse: MessageFns<StreamIssuerWritesResponse> = {
+  encode(message: StreamIssuerWritesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamIssuerWritesResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.credit !== undefined && message.credit !== 0) {
+      writer.uint32(16).uint32(message.credit);
+    }
+    if (message.retiring !== undefined && message.retiring !== false) {
+      writer.uint32(24).bool(message.retiring);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamIssuerWritesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamIssuerWritesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamIssuerWritesResponse_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.credit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.retiring = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamIssuerWritesResponse>): StreamIssuerWritesResponse {
+    return StreamIssuerWritesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamIssuerWritesResponse>): StreamIssuerWritesResponse {
+    const message = createBaseStreamIssuerWritesResponse();
+    message.items = object.items?.map((e) => StreamIssuerWritesResponse_Item.fromPartial(e)) || [];
+    message.credit = object.credit ?? 0;
+    message.retiring = object.retiring ?? false;
+    return message;
+  },
+};
+
+function createBaseStreamIssuerWritesResponse_Item(): StreamIssuerWritesResponse_Item {
+  return { id: 0, result: undefined };
+}
+
+export const StreamIssuerWritesResponse_Item: MessageFns<StreamIssuerWritesResponse_Item> = {
+  encode(message: StreamIssuerWritesResponse_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.result?.$case) {
+      case "status":
+        Status.encode(message.result.value, writer.uint32(26).fork()).join();
+        break;
+      case "createSession":
+        CreateSessionResponse.encode(message.result.value, writer.uint32(42).fork()).join();
+        break;
+      case "updateSession":
+        UpdateSessionResponse.encode(message.result.value, writer.uint32(50).fork()).join();
+        break;
+      case "rotateSession":
+        RotateSessionResponse.encode(message.result.value, writer.uint32(58).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamIssuerWritesResponse_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamIssuerWritesResponse_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.result = { $case: "status", value: Status.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.result = { $case: "createSession", value: CreateSessionResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.result = { $case: "updateSession", value: UpdateSessionResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.result = { $case: "rotateSession", value: RotateSessionResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamIssuerWritesResponse_Item>): StreamIssuerWritesResponse_Item {
+    return StreamIssuerWritesResponse_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamIssuerWritesResponse_Item>): StreamIssuerWritesResponse_Item {
+    const message = createBaseStreamIssuerWritesResponse_Item();
+    message.id = object.id ?? 0;
+    switch (object.result?.$case) {
+      case "status": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "status", value: Status.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "createSession": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "createSession", value: CreateSessionResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "updateSession": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "updateSession", value: UpdateSessionResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "rotateSession": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "rotateSession", value: RotateSessionResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamRevokerWritesRequest(): StreamRevokerWritesRequest {
+  return { items: [] };
+}
+
+export const StreamRevokerWritesRequest: MessageFns<StreamRevokerWritesRequest> = {
+  encode(message: StreamRevokerWritesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamRevokerWritesRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamRevokerWritesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamRevokerWritesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamRevokerWritesRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamRevokerWritesRequest>): StreamRevokerWritesRequest {
+    return StreamRevokerWritesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamRevokerWritesRequest>): StreamRevokerWritesRequest {
+    const message = createBaseStreamRevokerWritesRequest();
+    message.items = object.items?.map((e) => StreamRevokerWritesRequest_Item.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStreamRevokerWritesRequest_Item(): StreamRevokerWritesRequest_Item {
+  return { id: 0, timeoutMs: 0, traceparent: "", request: undefined };
+}
+
+export const StreamRevokerWritesRequest_Item: MessageFns<StreamRevokerWritesRequest_Item> = {
+  encode(message: StreamRevokerWritesRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.timeoutMs !== undefined && message.timeoutMs !== 0) {
+      writer.uint32(24).uint32(message.timeoutMs);
+    }
+    if (message.traceparent !== undefined && message.traceparent !== "") {
+      writer.uint32(34).string(message.traceparent);
+    }
+    switch (message.request?.$case) {
+      case "revokeSession":
+        RevokeSessionRequest.encode(message.request.value, writer.uint32(42).fork()).join();
+        break;
+      case "revokeSubjectSessions":
+        RevokeSubjectSessionsRequest.encode(message.request.value, writer.uint32(50).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamRevokerWritesRequest_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamRevokerWritesRequest_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeoutMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.traceparent = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.request = { $case: "revokeSession", value: RevokeSessionRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.request = {
+              $case: "revokeSubjectSessions",
+              value: RevokeSubjectSessionsRequest.decode(reader, reader.uint32()),
+            };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamRevokerWritesRequest_Item>): StreamRevokerWritesRequest_Item {
+    return StreamRevokerWritesRequest_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamRevokerWritesRequest_Item>): StreamRevokerWritesRequest_Item {
+    const message = createBaseStreamRevokerWritesRequest_Item();
+    message.id = object.id ?? 0;
+    message.timeoutMs = object.timeoutMs ?? 0;
+    message.traceparent = object.traceparent ?? "";
+    switch (object.request?.$case) {
+      case "revokeSession": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "revokeSession", value: RevokeSessionRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "revokeSubjectSessions": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = {
+            $case: "revokeSubjectSessions",
+            value: RevokeSubjectSessionsRequest.fromPartial(object.request.value),
+          };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamRevokerWritesResponse(): StreamRevokerWritesResponse {
+  return { items: [], credit: 0, retiring: false };
+}
+
+export const StreamRevokerWritesResponse: MessageFns<StreamRevokerWritesResponse> = {
+  encode(message: StreamRevokerWritesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamRevokerWritesResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.credit !== undefined && message.credit !== 0) {
+      writer.uint32(16).uint32(message.credit);
+    }
+    if (message.retiring !== undefined && message.retiring !== false) {
+      writer.uint32(24).bool(message.retiring);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamRevokerWritesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamRevokerWritesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamRevokerWritesResponse_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.credit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.retiring = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamRevokerWritesResponse>): StreamRevokerWritesResponse {
+    return StreamRevokerWritesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamRevokerWritesResponse>): StreamRevokerWritesResponse {
+    const message = createBaseStreamRevokerWritesResponse();
+    message.items = object.items?.map((e) => StreamRevokerWritesResponse_Item.fromPartial(e)) || [];
+    message.credit = object.credit ?? 0;
+    message.retiring = object.retiring ?? false;
+    return message;
+  },
+};
+
+function createBaseStreamRevokerWritesResponse_Item(): StreamRevokerWritesResponse_Item {
+  return { id: 0, result: undefined };
+}
+
+export const StreamRevokerWritesResponse_Item: MessageFns<StreamRevokerWritesResponse_Item> = {
+  encode(message: StreamRevokerWritesResponse_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.result?.$case) {
+      case "status":
+        Status.encode(message.result.value, writer.uint32(26).fork()).join();
+        break;
+      case "revokeSession":
+        RevokeSessionResponse.encode(message.result.value, writer.uint32(42).fork()).join();
+        break;
+      case "revokeSubjectSessions":
+        RevokeSubjectSessionsResponse.encode(message.result.value, writer.uint32(50).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamRevokerWritesResponse_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamRevokerWritesResponse_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.result = { $case: "status", value: Status.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.result = { $case: "revokeSession", value: RevokeSessionResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.result = {
+              $case: "revokeSubjectSessions",
+              value: RevokeSubjectSessionsResponse.decode(reader, reader.uint32()),
+            };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamRevokerWritesResponse_Item>): StreamRevokerWritesResponse_Item {
+    return StreamRevokerWritesResponse_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamRevokerWritesResponse_Item>): StreamRevokerWritesResponse_Item {
+    const message = createBaseStreamRevokerWritesResponse_Item();
+    message.id = object.id ?? 0;
+    switch (object.result?.$case) {
+      case "status": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "status", value: Status.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "revokeSession": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "revokeSession", value: RevokeSessionResponse.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "revokeSubjectSessions": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = {
+            $case: "revokeSubjectSessions",
+            value: RevokeSubjectSessionsResponse.fromPartial(object.result.value),
+          };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamValidatorWritesRequest(): StreamValidatorWritesRequest {
+  return { items: [] };
+}
+
+export const StreamValidatorWritesRequest: MessageFns<StreamValidatorWritesRequest> = {
+  encode(message: StreamValidatorWritesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamValidatorWritesRequest_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidatorWritesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidatorWritesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamValidatorWritesRequest_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidatorWritesRequest>): StreamValidatorWritesRequest {
+    return StreamValidatorWritesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidatorWritesRequest>): StreamValidatorWritesRequest {
+    const message = createBaseStreamValidatorWritesRequest();
+    message.items = object.items?.map((e) => StreamValidatorWritesRequest_Item.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStreamValidatorWritesRequest_Item(): StreamValidatorWritesRequest_Item {
+  return { id: 0, timeoutMs: 0, traceparent: "", request: undefined };
+}
+
+export const StreamValidatorWritesRequest_Item: MessageFns<StreamValidatorWritesRequest_Item> = {
+  encode(message: StreamValidatorWritesRequest_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    if (message.timeoutMs !== undefined && message.timeoutMs !== 0) {
+      writer.uint32(24).uint32(message.timeoutMs);
+    }
+    if (message.traceparent !== undefined && message.traceparent !== "") {
+      writer.uint32(34).string(message.traceparent);
+    }
+    switch (message.request?.$case) {
+      case "touchSessions":
+        TouchSessionsRequest.encode(message.request.value, writer.uint32(42).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidatorWritesRequest_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidatorWritesRequest_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeoutMs = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.traceparent = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.request = { $case: "touchSessions", value: TouchSessionsRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidatorWritesRequest_Item>): StreamValidatorWritesRequest_Item {
+    return StreamValidatorWritesRequest_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidatorWritesRequest_Item>): StreamValidatorWritesRequest_Item {
+    const message = createBaseStreamValidatorWritesRequest_Item();
+    message.id = object.id ?? 0;
+    message.timeoutMs = object.timeoutMs ?? 0;
+    message.traceparent = object.traceparent ?? "";
+    switch (object.request?.$case) {
+      case "touchSessions": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "touchSessions", value: TouchSessionsRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseStreamValidatorWritesResponse(): StreamValidatorWritesResponse {
+  return { items: [], credit: 0, retiring: false };
+}
+
+export const StreamValidatorWritesResponse: MessageFns<StreamValidatorWritesResponse> = {
+  encode(message: StreamValidatorWritesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.items !== undefined && message.items.length !== 0) {
+      for (const v of message.items) {
+        StreamValidatorWritesResponse_Item.encode(v!, writer.uint32(10).fork()).join();
+      }
+    }
+    if (message.credit !== undefined && message.credit !== 0) {
+      writer.uint32(16).uint32(message.credit);
+    }
+    if (message.retiring !== undefined && message.retiring !== false) {
+      writer.uint32(24).bool(message.retiring);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidatorWritesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidatorWritesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const el = StreamValidatorWritesResponse_Item.decode(reader, reader.uint32());
+            if (el !== undefined) {
+              message.items!.push(el);
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.credit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.retiring = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidatorWritesResponse>): StreamValidatorWritesResponse {
+    return StreamValidatorWritesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidatorWritesResponse>): StreamValidatorWritesResponse {
+    const message = createBaseStreamValidatorWritesResponse();
+    message.items = object.items?.map((e) => StreamValidatorWritesResponse_Item.fromPartial(e)) || [];
+    message.credit = object.credit ?? 0;
+    message.retiring = object.retiring ?? false;
+    return message;
+  },
+};
+
+function createBaseStreamValidatorWritesResponse_Item(): StreamValidatorWritesResponse_Item {
+  return { id: 0, result: undefined };
+}
+
+export const StreamValidatorWritesResponse_Item: MessageFns<StreamValidatorWritesResponse_Item> = {
+  encode(message: StreamValidatorWritesResponse_Item, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== undefined && message.id !== 0) {
+      writer.uint32(8).uint32(message.id);
+    }
+    switch (message.result?.$case) {
+      case "status":
+        Status.encode(message.result.value, writer.uint32(26).fork()).join();
+        break;
+      case "touchSessions":
+        TouchSessionsResponse.encode(message.result.value, writer.uint32(42).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StreamValidatorWritesResponse_Item {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStreamValidatorWritesResponse_Item();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.result = { $case: "status", value: Status.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.result = { $case: "touchSessions", value: TouchSessionsResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StreamValidatorWritesResponse_Item>): StreamValidatorWritesResponse_Item {
+    return StreamValidatorWritesResponse_Item.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StreamValidatorWritesResponse_Item>): StreamValidatorWritesResponse_Item {
+    const message = createBaseStreamValidatorWritesResponse_Item();
+    message.id = object.id ?? 0;
+    switch (object.result?.$case) {
+      case "status": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "status", value: Status.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "touchSessions": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "touchSessions", value: TouchSessionsResponse.fromPartial(object.result.value) };
         }
         break;
       }
@@ -8173,6 +9493,51 @@ export const SessionServiceService = {
       Buffer.from(StreamValidationsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): StreamValidationsResponse => StreamValidationsResponse.decode(value),
   },
+  /**
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
+   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
+   * If the stream ends early, an item without a result may have been applied, so send it again with
+   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
+   * or has them turned off.
+   */
+  streamIssuerWrites: {
+    path: "/coatcheck.v1.SessionService/StreamIssuerWrites" as const,
+    requestStream: true as const,
+    responseStream: true as const,
+    requestSerialize: (value: StreamIssuerWritesRequest): Buffer =>
+      Buffer.from(StreamIssuerWritesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StreamIssuerWritesRequest => StreamIssuerWritesRequest.decode(value),
+    responseSerialize: (value: StreamIssuerWritesResponse): Buffer =>
+      Buffer.from(StreamIssuerWritesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StreamIssuerWritesResponse => StreamIssuerWritesResponse.decode(value),
+  },
+  /**
+   * Carries RevokeSession and RevokeSubjectSessions calls, in the same way as StreamIssuerWrites.
+   * The authority neither queues these items nor lowers their credit under load.
+   */
+  streamRevokerWrites: {
+    path: "/coatcheck.v1.SessionService/StreamRevokerWrites" as const,
+    requestStream: true as const,
+    responseStream: true as const,
+    requestSerialize: (value: StreamRevokerWritesRequest): Buffer =>
+      Buffer.from(StreamRevokerWritesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StreamRevokerWritesRequest => StreamRevokerWritesRequest.decode(value),
+    responseSerialize: (value: StreamRevokerWritesResponse): Buffer =>
+      Buffer.from(StreamRevokerWritesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StreamRevokerWritesResponse => StreamRevokerWritesResponse.decode(value),
+  },
+  /** Carries TouchSessions calls, in the same way as StreamIssuerWrites. */
+  streamValidatorWrites: {
+    path: "/coatcheck.v1.SessionService/StreamValidatorWrites" as const,
+    requestStream: true as const,
+    responseStream: true as const,
+    requestSerialize: (value: StreamValidatorWritesRequest): Buffer =>
+      Buffer.from(StreamValidatorWritesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StreamValidatorWritesRequest => StreamValidatorWritesRequest.decode(value),
+    responseSerialize: (value: StreamValidatorWritesResponse): Buffer =>
+      Buffer.from(StreamValidatorWritesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StreamValidatorWritesResponse => StreamValidatorWritesResponse.decode(value),
+  },
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: {
     path: "/coatcheck.v1.SessionService/TouchSessions" as const,
@@ -8390,6 +9755,21 @@ export interface SessionServiceServer extends UntypedServiceImplementation {
    * the remaining results and ends it with OK.
    */
   streamValidations: handleBidiStreamingCall<StreamValidationsRequest, StreamValidationsResponse>;
+  /**
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
+   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
+   * If the stream ends early, an item without a result may have been applied, so send it again with
+   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
+   * or has them turned off.
+   */
+  streamIssuerWrites: handleBidiStreamingCall<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  /**
+   * Carries RevokeSession and RevokeSubjectSessions calls, in the same way as StreamIssuerWrites.
+   * The authority neither queues these items nor lowers their credit under load.
+   */
+  streamRevokerWrites: handleBidiStreamingCall<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  /** Carries TouchSessions calls, in the same way as StreamIssuerWrites. */
+  streamValidatorWrites: handleBidiStreamingCall<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions: handleUnaryCall<TouchSessionsRequest, TouchSessionsResponse>;
   /**
@@ -8512,6 +9892,42 @@ export interface SessionServiceClient extends Client {
     metadata: Metadata,
     options?: Partial<CallOptions>,
   ): ClientDuplexStream<StreamValidationsRequest, StreamValidationsResponse>;
+  /**
+   * Carries CreateSession, UpdateSession and RotateSession calls as the items of one stream. It works
+   * like StreamValidations, and each item is authorized, limited and processed like its unary call.
+   * If the stream ends early, an item without a result may have been applied, so send it again with
+   * the same `request_id`. The three write streams fail with UNIMPLEMENTED if the authority is older
+   * or has them turned off.
+   */
+  streamIssuerWrites(): ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  streamIssuerWrites(
+    options: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  streamIssuerWrites(
+    metadata: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamIssuerWritesRequest, StreamIssuerWritesResponse>;
+  /**
+   * Carries RevokeSession and RevokeSubjectSessions calls, in the same way as StreamIssuerWrites.
+   * The authority neither queues these items nor lowers their credit under load.
+   */
+  streamRevokerWrites(): ClientDuplexStream<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  streamRevokerWrites(
+    options: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  streamRevokerWrites(
+    metadata: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamRevokerWritesRequest, StreamRevokerWritesResponse>;
+  /** Carries TouchSessions calls, in the same way as StreamIssuerWrites. */
+  streamValidatorWrites(): ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  streamValidatorWrites(
+    options: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
+  streamValidatorWrites(
+    metadata: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientDuplexStream<StreamValidatorWritesRequest, StreamValidatorWritesResponse>;
   /** Records activity for up to 1,000 sessions that a client validated from its cache. */
   touchSessions(
     request: TouchSessionsRequest,

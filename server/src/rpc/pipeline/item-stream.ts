@@ -8,7 +8,7 @@ import { encodeStreamResponse, type ItemResult } from "../wire/item-results.js";
 import { RpcError, toServiceError } from "../wire/status.js";
 
 /*
- * Sends the results of one StreamValidations call, and ends the call (P-120).
+ * Sends the results of one validation stream or write stream, and ends the call (P-120).
  *
  * One response is written at a time. Results that become ready meanwhile wait here, stay
  * outstanding and count as held bytes. A client that does not read therefore reaches the limit on
@@ -29,30 +29,40 @@ const IDLE_TIMEOUT_MS = 30_000;
 /** The time that a client has to half-close a retiring stream. */
 const HALF_CLOSE_GRACE_MS = 1000;
 
-/** A bidirectional call whose responses are already encoded. */
-export type ValidationCall<Request = unknown> = ServerDuplexStream<Request, Buffer>;
+/** A bidirectional call whose messages grpc-js neither decodes nor encodes. */
+export type ItemStreamCall = ServerDuplexStream<Buffer, Buffer>;
 
 /** What a stream needs from the registry of open streams. */
 interface StreamOwner {
   readonly clock: Clock;
-  readonly itemCreditOf: (stream: ValidationStream) => number;
   /** Calls the stream's `flush` at the end of this turn of the event loop. */
-  readonly scheduleFlush: (stream: ValidationStream) => void;
-  readonly remove: (stream: ValidationStream) => void;
+  readonly scheduleFlush: (stream: ItemStream) => void;
+  readonly remove: (stream: ItemStream) => void;
+}
+
+/** What distinguishes a stream from the others of its registry. */
+export interface StreamTerms {
+  /** The key under which limits count the stream's caller. */
+  readonly callerKey: string;
+  /** Returns the stream's credit, an integer from 1 to 256. It is called for every response. */
+  readonly creditOf: (stream: ItemStream) => number;
 }
 
 /** The sending side of one open stream. */
-export class ValidationStream {
+export class ItemStream {
   /** The key under which limits count the stream's caller. */
   readonly callerKey: string;
+  /** The gRPC path of the stream's method. */
+  readonly path: string;
   /** The stream's HTTP/2 session. */
   readonly connection: object | undefined;
   /** Resolves when the stream has ended. */
   readonly ended: Promise<void>;
   /** The number of accepted items whose results have not been written. */
   outstanding = 0;
-  readonly #call: ValidationCall;
+  readonly #call: ItemStreamCall;
   readonly #owner: StreamOwner;
+  readonly #creditOf: StreamTerms["creditOf"];
   readonly #http2Stream: CallStream | undefined;
   readonly #bufferedBytesTracker: Transfer | undefined;
   #queuedResults: ItemResult[] = [];
@@ -67,8 +77,10 @@ export class ValidationStream {
   #finalStatus: RpcError | "ok" | undefined;
   #onEnded: (() => void) | undefined;
 
-  constructor(call: ValidationCall, callerKey: string, owner: StreamOwner) {
+  constructor(call: ItemStreamCall, { callerKey, creditOf }: StreamTerms, owner: StreamOwner) {
     this.callerKey = callerKey;
+    this.path = call.getPath();
+    this.#creditOf = creditOf;
     this.#call = call;
     this.#owner = owner;
     this.#http2Stream = http2StreamOf(call);
@@ -93,6 +105,16 @@ export class ValidationStream {
   acceptItems(count: number): void {
     this.outstanding += count;
     if (count > 0) this.#idleMs = 0;
+  }
+
+  /** Counts a request message as held until the result is called. See `Transfer.retainMessage`. */
+  retainMessage(bytes: number): (() => void) | undefined {
+    return this.#bufferedBytesTracker?.retainMessage(bytes);
+  }
+
+  /** True once the client has cancelled the stream, or a limit has reset it. */
+  get isCancelled(): boolean {
+    return this.#call.cancelled || this.#http2Stream?.closed === true;
   }
 
   /** Queues a result for the next response. */
@@ -146,11 +168,7 @@ export class ValidationStream {
     this.outstanding -= results.length;
     this.#mustSendResponse = false;
     this.#isWriting = true;
-    const response = encodeStreamResponse(
-      results,
-      this.#owner.itemCreditOf(this),
-      this.#isRetiring,
-    );
+    const response = encodeStreamResponse(results, this.#creditOf(this), this.#isRetiring);
     this.#call.write(response, this.#onWritten);
     if (this.#queuedBytes > 0) this.#bufferedBytesTracker?.countBacklog(this.#queuedBytes);
   }
@@ -202,7 +220,7 @@ export class ValidationStream {
 }
 
 /** Sends a call's final status. */
-export function endCall(call: ValidationCall, status: RpcError | "ok", clock: Clock): void {
+export function endCall(call: ItemStreamCall, status: RpcError | "ok", clock: Clock): void {
   if (call.cancelled) return;
   if (status === "ok") call.end();
   else call.emit("error", toServiceError(status));

@@ -1,50 +1,47 @@
 import type { Clock, Timer } from "../../base/clock.js";
 import { STREAM_RETRY_MS } from "../../overload/limits/peer-stream-limit.js";
 import { RpcError } from "../wire/status.js";
-import { type ValidationCall, ValidationStream } from "./validation-stream.js";
+import { type ItemStreamCall, ItemStream, type StreamTerms } from "./item-stream.js";
 
 /** The interval at which streams are checked for idleness and for a closing connection. */
 const RETIRE_CHECK_MS = 1000;
 
 /**
- * The streams allowed per allowed connection. A client has one stream, or two while one retires.
- * The count is not per actual connection or address, because a proxy may carry a whole fleet.
+ * The streams of one method allowed per allowed connection. A client has one stream, or two while
+ * one retires. The count is not per actual connection or address, because a proxy may carry a whole
+ * fleet. It is per method, so that other streams cannot crowd out those for revocations.
  */
 const STREAMS_PER_CONNECTION = 2;
 
 interface RegistryOptions {
   readonly clock: Clock;
   readonly limits: { readonly connectionsMax: number; readonly connectionsPerCallerMax: number };
-  /** Returns a stream's credit, an integer from 1 to 256. It is called for every response. */
-  readonly credit: (stream: ValidationStream) => number;
 }
 
-/**
- * Tracks the open StreamValidations calls: it limits their number, and flushes and retires them.
- */
-export class ValidationStreamRegistry {
+/** Tracks the open validation and write streams: it limits their number, flushes and retires them. */
+export class ItemStreamRegistry {
   readonly clock: Clock;
-  readonly itemCreditOf: RegistryOptions["credit"];
   readonly #limits: RegistryOptions["limits"];
-  readonly #open = new Set<ValidationStream>();
-  readonly #openByCaller = new Map<string, number>();
-  #unflushed: ValidationStream[] = [];
+  readonly #open = new Set<ItemStream>();
+  /** The number of open streams by method, and by method and caller. */
+  readonly #counts = new Map<string, number>();
+  #unflushed: ItemStream[] = [];
   #timer: Timer | undefined;
 
-  constructor({ clock, limits, credit }: RegistryOptions) {
+  constructor({ clock, limits }: RegistryOptions) {
     this.clock = clock;
-    this.itemCreditOf = credit;
     this.#limits = limits;
   }
 
   /** Accepts a call and greets its client. Throws RATE_LIMITED if there are too many streams. */
-  open(call: ValidationCall, callerKey: string): ValidationStream {
-    const callerStreams = this.#openByCaller.get(callerKey) ?? 0;
+  open(call: ItemStreamCall, terms: StreamTerms): ItemStream {
+    const path = call.getPath();
+    const callerStreams = this.#counts.get(`${path} ${terms.callerKey}`) ?? 0;
     requireBelow(callerStreams, "connections_per_caller_max", this.#limits.connectionsPerCallerMax);
-    requireBelow(this.#open.size, "connections_max", this.#limits.connectionsMax);
-    const stream = new ValidationStream(call, callerKey, this);
+    requireBelow(this.#counts.get(path) ?? 0, "connections_max", this.#limits.connectionsMax);
+    const stream = new ItemStream(call, terms, this);
     this.#open.add(stream);
-    this.#openByCaller.set(callerKey, callerStreams + 1);
+    this.#count(stream, 1);
     this.#timer ??= this.clock.setTimer(RETIRE_CHECK_MS, this.#retireDue);
     return stream;
   }
@@ -54,7 +51,7 @@ export class ValidationStreamRegistry {
    *
    * @public Called through the `StreamOwner` interface.
    */
-  scheduleFlush(stream: ValidationStream): void {
+  scheduleFlush(stream: ItemStream): void {
     if (this.#unflushed.push(stream) === 1) setImmediate(this.#flush);
   }
 
@@ -63,11 +60,9 @@ export class ValidationStreamRegistry {
    *
    * @public Called through the `StreamOwner` interface.
    */
-  remove(stream: ValidationStream): void {
+  remove(stream: ItemStream): void {
     this.#open.delete(stream);
-    const left = (this.#openByCaller.get(stream.callerKey) ?? 0) - 1;
-    if (left > 0) this.#openByCaller.set(stream.callerKey, left);
-    else this.#openByCaller.delete(stream.callerKey);
+    this.#count(stream, -1);
   }
 
   /** Retires all streams, and resolves when they have ended. */
@@ -81,6 +76,14 @@ export class ValidationStreamRegistry {
   /** Ends all streams immediately. */
   close(): void {
     for (const stream of this.#open) stream.abort();
+  }
+
+  #count({ path, callerKey }: ItemStream, change: number): void {
+    for (const key of [path, `${path} ${callerKey}`]) {
+      const count = (this.#counts.get(key) ?? 0) + change;
+      if (count > 0) this.#counts.set(key, count);
+      else this.#counts.delete(key);
+    }
   }
 
   readonly #flush = (): void => {
@@ -101,7 +104,7 @@ function requireBelow(open: number, limit: string, connectionsMax: number): void
   if (bound > 0 && open >= bound) {
     throw new RpcError(
       "RATE_LIMITED",
-      `Too many validation streams: ${bound} are open, the limit derived from ${limit}; ` +
+      `Too many streams of this method: ${bound} are open, the limit derived from ${limit}; ` +
         "close one and retry, or raise the limit",
       { metadata: { limit, bound: String(bound) }, retryAfterMs: STREAM_RETRY_MS },
     );

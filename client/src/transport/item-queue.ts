@@ -1,5 +1,5 @@
-import type { SessionServiceClient } from "@coatcheck/proto";
 import { status as Code } from "@grpc/grpc-js";
+import type { Span } from "@opentelemetry/api";
 
 import type { Clock, Timer } from "../base/clock.js";
 import {
@@ -9,14 +9,17 @@ import {
   SessionAuthorityError,
   toSessionAuthorityError,
 } from "../base/errors.js";
-import type { ValidationReply } from "../base/session.js";
 import { inBackground } from "../telemetry/tracing/background.js";
 import { activeSpans } from "../telemetry/tracing/spans.js";
+import {
+  expiredInQueue,
+  ItemBacklog,
+  type OutgoingItem,
+  type PendingItem,
+} from "./item-backlog.js";
+import { ITEM_BYTES_MAX, ItemStream, type StreamContext, type StreamEnd } from "./item-stream.js";
 import { withAppliedUnknown, isStoreFailure, withRetries } from "./retry.js";
-import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
-import type { CallContext } from "./unary-call.js";
-import { expiredInQueue, ValidationBacklog, type PendingItem } from "./validation-backlog.js";
-import { ValidationStream, type StreamEnd } from "./validation-stream.js";
+import { closedError } from "./unary-call.js";
 
 const ATTEMPTS_MAX = 3;
 const BACKOFF_STEP_MS = 20;
@@ -39,21 +42,23 @@ const STREAM_REFUSED_FALLBACK_MS = 2_000;
 const ITEMS_PER_MS_OF_EXPIRY_DELAY = 50;
 const EXPIRY_DELAY_MAX_MS = 10;
 
-/** Makes one attempt at a unary validation call. */
-type ValidateUnary = (call: ValidateCall, options: CallOptions) => Promise<ValidationReply>;
+/**
+ * A replacement stream brings new credit, and large requests cause frequent replacements. No stream
+ * is therefore opened while the requests that await results on retired streams exceed this size.
+ */
+const RETIRED_BYTES_MAX = 1024 * 1024;
 
 /**
- * Sends validations over a StreamValidations call. It queues them until there is credit, enforces
+ * Sends calls as the items of one streaming method. It queues them until there is credit, enforces
  * their deadlines, retries them, replaces streams and falls back to unary calls (P-111 to P-117).
  */
-export class ValidationQueue {
-  readonly #context: CallContext<SessionServiceClient>;
-  readonly #validateUnary: ValidateUnary;
+export class ItemQueue {
+  readonly #context: StreamContext;
   readonly #clock: Clock;
-  readonly #backlog = new ValidationBacklog();
+  readonly #backlog = new ItemBacklog();
   /** The current stream, and the retired ones that have not ended yet. */
-  readonly #streams = new Set<ValidationStream>();
-  #currentStream: ValidationStream | undefined;
+  readonly #streams = new Set<ItemStream>();
+  #currentStream: ItemStream | undefined;
   /** The items that wait for a retry, by the timer that starts it. */
   readonly #itemsByRetryTimer = new Map<Timer, readonly PendingItem[]>();
   #expiryTimer: Timer | undefined;
@@ -63,24 +68,25 @@ export class ValidationQueue {
   #unaryFallbackUntilMs = -Infinity;
   /** True if the last stream that ended reached a peer but got no response. */
   #lastStreamWasUnanswered = false;
+  /** True if the last accepted stream got its first response only after it was half-closed. */
+  #lastStreamWasHeldBack = false;
 
-  constructor(context: CallContext<SessionServiceClient>, validateUnary: ValidateUnary) {
+  constructor(context: StreamContext) {
     this.#context = context;
-    this.#validateUnary = validateUnary;
     this.#clock = context.retries.clock;
     context.open.add(() => {
       this.#close();
     });
   }
 
-  /** Sends one validation. Rejects with a `SessionAuthorityError`. */
-  send(validation: OutgoingValidation): Promise<ValidationReply> {
+  /** Sends one call. Rejects with a `SessionAuthorityError`. */
+  send<Reply>(outgoing: OutgoingItem<Reply>, parents?: readonly Span[]): Promise<Reply> {
     const nowMs = this.#clock.monotonicMs();
-    const deadlineAtMs = nowMs + validation.deadlineMs;
-    const parentSpans = this.#context.tracer && activeSpans();
+    const deadlineAtMs = nowMs + outgoing.deadlineMs;
+    const parentSpans = this.#context.tracer && (parents ?? activeSpans());
     return new Promise((resolve, reject) => {
-      const item: PendingItem = {
-        validation,
+      const item: PendingItem<Reply> = {
+        outgoing,
         deadlineAtMs,
         parentSpans,
         resolve,
@@ -88,7 +94,11 @@ export class ValidationQueue {
         failures: 0,
         mayHaveApplied: false,
       };
-      if (nowMs < this.#unaryFallbackUntilMs || this.#context.open.isClosed) this.#sendUnary(item);
+      const isUnary =
+        nowMs < this.#unaryFallbackUntilMs ||
+        outgoing.request.length > ITEM_BYTES_MAX ||
+        this.#context.open.isClosed;
+      if (isUnary) this.#sendUnary(item);
       else this.#enqueue(item);
     });
   }
@@ -110,18 +120,22 @@ export class ValidationQueue {
     this.#isFlushScheduled = false;
     if (this.#backlog.size === 0) return;
     try {
-      if (this.#usableStream().write(this.#backlog)) this.#flushSoon();
+      if (this.#usableStream()?.write(this.#backlog) === true) this.#flushSoon();
     } catch (thrown) {
       // grpc-js throws if the channel is closed. An exception here would crash the process.
       const error = toSessionAuthorityError(thrown);
-      for (const item of this.#backlog.removeDue(Infinity)) item.reject(error);
+      for (const item of this.#backlog.removeDue(Infinity)) fail(item, error);
     }
   };
 
-  #usableStream(): ValidationStream {
+  /** Returns undefined if the backlog has to wait for results on retired streams. */
+  #usableStream(): ItemStream | undefined {
     if (this.#currentStream?.isUsable === true) return this.#currentStream;
     this.#currentStream?.retire();
-    const stream: ValidationStream = new ValidationStream(
+    let retiredBytes = 0;
+    for (const { awaitedBytes } of this.#streams) retiredBytes += awaitedBytes;
+    if (retiredBytes > RETIRED_BYTES_MAX) return undefined;
+    const stream: ItemStream = new ItemStream(
       this.#context,
       {
         onFailure: (item, error, isChannelReplaced) => {
@@ -133,9 +147,15 @@ export class ValidationQueue {
             this.#enqueue(item);
           } else this.#sendUnary(item, error);
         },
-        onResponse: () => {
+        onAccepted: (wasHeldBack) => {
           this.#lastStreamWasUnanswered = false;
-          this.#unaryFallbackUntilMs = -Infinity;
+          // An authority that resumes after a pause cannot cause this twice in a row (P-117).
+          if (wasHeldBack && this.#lastStreamWasHeldBack) {
+            this.#fallBack(STREAM_UNSUPPORTED_FALLBACK_MS, "timeout");
+          } else this.#unaryFallbackUntilMs = -Infinity;
+          this.#lastStreamWasHeldBack = wasHeldBack;
+        },
+        onResponse: () => {
           this.#flushSoon();
         },
         onEnd: (endedStream, streamEnd) => {
@@ -176,26 +196,36 @@ export class ValidationQueue {
     this.#flushSoon();
   };
 
-  #onStreamEnd(stream: ValidationStream, { error, items, hadResponse }: StreamEnd): void {
+  #onStreamEnd(stream: ItemStream, { error, items, hadResponse, isWithdrawn }: StreamEnd): void {
     this.#streams.delete(stream);
     const isCurrent = stream === this.#currentStream;
     if (isCurrent) this.#currentStream = undefined;
+    if (isWithdrawn) {
+      for (const item of items) this.#enqueue(item);
+      return;
+    }
     // If a stream cannot be opened, the queued items would fail in the same way.
     if (isCurrent && !hadResponse) items = [...items, ...this.#backlog.removeDue(Infinity)];
     this.#flushSoon();
     const unaryFallbackMs = hadResponse ? 0 : this.#unaryFallbackMsAfter(error);
     if (unaryFallbackMs > 0) {
-      if (this.#unaryFallbackUntilMs === -Infinity) {
-        this.#context.logger?.info(
-          "the validation stream was refused; cache misses use unary calls until it is accepted",
-          { reason: error.reason },
-        );
-      }
-      this.#unaryFallbackUntilMs = this.#clock.monotonicMs() + unaryFallbackMs;
+      this.#fallBack(unaryFallbackMs, error.reason);
       for (const item of items) this.#sendUnary(item);
     } else if (items.length > 0) {
       this.#retry(items, hadResponse ? asRetryable(error) : error);
     }
+  }
+
+  /** Sends new and queued items as unary calls for a while. */
+  #fallBack(forMs: number, reason: FailureReason): void {
+    if (this.#unaryFallbackUntilMs === -Infinity) {
+      const { logger, method } = this.#context;
+      logger?.info(`${method.name} was refused; unary calls are used until it is accepted`, {
+        reason,
+      });
+    }
+    this.#unaryFallbackUntilMs = this.#clock.monotonicMs() + forMs;
+    for (const item of this.#backlog.removeDue(Infinity)) this.#sendUnary(item);
   }
 
   /** Returns how long to use unary calls after a stream ended without a response (P-117). */
@@ -227,10 +257,9 @@ export class ValidationQueue {
     const retryItems: PendingItem[] = [];
     for (const item of items) {
       item.failures += 1;
-      item.mayHaveApplied ||= error.applied === "unknown";
       if (mayRetry && item.failures < ATTEMPTS_MAX && retryAtMs < item.deadlineAtMs)
         retryItems.push(item);
-      else item.reject(withAppliedUnknown(error, item.mayHaveApplied));
+      else fail(item, error);
     }
     if (retryItems.length === 0) return;
     const timer = this.#clock.setTimer(
@@ -249,10 +278,10 @@ export class ValidationQueue {
    * the first attempt. Unlike a stream, a unary retry goes to the next authority instance (P-113).
    */
   #sendUnary(item: PendingItem, failure?: SessionAuthorityError): void {
-    const { validation, parentSpans } = item;
+    const { outgoing, parentSpans } = item;
     const remainingMs = item.deadlineAtMs - this.#clock.monotonicMs();
     if (remainingMs <= 0) {
-      item.reject(failure ?? expiredInQueue(item));
+      fail(item, failure ?? expiredInQueue(item));
       return;
     }
     let firstFailure = failure;
@@ -260,24 +289,30 @@ export class ValidationQueue {
       const streamFailure = firstFailure;
       firstFailure = undefined;
       if (streamFailure !== undefined) throw streamFailure;
-      validation.onSend();
-      return await this.#validateUnary(validation.call, { deadlineMs, parents: parentSpans });
+      outgoing.onSend?.();
+      return await outgoing.callUnary({ deadlineMs, parents: parentSpans });
     }).then(item.resolve, (thrown: unknown) => {
-      item.reject(withAppliedUnknown(toSessionAuthorityError(thrown), item.mayHaveApplied));
+      fail(item, toSessionAuthorityError(thrown));
     });
   }
 
   #close(): void {
-    const message = "Cannot validate the token: the client was closed";
-    const error = new SessionAuthorityError({ reason: "closed", applied: "unknown", message });
+    const { name } = this.#context.method;
+    const error = closedError(name, "no");
     this.#expiryTimer?.cancel();
-    for (const item of this.#backlog.removeDue(Infinity)) item.reject(error);
-    for (const stream of this.#streams) stream.end(error, Code.CANCELLED);
+    for (const item of this.#backlog.removeDue(Infinity)) fail(item, error);
+    for (const stream of this.#streams)
+      stream.end(closedError(name, stream.isConnected ? "unknown" : "no"), Code.CANCELLED);
     for (const [timer, items] of this.#itemsByRetryTimer) {
       timer.cancel();
-      for (const item of items) item.reject(error);
+      for (const item of items) fail(item, error);
     }
   }
+}
+
+/** Rejects an item. The error claims that nothing was applied only if that is true of all attempts. */
+function fail(item: PendingItem, error: SessionAuthorityError): void {
+  item.reject(withAppliedUnknown(error, item.mayHaveApplied));
 }
 
 /**

@@ -1,0 +1,181 @@
+import * as wire from "@coatcheck/proto";
+import type { ClientUnaryCall } from "@grpc/grpc-js";
+
+import { toSessionAuthorityError } from "../base/errors.js";
+import { partitionOf } from "../base/revision.js";
+import type { ValidationReply } from "../base/session.js";
+import { activeSpans } from "../telemetry/tracing/spans.js";
+import { type ItemMethod, itemMethod, UNKNOWN_PARTITION } from "./item-backlog.js";
+import { ItemQueue } from "./item-queue.js";
+import {
+  fromCreateResponse,
+  fromRevokeResponse,
+  fromRevokeSubjectResponse,
+  fromRotateResponse,
+  fromUpdateResponse,
+  fromValidateResponse,
+  toValidateRequest,
+} from "./session-messages.js";
+import type { CallOptions, OutgoingValidation, ValidateCall } from "./transport.js";
+import { type CallContext, callOnce, callWithRetries, type SendArguments } from "./unary-call.js";
+import { fromOutcome } from "./wire-enums.js";
+
+/*
+ * Turns validations and writes into the items of their streams.
+ */
+
+type Context = CallContext<wire.SessionServiceClient>;
+
+/**
+ * How often a stream is checked for idleness, in ms. An open stream keeps the process alive, which
+ * a script that only writes would notice. A client that validates has its watch stream open anyway.
+ */
+const VALIDATION_AGE_CHECK_MS = 2_000;
+const WRITE_AGE_CHECK_MS = 100;
+
+const VALIDATE = itemMethod("ValidateSession", wire.ITEM_FIELDS.validateSession);
+
+/** A write that can be sent as an item or as a unary call. */
+interface WriteMethod<Request, Response, Reply> extends ItemMethod {
+  readonly request: wire.MessageFns<Request>;
+  readonly response: wire.MessageFns<Response>;
+  readonly send: (
+    client: wire.SessionServiceClient,
+    request: Request,
+    ...rest: SendArguments<Response>
+  ) => ClientUnaryCall;
+  readonly read: (response: Response) => Reply;
+}
+
+function writeMethod<Request, Response, Reply>(
+  name: string,
+  field: number,
+  parts: Omit<WriteMethod<Request, Response, Reply>, keyof ItemMethod>,
+): WriteMethod<Request, Response, Reply> {
+  return { ...itemMethod(name, field), ...parts };
+}
+
+export const METHODS = {
+  create: writeMethod("CreateSession", wire.ITEM_FIELDS.createSession, {
+    request: wire.CreateSessionRequest,
+    response: wire.CreateSessionResponse,
+    send: (client, ...rest) => client.createSession(...rest),
+    read: fromCreateResponse,
+  }),
+  update: writeMethod("UpdateSession", wire.ITEM_FIELDS.updateSession, {
+    request: wire.UpdateSessionRequest,
+    response: wire.UpdateSessionResponse,
+    send: (client, ...rest) => client.updateSession(...rest),
+    read: fromUpdateResponse,
+  }),
+  rotate: writeMethod("RotateSession", wire.ITEM_FIELDS.rotateSession, {
+    request: wire.RotateSessionRequest,
+    response: wire.RotateSessionResponse,
+    send: (client, ...rest) => client.rotateSession(...rest),
+    read: fromRotateResponse,
+  }),
+  revoke: writeMethod("RevokeSession", wire.ITEM_FIELDS.revokeSession, {
+    request: wire.RevokeSessionRequest,
+    response: wire.RevokeSessionResponse,
+    send: (client, ...rest) => client.revokeSession(...rest),
+    read: fromRevokeResponse,
+  }),
+  revokeSubject: writeMethod("RevokeSubjectSessions", wire.ITEM_FIELDS.revokeSubjectSessions, {
+    request: wire.RevokeSubjectSessionsRequest,
+    response: wire.RevokeSubjectSessionsResponse,
+    send: (client, ...rest) => client.revokeSubjectSessions(...rest),
+    read: fromRevokeSubjectResponse,
+  }),
+  touch: writeMethod("TouchSessions", wire.ITEM_FIELDS.touchSessions, {
+    request: wire.TouchSessionsRequest,
+    response: wire.TouchSessionsResponse,
+    send: (client, ...rest) => client.touchSessions(...rest),
+    read: ({ outcomes }) => outcomes.map(fromOutcome),
+  }),
+};
+
+interface Write<Request> {
+  readonly request: Request;
+  /** The session that the request names, if any. */
+  readonly sessionId?: string | undefined;
+  readonly isLongRunning?: boolean;
+}
+
+/** Sends a write, with retries. Rejects with a `SessionAuthorityError`. */
+type SendWrite = <Request, Response, Reply>(
+  method: WriteMethod<Request, Response, Reply>,
+  write: Write<Request>,
+  options: CallOptions,
+) => Promise<Reply>;
+
+/** Returns a function that sends writes on the streams of one method, or singly without `batching`. */
+export function writeStream(context: Context, name: string, batching: boolean): SendWrite {
+  const method = { name, ageCheckIntervalMs: WRITE_AGE_CHECK_MS };
+  const queue = new ItemQueue({ ...context, method });
+  return (writeMethod, { request, sessionId, isLongRunning = false }, options) => {
+    function callUnary(attempt: CallOptions, invoke = callOnce) {
+      return invoke(context, attempt, {
+        method: writeMethod.name,
+        send: (client, ...rest) => writeMethod.send(client, request, ...rest),
+        read: writeMethod.read,
+      });
+    }
+    if (!batching || needsOwnCall(context, options)) return callUnary(options, callWithRetries);
+    let bytes: Uint8Array;
+    try {
+      bytes = wire.encodeItem(writeMethod.request, request);
+    } catch {
+      // The unary call reports this error, as one that changed nothing.
+      return callUnary(options);
+    }
+    return queue.send(
+      {
+        method: writeMethod,
+        request: bytes,
+        partition: sessionId === undefined ? UNKNOWN_PARTITION : partitionOf(sessionId),
+        deadlineMs: options.deadlineMs,
+        isLongRunning,
+        read: (response) => writeMethod.read(writeMethod.response.decode(response)),
+        callUnary,
+      },
+      options.parents,
+    );
+  };
+}
+
+/**
+ * True if a write has a signal, because the authority can be told to abandon a call but not an item.
+ * Also true in a sampled trace if the client has no tracer: gRPC instrumentation, which then
+ * propagates the trace, sees only calls.
+ */
+function needsOwnCall({ tracer }: Context, { signal }: CallOptions): boolean {
+  return signal !== undefined || (tracer === undefined && activeSpans()[0]?.isRecording() === true);
+}
+
+/** Returns a function that sends cache misses on StreamValidations calls. */
+export function validationStream(
+  context: Context,
+  validateUnary: (call: ValidateCall, options: CallOptions) => Promise<ValidationReply>,
+): (outgoing: OutgoingValidation) => Promise<ValidationReply> {
+  const method = { name: "StreamValidations", ageCheckIntervalMs: VALIDATION_AGE_CHECK_MS };
+  const queue = new ItemQueue({ ...context, method });
+  return ({ call, partition, deadlineMs, isNeeded, onSend, onLate }) => {
+    let request: Uint8Array;
+    try {
+      request = wire.encodeItem(wire.ValidateSessionRequest, toValidateRequest(call));
+    } catch (thrown) {
+      return Promise.reject(toSessionAuthorityError(thrown));
+    }
+    return queue.send({
+      method: VALIDATE,
+      request,
+      partition,
+      deadlineMs,
+      read: (response) => fromValidateResponse(wire.ValidateSessionResponse.decode(response), call),
+      callUnary: (options) => validateUnary(call, options),
+      isNeeded,
+      onSend,
+      onLate,
+    });
+  };
+}

@@ -1,0 +1,208 @@
+import { decodeRequestFrames, type RequestFrame } from "@coatcheck/proto";
+import type { handleBidiStreamingCall } from "@grpc/grpc-js";
+
+import type { Caller } from "../../configuration/callers/caller.js";
+import { callerKey } from "../../overload/limits/caller-key.js";
+import type { Backpressure } from "../../overload/queues/backpressure.js";
+import type { LoadShedder } from "../../overload/shedding/load-shedder.js";
+import { decodeRequest, refuseUndecodable } from "../validation/decode-errors.js";
+import { invalidField } from "../validation/field-rules.js";
+import { toLoggedRpcError } from "../wire/status.js";
+import {
+  AdmittedItem,
+  type CallerIdentity,
+  type ItemMethod,
+  type ItemSource,
+} from "./admitted-item.js";
+import { measureCall } from "./call-meter.js";
+import type { ItemStreamRegistry } from "./item-stream-registry.js";
+import {
+  endCall,
+  type ItemStream,
+  type ItemStreamCall,
+  OUTSTANDING_ITEMS_MAX,
+} from "./item-stream.js";
+import type { PipelineContext } from "./pipeline-context.js";
+
+/*
+ * Accepts a validation stream or write stream, and reads its items (P-120). The stream itself is
+ * measured only until it is accepted, because its lifetime is not a latency.
+ */
+
+/** The message size that counts as one item in the call queue. */
+const REQUEST_BYTES_PER_ITEM = 1024;
+
+export interface StreamContext {
+  readonly pipeline: PipelineContext;
+  readonly streams: ItemStreamRegistry;
+  readonly backpressure: Pick<Backpressure, "queue" | "budget">;
+  readonly shedder: Pick<LoadShedder, "shed">;
+}
+
+/** What one streaming method carries. */
+interface StreamMethod {
+  /** The unary methods. An item without a request is counted under the first. */
+  readonly methods: readonly [ItemMethod, ...ItemMethod[]];
+  /**
+   * The number of unary calls that an item counts as in the call queue. Items with `priority`
+   * bypass that queue and the concurrency budget, as unary revocations do (P-119).
+   */
+  readonly queueCost: number | "priority";
+}
+
+/** Creates the grpc-js handler of a streaming method. */
+export function streamItems(
+  context: StreamContext,
+  method: StreamMethod,
+): handleBidiStreamingCall<Buffer, Buffer> {
+  const { pipeline, streams, backpressure } = context;
+  function creditOf(stream: ItemStream): number {
+    if (method.queueCost === "priority") return OUTSTANDING_ITEMS_MAX;
+    backpressure.budget.markActive(stream);
+    return Math.min(OUTSTANDING_ITEMS_MAX, backpressure.budget.slotsOf(stream.callerKey));
+  }
+  return (call) => {
+    const recordCallMetrics = measureCall(pipeline, call);
+    try {
+      const identity = identityOf(call, pipeline.admission.authorizeCall(call, undefined));
+      const stream = streams.open(call, { callerKey: identity.callerKey, creditOf });
+      new StreamItemReader(context, { call, stream, method }, identity).start();
+      recordCallMetrics();
+    } catch (error) {
+      const rpcError = toLoggedRpcError(error, call.getPath(), pipeline.log);
+      recordCallMetrics(rpcError);
+      pipeline.deniedCalls.recordCall(call, undefined, rpcError);
+      endCall(call, rpcError, pipeline.clock);
+    }
+  };
+}
+
+function identityOf(call: ItemStreamCall, caller: Caller): CallerIdentity {
+  return { caller, callerKey: callerKey(caller, call.getPeer()) };
+}
+
+/** Reads the request messages of one stream and serves their items. */
+class StreamItemReader {
+  readonly #context: StreamContext;
+  readonly #pipeline: PipelineContext;
+  readonly #call: ItemStreamCall;
+  readonly #stream: ItemStream;
+  readonly #method: StreamMethod;
+  readonly #methodsByField: ReadonlyMap<number, ItemMethod>;
+  #identity: CallerIdentity;
+  #lastItemId = 0;
+
+  constructor(
+    context: StreamContext,
+    openStream: { call: ItemStreamCall; stream: ItemStream; method: StreamMethod },
+    identity: CallerIdentity,
+  ) {
+    this.#context = context;
+    this.#pipeline = context.pipeline;
+    this.#call = openStream.call;
+    this.#stream = openStream.stream;
+    this.#method = openStream.method;
+    this.#methodsByField = new Map(this.#method.methods.map((method) => [method.field, method]));
+    this.#identity = identity;
+  }
+
+  start(): void {
+    this.#call.on("data", (message: Buffer) => {
+      if (this.#stream.isAccepting) this.#receive(message);
+    });
+    this.#call.on("end", () => {
+      this.#stream.finish("ok");
+    });
+    this.#pipeline.reauthorizer
+      .run(this.#reauthenticate.bind(this), () => this.#stream.ended)
+      .catch(this.#failStream.bind(this));
+  }
+
+  /** Applies a reloaded configuration to all later items. */
+  #reauthenticate(): void {
+    if (!this.#stream.isAccepting) return;
+    try {
+      this.#identity = identityOf(this.#call, this.#pipeline.admission.identifyCaller(this.#call));
+    } catch (error) {
+      // The client may have a newer key, which only a new stream can carry.
+      this.#stream.retire();
+      this.#failStream(error);
+    }
+  }
+
+  #receive(message: Buffer): void {
+    let frames: RequestFrame[];
+    try {
+      frames = this.#readMessage(message);
+    } catch (error) {
+      this.#failStream(error);
+      return;
+    }
+    if (frames.length === 0) return;
+    const { backpressure, shedder } = this.#context;
+    const { methods, queueCost } = this.#method;
+    this.#stream.acceptItems(frames.length);
+    const source: ItemSource = {
+      pipeline: this.#pipeline,
+      stream: this.#stream,
+      arrivedAtMs: this.#pipeline.clock.monotonicMs(),
+      unfinishedItems: frames.length,
+      release: this.#stream.retainMessage(message.length),
+    };
+    const itemOf = (frame: RequestFrame): AdmittedItem =>
+      new AdmittedItem(source, this.#identity, {
+        frame,
+        method: this.#methodsByField.get(frame.field) ?? methods[0],
+      });
+    function serveItems(): boolean {
+      for (const frame of frames) itemOf(frame).serve();
+      return true;
+    }
+    if (queueCost === "priority") {
+      serveItems();
+      return;
+    }
+    const cost =
+      queueCost * Math.max(frames.length, Math.ceil(message.length / REQUEST_BYTES_PER_ITEM));
+    if (backpressure.queue.tryStart(cost)) {
+      serveItems();
+      return;
+    }
+    function shedItems(): void {
+      for (const item of frames.map(itemOf)) item.fail(shedder.shed(item.path));
+    }
+    backpressure.queue.add(this.#identity.callerKey, {
+      cost,
+      start: serveItems,
+      refuse: shedItems,
+    });
+  }
+
+  /** Throws if a message violates the stream's protocol. None of its items is then processed. */
+  #readMessage(message: Buffer): RequestFrame[] {
+    const frames = decodeRequest(
+      (bytes) => decodeRequestFrames(bytes, this.#methodsByField),
+      message,
+    );
+    refuseUndecodable(frames);
+    if (this.#stream.outstanding + frames.length > OUTSTANDING_ITEMS_MAX) {
+      throw invalidField(
+        "items",
+        `at most ${OUTSTANDING_ITEMS_MAX}, including all outstanding items`,
+      );
+    }
+    for (const { id } of frames) {
+      if (id <= this.#lastItemId) {
+        throw invalidField("items.id", "greater than zero and than every earlier id on the stream");
+      }
+      this.#lastItemId = id;
+    }
+    return frames;
+  }
+
+  #failStream(error: unknown): void {
+    const rpcError = toLoggedRpcError(error, this.#call.getPath(), this.#pipeline.log);
+    this.#pipeline.deniedCalls.recordCall(this.#call, undefined, rpcError);
+    this.#stream.finish(rpcError);
+  }
+}
