@@ -41,6 +41,18 @@ describe.each(RELEASES)("release $name beside the current build on one Redis", (
       expect((await atBoth.revoke({ sessionId }, { subject: "mallory" })).found).toBe(false);
       expect((await atBoth.revoke({ sessionId }, { subject: "ada" })).alreadyRevoked).toBe(false);
     }
+    // The release refuses the write streams. Unary calls and items share their idempotency records.
+    const streaming = connect(currentSdk, current.address);
+    const { sessionId } = (await streaming.create({ subject: "cy" })).session;
+    const change = { set: { theme: "dark" }, requestId: `update-${name}` };
+    for (const client of [streaming, atOlder, streaming])
+      expect((await client.update(sessionId, change)).session.version).toBe(2);
+    await expect(
+      atOlder.update(sessionId, { set: { a: "b" }, expectedVersion: 1 }),
+    ).rejects.toMatchObject({
+      reason: "version-conflict",
+      applied: "no",
+    });
   });
 });
 

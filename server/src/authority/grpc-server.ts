@@ -92,7 +92,8 @@ function longestRetentionMs({ limits, settings }: AuthorityContext): number {
   return Math.max(limits.auditRetentionMs, limits.logRetentionMs, ...recordRetentionsMs);
 }
 
-function sessionContext(context: AuthorityContext): SessionContext {
+/** Collects the dependencies of the handlers of SessionService. */
+export function sessionContext(context: AuthorityContext): SessionContext {
   const { settings, pipeline } = context;
   return {
     store: encryptingStore(context.store.sessions, () => settings.current.keyring),

@@ -1,4 +1,4 @@
-// The SDK's validation stream through real gRPC proxies with their default settings (P-120).
+// The SDK's item streams through real gRPC proxies with their default settings (P-120).
 
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -25,7 +25,7 @@ const ITEMS = 16_000;
 const TIMEOUT_MS = 30_000;
 
 const CONFIGURATIONS = {
-  nginx: (port: number, upstreams: readonly number[]) => `
+  nginx: (port: number, upstreams: readonly number[], locations = "") => `
     pid nginx.pid;
     error_log stderr;
     events {}
@@ -36,6 +36,7 @@ const CONFIGURATIONS = {
       upstream authority { ${upstreams.map((one) => `server ${HOST}:${one};`).join(" ")} }
       server {
         listen ${HOST}:${port} http2;
+        ${locations}
         location / { grpc_pass grpc://authority; }
       }
     }`,
@@ -87,12 +88,13 @@ async function startInstance(url: string, port = 0): Promise<Authority> {
 async function startProxy(
   name: keyof typeof CONFIGURATIONS,
   instances: readonly Authority[],
+  nginxLocations?: string,
 ): Promise<string> {
   const port = await freePort();
   const folder = deployment.folder();
   const file = join(folder, name === "Envoy" ? "envoy.yaml" : "nginx.conf");
   const upstreams = instances.map((instance) => instance.port);
-  writeFileSync(file, CONFIGURATIONS[name](port, upstreams));
+  writeFileSync(file, CONFIGURATIONS[name](port, upstreams, nginxLocations));
   const child = deployment.adopt(launch(name, file, port));
   await eventually(async () => {
     if (child.hasEnded) return true;
@@ -170,6 +172,46 @@ describe.each(["nginx", "Envoy"] as const)("validations through %s", (name) => {
 
     expect(await stop()).toEqual([]);
     expect(await callsOf("StreamValidations", other)).toBeGreaterThan(0);
+  });
+});
+
+describe.each(["nginx", "Envoy"] as const)("writes through %s", (name) => {
+  it("each take effect once, past 1 MB of requests and while an instance drains", async () => {
+    const redis = await deployment.startRedis();
+    const instances = [await startInstance(redis.url), await startInstance(redis.url)] as const;
+    const service = deployment.sdk(await startProxy(name, instances), { deadlineMs: TIMEOUT_MS });
+    async function write(user: number): Promise<void> {
+      const { session, token } = await service.create({ subject: `user-${user}` });
+      for (let version = 1; version <= 12; version += 1) {
+        const set = { large: String(version).repeat(4_000) };
+        const updated = await service.update(session.sessionId, { set, expectedVersion: version });
+        expect(updated.session.version).toBe(version + 1);
+      }
+      expect(await service.revoke({ token })).toMatchObject({ found: true, alreadyRevoked: false });
+    }
+    async function writeAll(first: number): Promise<void> {
+      await Promise.all(Array.from({ length: CONCURRENCY }, (_, user) => write(first + user)));
+    }
+
+    await writeAll(0);
+    expect(await callsOf("UpdateSession", ...instances)).toBe(12 * CONCURRENCY);
+    expect(await callsOf("StreamIssuerWrites", ...instances)).toBeGreaterThanOrEqual(3);
+    expect(await callsOf("StreamRevokerWrites", ...instances)).toBeGreaterThan(0);
+    await Promise.all([writeAll(CONCURRENCY), instances[0].drain()]);
+  });
+});
+
+describe("writes through an nginx that refuses the write streams (P-117)", () => {
+  it.each([403, 404, 405])("are unary calls after HTTP status %i", async (code) => {
+    const instance = await startInstance((await deployment.startRedis()).url);
+    const address = await startProxy("nginx", [instance], `location ~ Writes$ { return ${code}; }`);
+    const service = deployment.sdk(address, { deadlineMs: TIMEOUT_MS });
+
+    const { token } = await service.create({ subject: "ada" });
+
+    expect(await service.revoke({ token })).toMatchObject({ found: true });
+    expect(await callsOf("CreateSession", instance)).toBe(1);
+    expect(await callsOf("StreamIssuerWrites", instance)).toBe(0);
   });
 });
 

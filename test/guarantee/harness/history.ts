@@ -52,6 +52,16 @@ export interface CallSent {
   readonly deviceId?: string;
 }
 
+/** The traces that writes have left in a session. */
+export interface SessionSnapshot {
+  readonly sessionId: string;
+  readonly version: number;
+  /** The call that created the session. It is absent if the session began as an anonymous one. */
+  readonly creation?: string | undefined;
+  /** The calls whose updates the session has. */
+  readonly updates: readonly string[];
+}
+
 export interface CallReturned {
   readonly kind: "returned";
   readonly call: string;
@@ -64,6 +74,8 @@ export interface CallReturned {
   readonly reason?: string;
   /** The token that a creation, login or rotation issued. */
   readonly ticket?: TokenRef;
+  /** The sessions that the call returned. */
+  readonly sessions?: readonly SessionSnapshot[];
   /** True if the session was already revoked. */
   readonly wasEnded?: boolean;
   /** True if the authority had no record of the session, and only invalidated caches. */
@@ -159,17 +171,19 @@ interface StreamBroken {
   readonly sentence: string;
 }
 
-/** A service's validations since it started, by transport. */
-export interface TransportCounts {
-  /** The results that arrived on a validation stream. */
+/** A service's calls of one kind since it started, by transport. */
+export interface CallCounts {
+  /** The results that arrived on a stream. */
   readonly streamed: number;
-  /** The unary ValidateSession calls. */
+  /** The unary calls of the methods that a stream can carry. */
   readonly unary: number;
   /** The items that had no result when their stream ended. */
   readonly cut: number;
   /** The results that arrived after their deadline. */
   readonly late: number;
 }
+
+export type TransportCounts = Readonly<Record<"validations" | "writes", CallCounts>>;
 
 /** A record as a process writes it. */
 type Entry =

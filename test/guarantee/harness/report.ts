@@ -2,7 +2,7 @@ import type { Evidence } from "./checks/evidence.js";
 import { findStaleAccepts } from "./checks/staleness.js";
 import type { Violation } from "./checks/violation.js";
 import { episodeAt } from "./faults/fault.js";
-import type { TransportCounts, HistoryRecord } from "./history.js";
+import type { CallCounts, TransportCounts, HistoryRecord } from "./history.js";
 
 const COLUMNS = ["fault", "times", "max staleness", "max recovery", "violations"];
 
@@ -36,10 +36,13 @@ export function formatTable(evidence: Evidence, violations: readonly Violation[]
     .join("\n");
 }
 
-export function totalTransportCounts(records: readonly HistoryRecord[]): TransportCounts {
-  const last = new Map<string, TransportCounts>();
-  for (const record of records) if (record.kind === "carried") last.set(record.by, record);
-  function total(name: keyof TransportCounts): number {
+export function totalTransportCounts(
+  records: readonly HistoryRecord[],
+  kind: keyof TransportCounts,
+): CallCounts {
+  const last = new Map<string, CallCounts>();
+  for (const record of records) if (record.kind === "carried") last.set(record.by, record[kind]);
+  function total(name: keyof CallCounts): number {
     return [...last.values()].reduce((sum, counts) => sum + counts[name], 0);
   }
   return {

@@ -65,16 +65,19 @@ async function main(options: InjectionOptions): Promise<void> {
   const violations = [...runViolations, ...results.flatMap((result) => result.violations)];
   print(`\n${formatTable(evidence, violations)}\n`);
   print(formatCases(results));
-  const { streamed, late, cut, unary } = totalTransportCounts(records);
-  print(
-    `Validations: ${streamed} results over streams (${late} after their deadline), ` +
-      `${cut} items on streams that broke, ${unary} unary calls`,
-  );
+  const unstreamed = (["validations", "writes"] as const).filter((kind) => {
+    const { streamed, late, cut, unary } = totalTransportCounts(records, kind);
+    print(
+      `Streams of ${kind}: ${streamed} results (${late} after their deadline), ` +
+        `${cut} items on streams that broke; ${unary} unary calls`,
+    );
+    return streamed <= unary;
+  });
   if (violations.length === 0) {
     print(`Violations per invalidated token: ${outOf(0, evidence.trials.length)}`);
     rmSync(folder, { recursive: true });
-    if (streamed <= unary) print("NOT TESTED: the validation stream");
-    if (evidence.trials.length === 0 || streamed <= unary) process.exitCode = EXIT.inconclusive;
+    for (const kind of unstreamed) print(`NOT TESTED: streams of ${kind}`);
+    if (evidence.trials.length === 0 || unstreamed.length > 0) process.exitCode = EXIT.inconclusive;
     return;
   }
   print(formatViolations(violations));

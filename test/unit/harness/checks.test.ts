@@ -10,6 +10,7 @@ import type {
   HistoryRecord,
   CallReturned,
   CallSent,
+  SessionSnapshot,
   TokenRef,
   ValidationRun,
 } from "../../guarantee/harness/history.js";
@@ -264,4 +265,56 @@ it("a revocation that Redis may have lost does not count as a staleness trial", 
 
   expect(trials(QUIET)).toBe(1);
   expect(trials([episode(5_000, 20_000, "writes")])).toBe(0);
+});
+
+describe("the checks of writes", () => {
+  const SESSION = { sessionId: SESSION_ID, version: 1, updates: [], creation: undefined };
+
+  /** An update, and a later read whose result `read` derives from the update's name. */
+  function updateAndRead(
+    outcome: CallReturned["outcome"],
+    read: (update: string) => Partial<SessionSnapshot>,
+  ): HistoryRecord[] {
+    const update = call("update", 100, { ticket: ticket("t1"), result: { outcome } });
+    const sessions = [{ ...SESSION, ...read(`c${String(calls)}`) }];
+    return [...CREATED, ...update, ...call("get", 200, { result: { sessions } })];
+  }
+
+  it.each([
+    { outcome: "done", version: 2, hasUpdate: true, labels: [] },
+    { outcome: "unknown", version: 2, hasUpdate: true, labels: [] },
+    { outcome: "unknown", version: 1, hasUpdate: false, labels: [] },
+    { outcome: "done", version: 1, hasUpdate: false, labels: ["R5 (lost)"] },
+    { outcome: "done", version: 3, hasUpdate: true, labels: ["R5 (twice)"] },
+    { outcome: "not-applied", version: 2, hasUpdate: true, labels: ["P-87"] },
+  ] as const)(
+    "find $labels if an update is $outcome and the version is then $version",
+    ({ outcome, version, hasUpdate, labels }) => {
+      const history = updateAndRead(outcome, (name) => ({
+        version,
+        updates: hasUpdate ? [name] : [],
+      }));
+      expect(violations(history)).toEqual(labels);
+    },
+  );
+
+  it("excuse an update that a fault may have lost", () => {
+    expect(
+      violations(
+        updateAndRead("done", () => ({})),
+        [episode(150, 180, "writes")],
+      ),
+    ).toEqual([]);
+  });
+
+  it("find a creation that made two sessions", () => {
+    const sessions = [SESSION_ID, OTHER_ID].map((sessionId) => ({
+      ...SESSION,
+      sessionId,
+      creation: "c1",
+    }));
+    expect(violations([...CREATED, ...call("list", 200, { result: { sessions } })])).toEqual([
+      "R5 (twice)",
+    ]);
+  });
 });

@@ -12,9 +12,11 @@ import {
 } from "./staleness.js";
 import { checkNothingMissed, checkStreams } from "./streams.js";
 import type { CheckResult } from "./violation.js";
+import { checkAppliedOnce, checkNoLostWrite, checkNotApplied } from "./writes.js";
 
 export const CHECKS: readonly ((evidence: Evidence) => CheckResult)[] = [
   ...[checkBound, checkProof, checkBarrier, checkDeadlines, checkResurrection],
   ...[checkRevisions, checkConditions, checkCauses, checkFollowed],
   ...[checkStreams, checkNothingMissed],
+  ...[checkNoLostWrite, checkAppliedOnce, checkNotApplied],
 ];

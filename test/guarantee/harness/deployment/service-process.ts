@@ -29,7 +29,7 @@ interface ServiceProcessOptions {
 
 export class ServiceProcess extends RestartableProcess {
   readonly links: readonly ServiceLinks[];
-  transportCounts: TransportCounts = { streamed: 0, unary: 0, cut: 0, late: 0 };
+  transportCounts: TransportCounts | undefined;
   readonly #options: ServiceProcessOptions;
   #report: Report | undefined;
   readonly #succeeded = new Set<Success>();

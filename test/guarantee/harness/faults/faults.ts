@@ -6,12 +6,12 @@ import { NETWORK_FAULTS } from "./network.js";
 import { PROCESS_FAULTS } from "./processes.js";
 import { REDIS_FAULTS } from "./redis.js";
 import { RESOURCE_FAULTS } from "./resources.js";
-import { VALIDATION_STREAM_FAULTS } from "./validation-streams.js";
+import { ITEM_STREAM_FAULTS } from "./item-streams.js";
 
 export const ALL_FAULTS: readonly Fault[] = [
   ...PROCESS_FAULTS,
   ...NETWORK_FAULTS,
-  ...VALIDATION_STREAM_FAULTS,
+  ...ITEM_STREAM_FAULTS,
   ...REDIS_FAULTS,
   ...DISK_FAULTS,
   ...CLOCK_FAULTS,

@@ -4,7 +4,7 @@ import { SessionAuthorityError, type SessionClient } from "@coatcheck/client";
 import { pick, shuffled } from "../../../kit/random/seeded-random.js";
 import { type HistoryWriter, type Operation, OPERATIONS } from "../history.js";
 import type { IssuedToken, RevokedToken } from "./messages.js";
-import { type Outcome, PLANS, type Target } from "./operations.js";
+import { type Outcome, PLANS, snapshotOf, type Target } from "./operations.js";
 import type { ProbedToken, Prober } from "./prober.js";
 
 /** Enough live sessions that every call has a target. */
@@ -94,7 +94,7 @@ export class Caller {
     const deviceId = pick(random, DEVICES);
     await this.#record("create", { subject }, async (requestId) => {
       const { session, token, revision } = await client.create({
-        ...(isAnonymous ? { anonymous: true } : { subject }),
+        ...(isAnonymous ? { anonymous: true } : { subject, attributes: { creation: requestId } }),
         requestId,
         device: { id: deviceId },
         policy: isBrief ? "brief" : "default",
@@ -102,7 +102,7 @@ export class Caller {
       const { sessionId } = session;
       const lifeMs = isBrief ? BRIEF_MS : null;
       const ticket = { id: requestId, sessionId, subject, deviceId, issued: revision, lifeMs };
-      return this.#issue({ ticket, token: token.reveal() });
+      return { ...this.#issue({ ticket, token: token.reveal() }), sessions: [snapshotOf(session)] };
     });
   }
 

@@ -1,7 +1,7 @@
-import type { Revocation, SessionClient, SubjectRevocation } from "@coatcheck/client";
+import type { Revocation, Session, SessionClient, SubjectRevocation } from "@coatcheck/client";
 
 import { pick } from "../../../kit/random/seeded-random.js";
-import type { Operation, CallReturned, CallSent } from "../history.js";
+import type { Operation, CallReturned, CallSent, SessionSnapshot } from "../history.js";
 import type { IssuedToken } from "./messages.js";
 
 export type Target = Pick<CallSent, "ticket" | "subject" | "exceptSessionId" | "deviceId">;
@@ -75,26 +75,36 @@ export const PLANS: Readonly<Record<Exclude<Operation, "create" | "follow">, Pla
   update: ({ ticket }, { client }) => ({
     about: { ticket },
     send: async (requestId) => {
-      const set = { seen: requestId };
-      await client.update(ticket.sessionId, { set, invalidateCaches: true, requestId });
-      return { outcome: "done" };
+      const set = { [requestId]: ticket.sessionId };
+      const { session } = await client.update(ticket.sessionId, {
+        set,
+        invalidateCaches: true,
+        requestId,
+      });
+      return { outcome: "done", sessions: [snapshotOf(session)] };
     },
   }),
   get: ({ ticket }, { client }) => ({
     about: { ticket },
     send: async () => {
-      await client.get(ticket.sessionId);
-      return { outcome: "done" };
+      const session = await client.get(ticket.sessionId);
+      return { outcome: "done", sessions: [snapshotOf(session)] };
     },
   }),
   list: ({ ticket: { subject } }, { client }) => ({
     about: { subject },
     send: async () => {
-      await client.list(subject);
-      return { outcome: "done" };
+      const { sessions } = await client.list(subject);
+      return { outcome: "done", sessions: sessions.map(snapshotOf) };
     },
   }),
 };
+
+/** An update's value is its session's id, because a login copies attributes to a new session. */
+export function snapshotOf({ sessionId, version, attributes }: Session): SessionSnapshot {
+  const updates = [...attributes].flatMap(([call, value]) => (value === sessionId ? [call] : []));
+  return { sessionId, version, creation: attributes.get("creation"), updates };
+}
 
 function outcomeOf(result: Revocation | SubjectRevocation): Outcome {
   const { achieved, effectiveWithinMs, revision } = result;

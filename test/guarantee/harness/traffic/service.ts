@@ -8,7 +8,7 @@ import { HistoryWriter } from "../history.js";
 import { Caller } from "./caller.js";
 import type { ServiceMessage, ServiceOptions, Command, Success } from "./messages.js";
 import { Prober } from "./prober.js";
-import { tapValidations } from "./stream-tap.js";
+import { tapStreams } from "./stream-tap.js";
 
 /*
  * A service process with the SDK. It continuously validates its own and the other services' tokens,
@@ -26,7 +26,7 @@ const options = JSON.parse(process.argv[2] ?? "{}") as ServiceOptions;
 const { name, target, watchTarget } = options;
 const random = seededRandom(options.seed);
 const history = new HistoryWriter(options.folder, name);
-const transportCounts = tapValidations();
+const transportCounts = tapStreams();
 const client = createSessionClient({
   target,
   watchTarget,

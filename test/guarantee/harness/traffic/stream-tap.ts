@@ -1,36 +1,44 @@
 import { machineNowMs } from "#server/base/clock.js";
 import {
+  decodeRequestFrames,
+  ITEM_FIELDS,
+  type ResultFrames,
   SessionServiceClient,
-  StreamValidationsRequest,
-  type StreamValidationsResponse,
+  SessionServiceService,
 } from "@coatcheck/proto";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 
-import type { TransportCounts } from "../history.js";
+import type { CallCounts, TransportCounts } from "../history.js";
 
-type Call = ClientDuplexStream<Buffer, StreamValidationsResponse>;
-type Counts = { -readonly [Name in keyof TransportCounts]: number };
+type Call = ClientDuplexStream<Buffer, ResultFrames>;
+type Counts = { -readonly [Name in keyof CallCounts]: number };
 
-/** Counts how this process's validations travel, by observing the calls that the SDK makes. */
-export function tapValidations(): TransportCounts {
-  const counts: Counts = { streamed: 0, unary: 0, cut: 0, late: 0 };
-  after(SessionServiceClient.prototype as object, "validateSession", () => {
-    counts.unary += 1;
+/** Counts how this process's validations and writes travel, by observing the SDK's calls. */
+export function tapStreams(): TransportCounts {
+  const validations: Counts = { streamed: 0, unary: 0, cut: 0, late: 0 };
+  const writes = { ...validations };
+  for (const method of Object.keys(ITEM_FIELDS)) {
+    after(SessionServiceClient.prototype as object, method, () => {
+      (method === "validateSession" ? validations : writes).unary += 1;
+    });
+  }
+  after(SessionServiceClient.prototype as object, "makeBidiStreamRequest", (call, path) => {
+    observe(
+      call as Call,
+      path === SessionServiceService.streamValidations.path ? validations : writes,
+    );
   });
-  after(SessionServiceClient.prototype as object, "makeBidiStreamRequest", (call) => {
-    observe(call as Call, counts);
-  });
-  return counts;
+  return { validations, writes };
 }
 
 function observe(call: Call, counts: Counts): void {
   const deadlines = new Map<number, number>();
   after(call, "write", (_, message) => {
-    for (const { id, timeoutMs } of StreamValidationsRequest.decode(message as Buffer).items) {
+    for (const { id, timeoutMs } of decodeRequestFrames(message as Buffer, new Set())) {
       deadlines.set(id, machineNowMs() + timeoutMs);
     }
   });
-  call.on("data", ({ items }: StreamValidationsResponse) => {
+  call.on("data", ({ items }: ResultFrames) => {
     for (const { id } of items) {
       counts.streamed += 1;
       if (machineNowMs() > (deadlines.get(id) ?? Infinity)) counts.late += 1;

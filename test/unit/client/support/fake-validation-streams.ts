@@ -5,7 +5,6 @@ import { RetryBudget } from "#client/transport/retry.js";
 import { type CallContext, OpenCalls } from "#client/transport/unary-call.js";
 import {
   type SessionServiceClient,
-  StreamRevokerWritesResponse,
   StreamValidationsRequest,
   StreamValidationsResponse,
 } from "@coatcheck/proto";
@@ -53,11 +52,12 @@ export class FakeValidationCall extends EventEmitter {
 
   respond(response: Partial<StreamValidationsResponse> = {}): void {
     const message = { items: [], credit: 256, retiring: false, ...response };
-    this.emit("data", this.decode(StreamValidationsResponse.encode(message).finish()));
+    this.receive(StreamValidationsResponse.encode(message).finish());
   }
 
-  respondToRevoker(message: StreamRevokerWritesResponse): void {
-    this.emit("data", this.decode(StreamRevokerWritesResponse.encode(message).finish()));
+  /** Delivers an encoded response. */
+  receive(message: Uint8Array): void {
+    this.emit("data", this.decode(message));
   }
 
   fail(code: status, details = "failed"): void {

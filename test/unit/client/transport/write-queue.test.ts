@@ -5,6 +5,7 @@ import {
   RevokeSessionRequest,
   RevokeSessionResponse,
   StreamRevokerWritesRequest,
+  StreamRevokerWritesResponse,
 } from "@coatcheck/proto";
 import { status } from "@grpc/grpc-js";
 import fc from "fast-check";
@@ -51,7 +52,13 @@ function start() {
   }
   function respond(call: FakeValidationCall, ids: readonly number[], credit = 256): void {
     const result = { $case: "revokeSession", value: RESPONSE } as const;
-    call.respondToRevoker({ items: ids.map((id) => ({ id, result })), credit, retiring: false });
+    call.receive(
+      StreamRevokerWritesResponse.encode({
+        items: ids.map((id) => ({ id, result })),
+        credit,
+        retiring: false,
+      }).finish(),
+    );
   }
   return { channel, context, advance, write, respond };
 }

@@ -1,0 +1,95 @@
+import type { CallReturned, CallSent, SessionSnapshot } from "../history.js";
+import type { Evidence } from "./evidence.js";
+import { type CheckResult, checkCases } from "./violation.js";
+
+/*
+ * Checks updates and creations against the sessions that later calls returned. A lost creation is a
+ * rejection without a cause (F-29), and a lost revocation is an acceptance after it (R1).
+ */
+
+interface Call {
+  readonly sent: CallSent;
+  readonly returned: CallReturned;
+}
+
+/** A session as one call returned it. */
+interface Read extends SessionSnapshot {
+  readonly sentMs: number;
+  readonly atMs: number;
+}
+
+/** R5: a session that is read after an acknowledged update has that update. */
+export function checkNoLostWrite(evidence: Evidence): CheckResult {
+  const calls = callsIn(evidence);
+  const reads = readsIn(calls);
+  const cases = calls
+    .filter(({ sent, returned }) => sent.operation === "update" && returned.outcome === "done")
+    .flatMap(({ sent, returned }) =>
+      reads
+        .filter(({ sessionId }) => sessionId === sent.ticket?.sessionId)
+        .filter((read) => read.sentMs > returned.atMs && !mayLose(evidence, sent.atMs, read.atMs))
+        .map((read) => ({ call: sent.call, read })),
+    );
+  return checkCases("R5 (lost)", cases, ({ call, read: { updates, sessionId, atMs } }) =>
+    updates.includes(call) ? undefined : { atMs, sentence: `${sessionId} lost the update ${call}` },
+  );
+}
+
+/** R5: each update raised the version once, and each creation made one session. */
+export function checkAppliedOnce(evidence: Evidence): CheckResult {
+  const calls = callsIn(evidence);
+  const sentAtMs = new Map(calls.map(({ sent }) => [sent.call, sent.atMs]));
+  const firstSessions = new Map<string, string>();
+  return checkCases("R5 (twice)", readsIn(calls), (read) => {
+    const { sessionId, version, updates, creation, atMs } = read;
+    if (version > 1 + updates.length) {
+      const sentence = `${sessionId} has version ${version} after ${updates.length} updates`;
+      return { atMs, sentence };
+    }
+    if (creation === undefined) return undefined;
+    const first = firstSessions.get(creation) ?? sessionId;
+    firstSessions.set(creation, first);
+    // If Redis loses a creation, it also loses the record that makes the retry idempotent.
+    if (first === sessionId || evidence.mayBeLost(sentAtMs.get(creation) ?? atMs)) return undefined;
+    return { atMs, sentence: `${creation} created both ${first} and ${sessionId}` };
+  });
+}
+
+/** P-87: an update or creation whose error said "not applied" is never seen. */
+export function checkNotApplied(evidence: Evidence): CheckResult {
+  const calls = callsIn(evidence);
+  const seen = new Set(readsIn(calls).flatMap(({ updates, creation }) => [...updates, creation]));
+  const refused = calls.filter(
+    ({ sent: { operation }, returned }) =>
+      returned.outcome === "not-applied" && (operation === "update" || operation === "create"),
+  );
+  return checkCases("P-87", refused, ({ returned: { call, atMs } }) =>
+    seen.has(call)
+      ? { atMs, sentence: `${call} took effect, although its error denied that` }
+      : undefined,
+  );
+}
+
+function callsIn({ history }: Evidence): Call[] {
+  const sentCalls = new Map<string, CallSent>();
+  return history.flatMap((record) => {
+    if (record.kind === "sent") sentCalls.set(record.call, record);
+    if (record.kind !== "returned") return [];
+    const sent = sentCalls.get(record.call);
+    return sent === undefined ? [] : [{ sent, returned: record }];
+  });
+}
+
+function readsIn(calls: readonly Call[]): Read[] {
+  return calls.flatMap(({ sent, returned: { sessions = [], atMs } }) =>
+    sessions.map((session) => ({ ...session, sentMs: sent.atMs, atMs })),
+  );
+}
+
+/** True if a fault that loses data was in effect at some time in this interval. */
+function mayLose({ episodes }: Evidence, fromMs: number, untilMs: number): boolean {
+  return episodes.some(
+    ({ fault, beganMs, wellMs }) =>
+      fault.loses !== undefined && beganMs <= untilMs && wellMs >= fromMs,
+  );
+}
