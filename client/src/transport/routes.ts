@@ -97,6 +97,10 @@ export function openRoutes(options: RouteOptions, listener: RouteListener): Rout
       calls.channel.recordResponseElsewhere(peer, sentAtMs);
       revocations.channel.recordResponseElsewhere(peer, sentAtMs);
     },
+    // The other channels keep their streams on one instance, so they may never meet a failing one.
+    onMoved: () => {
+      for (const { retries } of [calls, revocations]) void retries.ejector.suspect();
+    },
     onReplaced: (sinceMs) => {
       listener.onSyncsLost();
       calls.channel.redialIfSilentSince(sinceMs);
