@@ -57,7 +57,7 @@ export interface PendingItem<Reply = unknown> {
   readonly deadlineAtMs: number;
   /** The caller's span. It is saved because the item is written in another caller's context. */
   readonly parentSpans: readonly Span[] | undefined;
-  resolve(this: void, reply: Reply): void;
+  resolve(reply: Reply): void;
   readonly reject: (error: SessionAuthorityError) => void;
   failures: number;
   /** True if a failed attempt may have taken effect (P-87). */

@@ -35,6 +35,9 @@ const STREAM_UNSUPPORTED_REASONS: ReadonlySet<FailureReason> = new Set<FailureRe
 const STREAM_UNSUPPORTED_FALLBACK_MS = 60_000;
 const STREAM_REFUSED_FALLBACK_MS = 2_000;
 
+/** So many held-back streams in a row mean a proxy that buffers requests, and not a pause (P-117). */
+const HELD_BACK_STREAMS_MAX = 3;
+
 /**
  * A check for expired items visits all items. To bound its share of the CPU, the next check waits
  * 1 ms for each so many queued items, up to a maximum in ms.
@@ -68,8 +71,8 @@ export class ItemQueue {
   #unaryFallbackUntilMs = -Infinity;
   /** True if the last stream that ended reached a peer but got no response. */
   #lastStreamWasUnanswered = false;
-  /** True if the last accepted stream got its first response only after it was half-closed. */
-  #lastStreamWasHeldBack = false;
+  /** The latest streams in a row that got their first response only after they were half-closed. */
+  #heldBackStreams = 0;
 
   constructor(context: StreamContext) {
     this.#context = context;
@@ -149,11 +152,10 @@ export class ItemQueue {
         },
         onAccepted: (wasHeldBack) => {
           this.#lastStreamWasUnanswered = false;
-          // An authority that resumes after a pause cannot cause this twice in a row (P-117).
-          if (wasHeldBack && this.#lastStreamWasHeldBack) {
+          this.#heldBackStreams = wasHeldBack ? this.#heldBackStreams + 1 : 0;
+          if (this.#heldBackStreams >= HELD_BACK_STREAMS_MAX) {
             this.#fallBack(STREAM_UNSUPPORTED_FALLBACK_MS, "timeout");
           } else this.#unaryFallbackUntilMs = -Infinity;
-          this.#lastStreamWasHeldBack = wasHeldBack;
         },
         onResponse: () => {
           this.#flushSoon();
@@ -291,9 +293,14 @@ export class ItemQueue {
       if (streamFailure !== undefined) throw streamFailure;
       outgoing.onSend?.();
       return await outgoing.callUnary({ deadlineMs, parents: parentSpans });
-    }).then(item.resolve, (thrown: unknown) => {
-      fail(item, toSessionAuthorityError(thrown));
-    });
+    }).then(
+      (reply) => {
+        item.resolve(reply);
+      },
+      (thrown: unknown) => {
+        fail(item, toSessionAuthorityError(thrown));
+      },
+    );
   }
 
   #close(): void {

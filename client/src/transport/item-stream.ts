@@ -11,7 +11,11 @@ import {
 import { status as Code, type ClientDuplexStream, type ServiceError } from "@grpc/grpc-js";
 
 import type { Timer } from "../base/clock.js";
-import { SessionAuthorityError, toSessionAuthorityError, unusableReply } from "../base/errors.js";
+import {
+  type SessionAuthorityError,
+  toSessionAuthorityError,
+  unusableReply,
+} from "../base/errors.js";
 import { startCallSpan } from "../telemetry/tracing/spans.js";
 import { expiredInQueue, type ItemBacklog, type PendingItem, QUEUE_COUNT } from "./item-backlog.js";
 import { connectionLost } from "./revocation-calls.js";
@@ -53,7 +57,7 @@ const FIRST_RESPONSE_WAIT_MS = 400;
 const HELD_BACK_WITHIN_MS = 200;
 
 /** A streaming method of SessionService. */
-export interface StreamMethod {
+interface StreamMethod {
   readonly name: string;
   /** How often the age is checked, in ms. A stream that was idle since the last check retires. */
   readonly ageCheckIntervalMs: number;
@@ -182,6 +186,7 @@ export class ItemStream {
     return (
       this.#state === "open" &&
       !this.#isChannelReplaced &&
+      // eslint-disable-next-line no-restricted-syntax -- both are this client's own keys
       this.#serviceKey === this.#context.serviceKey?.() &&
       2 * (this.#timedOutItemCount + longRunningItemCount) < this.#flowCredit
     );

@@ -67,7 +67,7 @@ const OTHER_TENANT_VERDICT = { kind: "refused", outcome: "not-found" } as const;
 const TOO_MANY_CALLS = { reason: "too-many-calls", retryAfterMs: undefined } as const;
 
 /** A validation of a cached token that travels with an update of its session (P-125). */
-export interface CarriedValidation {
+interface CarriedValidation {
   readonly digest: string;
   readonly sendSequence: number;
   /** Caches the result under the rules for any other response. */

@@ -42,12 +42,17 @@ async function start(options: InstanceOptions = {}, serviceKey?: string) {
   const api = deployment.api(authority.address, { serviceKey });
   /** Makes one operation wait in front of the store. */
   function hold(operation: string): { count: number; release: () => void } {
-    const { promise, resolve } = deferred<undefined>();
-    const held = { count: 0, release: resolve.bind(undefined, undefined) };
+    const gate = deferred<undefined>();
+    const held = {
+      count: 0,
+      release: () => {
+        gate.resolve(undefined);
+      },
+    };
     intercept.before = async (method) => {
       if (method !== operation) return;
       held.count += 1;
-      await promise;
+      await gate.promise;
     };
     onTestFinished(held.release);
     return held;

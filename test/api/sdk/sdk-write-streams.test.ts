@@ -36,7 +36,7 @@ async function startProxy(upstream: string) {
       stream.on("close", () => call.destroy());
       if (isMuted) return call.resume();
       let trailers = {};
-      call.on("trailers", (received) => (trailers = received));
+      call.on("trailers", (received: object) => (trailers = received));
       return call.on("response", (response) => {
         if (stream.destroyed) return;
         stream.respond(response, { waitForTrailers: true, endStream: "grpc-status" in response });

@@ -3,6 +3,7 @@ import {
   BatchValidateSessionsResponse,
   type CreateSessionRequest,
   type CreateSessionResponse,
+  type ITEM_FIELDS,
   type RotateSessionRequest,
   type RotateSessionResponse,
   type SessionServiceServer,
@@ -96,8 +97,23 @@ function unchanged(bytes: Buffer): Buffer {
   return bytes;
 }
 
+type RequestOf<Name extends keyof SessionServiceService> = ReturnType<
+  SessionServiceService[Name]["requestDeserialize"]
+>;
+type ResponseOf<Name extends keyof SessionServiceService> = ReturnType<
+  SessionServiceService[Name]["responseDeserialize"]
+>;
+
+/** The handlers of the methods that a stream can carry. A validation's response is already encoded. */
+export type SharedHandlers = {
+  readonly [Name in keyof typeof ITEM_FIELDS]: UnaryHandler<
+    RequestOf<Name>,
+    Name extends "validateSession" ? Buffer : ResponseOf<Name>
+  >;
+};
+
 /** Creates the handlers that serve both unary calls and stream items. */
-export function sharedHandlers(context: SessionContext) {
+export function sharedHandlers(context: SessionContext): SharedHandlers {
   const rules = clockDependentRules(() => context.clock.wallMs());
   function handler<Request, Response>(
     run: (context: SessionContext, request: Request, call: AdmittedCall) => Promise<Response>,

@@ -4,11 +4,10 @@ import type { handleBidiStreamingCall } from "@grpc/grpc-js";
 import type { ItemMethod } from "../pipeline/admitted-item.js";
 import { type StreamContext, streamItems } from "../pipeline/stream-items.js";
 import type { SessionContext } from "./session-context.js";
-import { sharedHandlers } from "./session-service.js";
+import { type SharedHandlers, sharedHandlers } from "./session-service.js";
 
-type Handlers = ReturnType<typeof sharedHandlers>;
-type RequestOf<Name extends keyof Handlers> = Parameters<Handlers[Name]>[0];
-type ResponseOf<Name extends keyof Handlers> = Awaited<ReturnType<Handlers[Name]>>;
+type RequestOf<Name extends keyof SharedHandlers> = Parameters<SharedHandlers[Name]>[0];
+type ResponseOf<Name extends keyof SharedHandlers> = Awaited<ReturnType<SharedHandlers[Name]>>;
 type StreamName = Extract<keyof wire.SessionServiceService, `stream${string}`>;
 
 /** The cost of an item in the call queue, relative to a unary call. */
@@ -25,7 +24,7 @@ export function createStreamMethods(
 ): Record<StreamName, handleBidiStreamingCall<Buffer, Buffer>> {
   const handlers = sharedHandlers(sessions);
   /** Without `response`, the handler returns its response already encoded. */
-  function item<Name extends keyof Handlers>(
+  function item<Name extends keyof SharedHandlers>(
     name: Name,
     request: wire.MessageFns<RequestOf<Name>>,
     response?: wire.MessageFns<ResponseOf<Name>>,

@@ -39,7 +39,8 @@ export function catchDecodeErrors(service: ServiceDefinition): ServiceDefinition
       name,
       {
         ...method,
-        requestDeserialize: (bytes: Buffer) => decodeRequest(method.requestDeserialize, bytes),
+        requestDeserialize: (bytes: Buffer): unknown =>
+          decodeRequest(method.requestDeserialize, bytes),
       },
     ]),
   );
