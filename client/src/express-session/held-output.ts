@@ -110,43 +110,36 @@ export class HeldOutput {
 
   #showHead(surrogate: ServerResponse): void {
     const response = this.#response;
+    for (const name of HEADER_METHODS) this.#delegate(name, surrogate);
+    // HTTP/1 derives `headersSent` from `_header`, which older middleware reads. HTTP/2 does the reverse.
+    if (response instanceof ServerResponse)
+      this.#replace(response, "_header", Reflect.get(surrogate, "_header"));
+    if (!response.headersSent) this.#define("headersSent", () => true);
+    for (const name of ["statusCode", "statusMessage"] as const) {
+      this.#define(
+        name,
+        () => this.#lateStatus[name] ?? surrogate[name],
+        (value) => (this.#lateStatus[name] = value),
+      );
+    }
+    this.#define("writableLength", () => this.#bytes);
+    this.#define(
+      "writableNeedDrain",
+      () => this.#needsDrain && !surrogate.writableEnded && !response.destroyed,
+    );
+    // `compression` adds this method, which has no effect before it has seen the writes.
     const { flush } = response as { flush?: Method };
-    this.#override(response, {
-      ...methodsOf(surrogate, HEADER_METHODS),
-      headersSent: { value: true },
-      // Older middleware reads this instead of `headersSent`.
-      _header: { value: Reflect.get(surrogate, "_header") as unknown, writable: true },
-      statusCode: this.#statusMember(surrogate, "statusCode"),
-      statusMessage: this.#statusMember(surrogate, "statusMessage"),
-      writableLength: { get: () => this.#bytes },
-      writableNeedDrain: {
-        get: () => this.#needsDrain && !surrogate.writableEnded && !response.destroyed,
-      },
-      // `compression` adds this method, which has no effect before it has seen the writes.
-      ...(flush && { flush: { value: this.#enqueue.bind(this, flush, []), writable: true } }),
-    });
-  }
-
-  #statusMember(
-    surrogate: ServerResponse,
-    name: "statusCode" | "statusMessage",
-  ): PropertyDescriptor {
-    return {
-      get: () => this.#lateStatus[name] ?? surrogate[name],
-      set: (value: unknown) => (this.#lateStatus[name] = value),
-    };
+    if (flush) this.#replace(response, "flush", this.#enqueue.bind(this, flush, []));
   }
 
   #showEnd(surrogate: ServerResponse): void {
     const response = this.#response;
     // Node refuses writes once `finished` is set, and earlier middleware may still have some to make.
     const isWrapped = this.#original.write !== Reflect.get(ServerResponse.prototype, "write");
-    this.#override(response, {
-      ...methodsOf(surrogate, ["addTrailers"]),
-      ...(!isWrapped && { finished: { value: true, writable: true } }),
-      writableEnded: { value: true },
-      writableFinished: { value: false },
-    });
+    if (!isWrapped) this.#replace(response, "finished", true);
+    if (!response.writableEnded) this.#define("writableEnded", () => true);
+    this.#define("writableFinished", () => false);
+    this.#delegate("addTrailers", surrogate);
     // A real response would have reached the socket by now. Express closes it for an error after the
     // response, and `server.close()` closes it as idle.
     const { socket } = response;
@@ -164,18 +157,31 @@ export class HeldOutput {
       closes.push(() => method.apply(target, args));
       return target;
     }
-    this.#override(target, { [name]: { value, writable: true } });
+    this.#replace(target, name, value);
   }
 
-  #override(target: object, members: PropertyDescriptorMap): void {
-    for (const [name, member] of Object.entries(members)) {
-      const own = Object.getOwnPropertyDescriptor(target, name);
-      Object.defineProperty(target, name, { ...member, configurable: true });
-      this.#undo.push(() => {
-        if (own === undefined) Reflect.deleteProperty(target, name);
-        else Object.defineProperty(target, name, own);
-      });
-    }
+  #delegate(name: string, surrogate: ServerResponse): void {
+    const method = Reflect.get(surrogate, name) as Method | undefined;
+    this.#replace(this.#response, name, method?.bind(surrogate));
+  }
+
+  /** Replaces a method or a field. An assignment costs a fraction of defining and deleting. */
+  #replace(target: object, name: string, value: unknown): void {
+    const members = target as Record<string, unknown>;
+    const previous = members[name];
+    members[name] = value;
+    this.#undo.push(() => (members[name] = previous));
+  }
+
+  /** Gives the response an accessor, which may hide one of its prototype. */
+  #define(name: string, get: () => unknown, set?: (value: unknown) => void): void {
+    const response = this.#response;
+    const own = Object.getOwnPropertyDescriptor(response, name);
+    Object.defineProperty(response, name, { get, set, configurable: true } as PropertyDescriptor);
+    this.#undo.push(() => {
+      if (own === undefined) Reflect.deleteProperty(response, name);
+      else Object.defineProperty(response, name, own);
+    });
   }
 }
 
@@ -198,8 +204,8 @@ function createSurrogate(method: string | undefined): ServerResponse {
 function surrogateFor(response: ServerResponse): ServerResponse {
   const surrogate = createSurrogate((response.req as IncomingMessage | undefined)?.method);
   if (response.headersSent) return surrogate.writeHead(200);
-  const { statusCode, strictContentLength } = response;
-  Object.assign(surrogate, { statusCode, strictContentLength });
+  surrogate.statusCode = response.statusCode;
+  surrogate.strictContentLength = response.strictContentLength;
   // Reading the message of an HTTP/2 response emits a warning.
   if (response instanceof ServerResponse) surrogate.statusMessage = response.statusMessage;
   for (const name of FRAMING_HEADERS) {
@@ -214,13 +220,4 @@ function applyHead(response: ServerResponse, args: unknown[]): unknown[] {
   const parser = { writeHead: (...rest: unknown[]): unknown[] => rest };
   onHeaders(parser as unknown as ServerResponse, () => undefined);
   return parser.writeHead.apply(response, args);
-}
-
-function methodsOf(surrogate: ServerResponse, names: readonly string[]): PropertyDescriptorMap {
-  const members: PropertyDescriptorMap = {};
-  for (const name of names) {
-    const method = Reflect.get(surrogate, name) as Method | undefined;
-    members[name] = { value: method?.bind(surrogate), writable: true };
-  }
-  return members;
 }

@@ -8,6 +8,7 @@ import {
   type Server,
   type ServerResponse,
 } from "node:http";
+import { connect, createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
@@ -21,7 +22,7 @@ import compression from "compression";
 import express, { type ErrorRequestHandler, type RequestHandler } from "express";
 import fc from "fast-check";
 import onHeaders from "on-headers";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import { listenDuringTest } from "../../kit/network/listen.js";
 
@@ -367,4 +368,28 @@ describe("a held response", () => {
     expect((await receive(server)).body).toBe("error page");
     expect(await written).toBe(failure);
   });
+});
+
+it("holds an HTTP/2 response, whose `_header` cannot be assigned", async () => {
+  const seen: unknown[] = [];
+  const server = createHttp2Server((_request, native) => {
+    const response = native as unknown as ServerResponse;
+    async function prepare(): Promise<void> {
+      await nextTurn();
+      seen.push(native.stream.headersSent);
+    }
+    wrap(response, (error) => seen.push(error), prepare);
+    response.end("coat");
+    seen.push(response.headersSent, Boolean(Reflect.get(response, "_header")));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const client = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  onTestFinished(() => {
+    client.destroy();
+    server.close();
+  });
+
+  const body = await buffer(client.request());
+
+  expect([String(body), ...seen]).toEqual(["coat", true, true, false]);
 });
